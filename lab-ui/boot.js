@@ -7,6 +7,8 @@ try {
 } catch {
   // If the browser forbids the storage, the system's theme is used.
 }
+// The fragment of the address describes a simulated run, so a new fragment starts a new run.
+if ("simulated" in root.dataset) addEventListener("hashchange", () => location.reload());
 try {
   const { default: init } = await import("./lab-ui.js");
   await init({ module_or_path: new URL("./lab-ui_bg.wasm", import.meta.url) });

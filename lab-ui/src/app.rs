@@ -20,7 +20,7 @@ use crate::{
     model::{Connection, Store, Summary, headline::headline},
     scene::Theme,
     view::{
-        Action, ActionGroup, MemberAction,
+        Action, ActionGroup, MemberAction, branches,
         break_panel::BreakPanel,
         clients::Clients,
         drill::Drill,
@@ -30,6 +30,7 @@ use crate::{
         lesson::Lesson,
         marks::highlighted,
         right::Right,
+        share,
         stage::Stage,
         states::NoSession,
         step::Step,
@@ -76,6 +77,8 @@ pub struct App {
     show_drill_end: bool,
     /// The list of keys is open.
     keys: bool,
+    /// The panel that shares the run is open.
+    sharing: bool,
     tape_times: TapeTimes,
     /// When the description of the newest log entry changed last, in the page's time.
     newest_changed_millis: f64,
@@ -166,6 +169,7 @@ impl Component for App {
             embed: false,
             show_drill_end: false,
             keys: false,
+            sharing: false,
             tape_times: TapeTimes::default(),
             newest_changed_millis: 0.0,
             last_announced: 0,
@@ -238,6 +242,7 @@ impl Component for App {
                         if guided && !summary.is_fogged() {
                             {now}
                         }
+                        {branches::render(&summary.branches, summary.is_fogged(), &act)}
                         <BreakPanel members={summary.members.clone()} {selected} {disabled_reason} {leader}
                             has_faults={summary.has_faults} editing={self.editing_partition} group={self.group}
                             refused={summary.refused.clone()} on_action={act.clone()} />
@@ -259,6 +264,9 @@ impl Component for App {
                 <Right summary={summary.clone()} {selected} {disabled_reason} on_action={act.clone()} />
                 if self.keys {
                     <Keys on_action={act.clone()} />
+                }
+                if self.sharing {
+                    {share::render(summary.address.as_ref(), &act)}
                 }
                 <TapeBar label={summary.tape_label.clone()} moment_micros={summary.moment_micros}
                     now_micros={self.tape_times.now_micros} oldest_micros={self.tape_times.oldest_micros}
@@ -543,7 +551,19 @@ impl App {
                 self.branch();
                 self.tick()
             }
+            Action::ChangeBranch(frame) => {
+                self.change_time(&frame);
+                true
+            }
+            Action::ShowShare(open) => self.show_share(open),
+            Action::CloseNotice => {
+                let mut store = self.store.borrow_mut();
+                store.notice.clear();
+                store.version += 1;
+                false
+            }
             Action::ShowKeys(open) => {
+                self.sharing = false;
                 self.keys = open;
                 true
             }
@@ -612,7 +632,7 @@ impl App {
         let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
         let tag = target.as_ref().map(Element::tag_name).unwrap_or_default();
         // The slider of the time keeps the focus after a drag, and it needs no letters.
-        let fields = "input:not(.scrub), select, textarea";
+        let fields = "input:not(.scrub, [readonly]), select, textarea";
         if target.as_ref().is_some_and(|target| target.matches(fields).unwrap_or(false)) {
             return false;
         }
@@ -626,6 +646,7 @@ impl App {
                 event.prevent_default();
                 self.act(Action::ShowTerminal(true))
             }
+            "Escape" if self.sharing => self.act(Action::ShowShare(false)),
             "Escape" if self.keys => self.act(Action::ShowKeys(false)),
             "Escape" if self.terminal => self.act(Action::ShowTerminal(false)),
             "Escape" if self.editing_partition => self.act(Action::EditPartition(false)),

@@ -118,6 +118,8 @@ impl Feed {
     fn start_worker(&self) {
         let options = WorkerOptions::new();
         options.set_type(WorkerType::Module);
+        let fragment = web_sys::window().and_then(|window| window.location().hash().ok());
+        options.set_name(&fragment.unwrap_or_default());
         let Ok(worker) = Worker::new_with_options("worker.js", &options) else { return };
         let feed = self.clone();
         let message = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {

@@ -2,19 +2,23 @@
 //!
 //! The page can also change the speed of the lab's time, stop it, and go from event to event.
 //!
-//! It can return to an earlier moment, too. The lab depends only on its settings and on the
-//! commands with their times, so a new lab gets the same commands up to this moment.
+//! To make a branch or to switch to one, the lab *seeks*: it simulates the branch up to a target
+//! time, without sending the events. A seek normally begins with a new lab. In a browser, the
+//! worker shortens it by restoring a copy of its memory (`worker/copies.js`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 use lab_protocol::{
-    Command, CommandId, CommandSource, Delivery, Event, MemberNo, Numbered, WorkloadSpec,
+    Command, CommandId, Delivery, Event, MemberNo, Numbered,
     node_protocol::{Index, Role, Term},
 };
 use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, LabState, Pace, ServerFrame};
+use serde::{Deserialize, Serialize};
 
-use crate::lab::{LabSettings, SimulatedLab};
+use crate::branches::Branches;
+use crate::launch::{Launch, TimedCommand};
+use crate::scripted::ScriptedLab;
 
 /// Maximum number of messages between members in one batch of events. The others are only counted.
 const MAX_MESSAGES: usize = 400;
@@ -22,39 +26,38 @@ const MAX_MESSAGES: usize = 400;
 /// Longest time of one step. In a lab that does nothing, a step ends after it.
 const LONGEST_STEP_MICROS: u64 = 1_000_000;
 
-/// Length of the part of a new branch that one call of [`FramedLab::run_for`] simulates. Between
-/// the calls, the lab can handle other frames.
-const BRANCH_MICROS: u64 = 200_000;
+/// Simulated time of a seek in one call of [`FramedLab::run_for`].
+const SEEK_MICROS: u64 = 200_000;
 
-/// A command that was submitted.
-struct Submitted {
-    at_micros: u64,
-    by: CommandSource,
-    command: Command,
-}
+/// A shared run plays at the highest speed, except for this time before the shared moment. So the
+/// page draws the messages of that moment as usual.
+const APPROACH_MICROS: u64 = 300_000;
 
-/// A new lab that has not reached the moment from which it continues.
-struct Branch {
-    lab: SimulatedLab,
-    /// Number of commands that it has received.
-    submitted: usize,
-    until_micros: u64,
+/// Simulated time between two updates of the branches' summaries.
+const SUMMARY_MICROS: u64 = 500_000;
+
+/// The user's choices. They stay when an earlier copy replaces the lab.
+#[derive(Serialize, Deserialize)]
+struct Controls {
+    branches: Branches,
+    pace: Pace,
+    /// The target time of the seek in progress.
+    seek_micros: Option<u64>,
+    /// The moment of a shared address, until the lab has reached it.
+    shared_micros: Option<u64>,
 }
 
 /// A simulated lab with one page.
 pub struct FramedLab {
-    settings: LabSettings,
-    /// All commands so far.
-    commands: Vec<Submitted>,
-    branch: Option<Branch>,
-    lab: SimulatedLab,
+    launch: Launch,
+    controls: Controls,
+    lab: ScriptedLab,
     /// The page's number of each command in progress.
     tickets: BTreeMap<CommandId, u64>,
     /// Encoded frames for the page.
     frames: VecDeque<Vec<u8>>,
     /// New events that are not in a frame yet.
     events: Vec<Numbered>,
-    pace: Pace,
     /// Time that has passed and was too short to simulate, in hundredths of a microsecond.
     rest: u64,
 }
@@ -66,23 +69,36 @@ impl fmt::Debug for FramedLab {
 }
 
 impl FramedLab {
-    /// Starts a lab with the usual workload.
+    /// Starts the lab that the fragment of an address describes. If that fails, starts the usual
+    /// lab and sends the reason to the page. `seed` is used if the fragment has no seed.
+    pub fn open(fragment: &str, seed: u64) -> Self {
+        Launch::parse(fragment, seed).and_then(Self::start).unwrap_or_else(|why| {
+            let mut lab = Self::start(Launch::new(seed)).expect("the usual members start");
+            let text = format!("This is a new lab, because the address cannot be used: {why}.");
+            lab.send(&ServerFrame::Notice { text });
+            lab
+        })
+    }
+
+    /// Starts a lab. If `launch` has a moment, the lab runs quickly to it and pauses there.
     ///
     /// # Errors
     /// A member cannot start.
-    pub fn start(settings: LabSettings) -> Result<Self, String> {
+    pub fn start(launch: Launch) -> Result<Self, String> {
         let mut framed = Self {
-            lab: SimulatedLab::start(settings.clone())?,
-            settings,
-            commands: Vec::new(),
-            branch: None,
+            lab: ScriptedLab::start(&launch)?,
+            controls: Controls {
+                branches: Branches::new(launch.commands.clone()),
+                pace: Pace::default(),
+                seek_micros: None,
+                shared_micros: launch.at_micros,
+            },
+            launch,
             tickets: BTreeMap::new(),
             frames: VecDeque::new(),
             events: Vec::new(),
-            pace: Pace::default(),
             rest: 0,
         };
-        framed.submit(CommandSource::Lab, usual_workload());
         // The state contains the first events.
         framed.lab.take_events();
         framed.send(&ServerFrame::Hello {
@@ -90,6 +106,7 @@ impl FramedLab {
             may_command: true,
             now_micros: framed.lab.now_micros(),
         });
+        framed.send_branches();
         framed.send_pace();
         framed.send_state();
         Ok(framed)
@@ -97,81 +114,185 @@ impl FramedLab {
 
     /// Handles a frame of the page. A frame that cannot be read is ignored.
     pub fn receive(&mut self, frame: &[u8]) {
-        match ClientFrame::decode(frame) {
-            Ok(ClientFrame::Command { ticket, command }) => {
-                let starts_over = command == Command::StartOver;
-                let id = self.submit(CommandSource::Page, command);
-                self.tickets.insert(id, ticket);
-                // The old workload ended with the old cluster.
-                if starts_over {
-                    self.submit(CommandSource::Lab, usual_workload());
-                }
-                self.send_events();
+        let Ok(frame) = ClientFrame::decode(frame) else { return };
+        if self.is_seeking() {
+            // Other frames need no answer: the whole state follows the seek.
+            if let ClientFrame::Command { ticket, .. } = frame {
+                let refused = "the lab changes to another branch; try again in a moment".into();
+                self.send(&ServerFrame::Answer { ticket, refused });
             }
-            Ok(ClientFrame::Resync) => self.send_state(),
-            Ok(ClientFrame::Pace(Pace { paused, percent })) => {
+            return;
+        }
+        match frame {
+            ClientFrame::Command { ticket, command } => self.submit(ticket, command),
+            ClientFrame::Resync => self.send_state(),
+            ClientFrame::Pace(Pace { paused, percent }) => {
+                self.controls.shared_micros = None;
                 let percent = percent.clamp(Pace::MIN_PERCENT, Pace::MAX_PERCENT);
-                self.pace = Pace { paused, percent };
-                self.send_events();
-                self.send_pace();
+                self.set_pace(Pace { paused, percent });
             }
-            Ok(ClientFrame::Step) => self.step(),
-            Ok(ClientFrame::Branch { at_micros }) => {
-                let until_micros = at_micros.min(self.lab.now_micros());
-                // These settings have started a lab before.
-                let lab = SimulatedLab::start(self.settings.clone()).ok();
-                self.branch = lab.map(|lab| Branch { lab, submitted: 0, until_micros });
+            ClientFrame::Step => self.step(),
+            ClientFrame::Branch { at_micros } => {
+                let at_micros = at_micros.min(self.lab.now_micros());
+                self.leave_branch();
+                self.controls.branches.fork(at_micros);
+                self.controls.seek_micros = Some(at_micros);
             }
+            ClientFrame::Switch { number } => {
+                self.leave_branch();
+                self.controls.seek_micros = self.controls.branches.select(number);
+            }
+            ClientFrame::SkipPlanned => self.skip_planned(),
+            ClientFrame::Share { at_micros } => self.send_address(at_micros),
             // Acknowledgements are not needed: the page is in the same browser and reads all
             // frames.
-            Ok(ClientFrame::Seen { .. }) | Err(_) => {}
+            ClientFrame::Seen { .. } => {}
         }
     }
 
     /// Lets this much real time pass. The simulated time depends on the speed that the page has
     /// set.
     pub fn run_for(&mut self, real_micros: u64) {
-        if self.branch.is_some() {
-            return self.continue_branch();
+        if let Some(target_micros) = self.controls.seek_micros {
+            return self.continue_seek(target_micros);
         }
-        if self.pace.paused {
+        if self.controls.pace.paused {
             return;
         }
-        let passed = real_micros * u64::from(self.pace.percent) + self.rest;
+        let before = self.lab.now_micros();
+        let limit = self.controls.shared_micros.map_or(u64::MAX, |shared| self.approach(shared));
+        let passed = real_micros * u64::from(self.controls.pace.percent) + self.rest;
         self.rest = passed % 100;
-        self.lab.run_until(self.lab.now_micros() + passed / 100);
+        let end = limit.min(before + passed / 100);
+        self.lab.run_until(end, self.controls.branches.script());
+        match self.controls.shared_micros {
+            Some(shared) if shared == end => self.pause_at_shared_moment(),
+            // Small batches, so that the page's past gets all messages.
+            Some(_) => self.send_events(),
+            None if before / SUMMARY_MICROS != end / SUMMARY_MICROS => self.send_branches(),
+            None => {}
+        }
     }
 
-    /// Simulates a part of a new branch. When the branch has reached the moment from which it
-    /// continues, it replaces the lab.
-    fn continue_branch(&mut self) {
-        let Some(Branch { lab, submitted, until_micros }) = &mut self.branch else { return };
-        let end = (lab.now_micros() + BRANCH_MICROS).min(*until_micros);
-        while let Some(next) = self.commands.get(*submitted).filter(|next| next.at_micros <= end) {
-            lab.run_until(next.at_micros);
-            lab.submit(next.by, &next.command);
-            *submitted += 1;
+    /// Pauses the lab if it runs, and sends the reason to the page.
+    pub fn halt(&mut self, why: &str) {
+        if !self.controls.pace.paused && !self.is_seeking() {
+            self.set_pace(Pace { paused: true, ..self.controls.pace });
+            self.send(&ServerFrame::Notice { text: why.to_owned() });
         }
-        lab.run_until(end);
-        lab.take_events();
-        if end < *until_micros {
-            return;
+    }
+
+    /// Whether a seek is in progress. [`Self::run_for`] continues it.
+    pub fn is_seeking(&self) -> bool {
+        self.controls.seek_micros.is_some()
+    }
+
+    /// Returns the lab's time and its commands so far, encoded. They identify a copy of the lab.
+    pub fn position(&self) -> Vec<u8> {
+        let position = (self.lab.now_micros(), self.lab.submitted());
+        postcard::to_stdvec(&position).expect("every command has an encoding")
+    }
+
+    /// Returns the simulated time from a [position](Self::position) to the target of the seek.
+    /// Returns `None` if the position is after the target, or on a different branch.
+    pub fn micros_to_seek(&self, position: &[u8]) -> Option<u64> {
+        let (at_micros, submitted): (u64, Vec<TimedCommand>) =
+            postcard::from_bytes(position).ok()?;
+        let planned = self.controls.branches.script().strip_prefix(submitted.as_slice())?;
+        if planned.first().is_some_and(|next| next.at_micros < at_micros) {
+            return None;
         }
-        self.commands.truncate(*submitted);
-        if let Some(Branch { lab, .. }) = self.branch.take() {
-            self.lab = lab;
-            self.events.clear();
-            self.frames.clear();
+        self.controls.seek_micros?.checked_sub(at_micros)
+    }
+
+    /// Returns the branches, the speed and the target of the seek, encoded.
+    pub fn controls(&self) -> Vec<u8> {
+        postcard::to_stdvec(&self.controls).expect("the controls have an encoding")
+    }
+
+    /// Gives a restored copy the [controls](Self::controls) of the lab that it replaces.
+    ///
+    /// # Panics
+    /// The bytes do not come from [`Self::controls`].
+    pub fn set_controls(&mut self, controls: &[u8]) {
+        self.controls = postcard::from_bytes(controls).expect("the same program encoded them");
+    }
+
+    /// Sets the speed on the way to a shared moment. Returns the time at which this speed ends.
+    fn approach(&mut self, shared_micros: u64) -> u64 {
+        let slow_from = shared_micros.saturating_sub(APPROACH_MICROS);
+        let (percent, until_micros) = match self.lab.now_micros() < slow_from {
+            true => (Pace::MAX_PERCENT, slow_from),
+            false => (Pace::default().percent, shared_micros),
+        };
+        if self.controls.pace.percent != percent {
+            self.set_pace(Pace { paused: false, percent });
+        }
+        until_micros
+    }
+
+    /// Pauses, and reports if the events differ from those of the shared run.
+    fn pause_at_shared_moment(&mut self) {
+        self.controls.shared_micros = None;
+        self.set_pace(Pace { paused: true, ..Pace::default() });
+        let trace = self.lab.trace_at(self.lab.now_micros());
+        if self.launch.trace.is_some_and(|shared| shared != trace) {
+            let text = "This run differs from the shared one: the address was edited, or another \
+                        version of Raftlab made it. A saved file shows the same run in every version.";
+            self.send(&ServerFrame::Notice { text: text.into() });
+        }
+    }
+
+    /// Returns to the normal speed if the lab is still on its way to a shared moment.
+    fn cancel_approach(&mut self) {
+        if self.controls.shared_micros.take().is_some() {
+            self.set_pace(Pace::default());
+        }
+    }
+
+    /// Sends the last events and the summary of the current branch.
+    fn leave_branch(&mut self) {
+        self.cancel_approach();
+        self.send_events();
+        self.send_branches();
+    }
+
+    /// Simulates a part of the seek. At the target, sends the whole state.
+    fn continue_seek(&mut self, target_micros: u64) {
+        if self.micros_to_seek(&self.position()).is_none() {
+            self.lab = ScriptedLab::start(&self.launch).expect("the same lab has started before");
+        }
+        let end = target_micros.min(self.lab.now_micros() + SEEK_MICROS);
+        self.lab.run_until(end, self.controls.branches.script());
+        self.lab.take_events();
+        if end == target_micros {
+            self.controls.seek_micros = None;
             self.tickets.clear();
+            self.send_branches();
             self.send_pace();
             self.send_state();
         }
     }
 
-    fn submit(&mut self, by: CommandSource, command: Command) -> CommandId {
-        let id = self.lab.submit(by, &command);
-        self.commands.push(Submitted { at_micros: self.lab.now_micros(), by, command });
-        id
+    fn submit(&mut self, ticket: u64, command: Command) {
+        let id = self.lab.submit(command);
+        self.tickets.insert(id, ticket);
+        self.skip_planned();
+        self.send_events();
+    }
+
+    /// Removes the commands that the current branch has not reached yet.
+    fn skip_planned(&mut self) {
+        self.controls.branches.set_script(self.lab.submitted());
+        self.cancel_approach();
+        self.send_branches();
+    }
+
+    fn set_pace(&mut self, pace: Pace) {
+        self.controls.pace = pace;
+        self.send_events();
+        self.send_branches();
+        self.send_pace();
     }
 
     /// Takes the next frame for the page.
@@ -184,13 +305,15 @@ impl FramedLab {
 
     /// Stops the time at the next event that changes the picture.
     fn step(&mut self) {
+        self.cancel_approach();
         self.send_events();
         let before = Picture::of(self.lab.state());
         let limit = self.lab.now_micros() + LONGEST_STEP_MICROS;
         loop {
-            let times = [self.lab.next_at_micros(), self.lab.next_message_at_micros()];
-            let next = times.into_iter().flatten().fold(limit, u64::min);
-            self.lab.run_until(next);
+            let script = self.controls.branches.script();
+            let planned = script.get(self.lab.submitted().len()).map(|next| next.at_micros);
+            let next = self.lab.next_at_micros().into_iter().chain(planned).fold(limit, u64::min);
+            self.lab.run_until(next, script);
             self.events.extend(self.lab.take_events());
             let is_message = |event: &Numbered| {
                 matches!(event.event, Event::Message(_) | Event::MessageLost { .. })
@@ -201,7 +324,8 @@ impl FramedLab {
                 break;
             }
         }
-        self.pace.paused = true;
+        self.controls.pace.paused = true;
+        self.send_branches();
         self.send_pace();
         self.send_events();
     }
@@ -211,7 +335,30 @@ impl FramedLab {
     }
 
     fn send_pace(&mut self) {
-        self.send(&ServerFrame::Pace { now_micros: self.lab.now_micros(), pace: self.pace });
+        self.send(&ServerFrame::Pace {
+            now_micros: self.lab.now_micros(),
+            pace: self.controls.pace,
+        });
+    }
+
+    fn send_branches(&mut self) {
+        let branches = &mut self.controls.branches;
+        branches.update(self.lab.now_micros(), self.lab.submitted().len(), self.lab.state());
+        let (current, all) = branches.summaries();
+        self.send(&ServerFrame::Branches { current, all });
+    }
+
+    /// Sends the address that opens the current branch at a moment.
+    fn send_address(&mut self, at_micros: u64) {
+        self.send_events();
+        let at_micros = at_micros.min(self.lab.now_micros());
+        let launch = Launch {
+            commands: self.controls.branches.script().to_vec(),
+            at_micros: Some(at_micros),
+            trace: Some(self.lab.trace_at(at_micros)),
+            ..self.launch.clone()
+        };
+        self.send(&ServerFrame::Address { at_micros, fragment: launch.to_string() });
     }
 
     fn send_state(&mut self) {
@@ -245,13 +392,13 @@ impl FramedLab {
 }
 
 /// Role, term, last entry and committed entry of a member.
-type Position = (Role, Term, Index, Index);
+type MemberPicture = (Role, Term, Index, Index);
 
 /// The parts of the state that the page draws, except messages. Every other visible change has a
 /// line in the story.
 #[derive(PartialEq, Eq)]
 struct Picture {
-    members: Vec<(MemberNo, Option<Position>)>,
+    members: Vec<(MemberNo, Option<MemberPicture>)>,
     story_revision: u64,
 }
 
@@ -263,10 +410,6 @@ impl Picture {
         });
         Self { members: members.collect(), story_revision: state.story.revision() }
     }
-}
-
-fn usual_workload() -> Command {
-    Command::SetWorkload { spec: WorkloadSpec::default() }
 }
 
 /// Removes the messages beyond [`MAX_MESSAGES`], and returns their number. Held messages stay,

@@ -12,7 +12,8 @@ use lab_protocol::{
     Numbered,
 };
 
-/// Shortest time between two traffic events, as in the lab.
+/// Traffic events happen at multiples of this time. So they do not depend on when the caller takes
+/// the events.
 const TRAFFIC_MICROS: u64 = 100_000;
 
 /// The events so far.
@@ -36,7 +37,7 @@ struct Recorded {
     traffic: BTreeMap<Link, LinkTraffic>,
     /// Links whose counts changed since the last traffic event.
     changed: BTreeSet<Link>,
-    last_traffic_at: u64,
+    next_traffic_at: u64,
 }
 
 impl Journal {
@@ -137,32 +138,35 @@ impl Journal {
 
     /// Adds the events of messages that were sent up to this time.
     fn catch_up(&mut self, at_micros: u64) {
-        let Some(recorded) = &mut self.recorded else { return };
-        let later = recorded.unsent.split_off(&(at_micros + 1, 0));
-        let sent = mem::replace(&mut recorded.unsent, later);
-        for ((at, _), message) in sent {
+        while let Some(((at, _), message)) = self.pop_sent(at_micros) {
+            self.record_traffic_if_due(at);
             let Some(recorded) = &mut self.recorded else { return };
             let traffic = recorded.traffic_of(message.link);
             traffic.sent += 1;
             traffic.bytes += u64::from(message.bytes);
             traffic.lost += u64::from(matches!(message.fate, Delivery::Lost(_)));
             self.append(at, Event::Message(message));
-            self.record_traffic_if_due(at);
         }
         self.record_traffic_if_due(at_micros);
     }
 
+    /// Removes the first unsent message, if it is sent at this time or earlier.
+    fn pop_sent(&mut self, at_micros: u64) -> Option<((u64, u64), Message)> {
+        let first = self.recorded.as_mut()?.unsent.first_entry()?;
+        (first.key().0 <= at_micros).then(|| first.remove_entry())
+    }
+
     fn record_traffic_if_due(&mut self, at_micros: u64) {
-        let last_traffic_at =
-            self.recorded.as_ref().map_or(u64::MAX, |recorded| recorded.last_traffic_at);
-        if at_micros.saturating_sub(last_traffic_at) >= TRAFFIC_MICROS {
-            self.record_traffic(at_micros);
+        let Some(recorded) = &mut self.recorded else { return };
+        let due = recorded.next_traffic_at;
+        if due <= at_micros {
+            recorded.next_traffic_at = (at_micros + 1).next_multiple_of(TRAFFIC_MICROS);
+            self.record_traffic(due);
         }
     }
 
     fn record_traffic(&mut self, at_micros: u64) {
         let Some(recorded) = &mut self.recorded else { return };
-        recorded.last_traffic_at = at_micros;
         let changed = mem::take(&mut recorded.changed);
         let links: Vec<_> = changed.iter().map(|link| recorded.traffic[link]).collect();
         if !links.is_empty() {

@@ -19,20 +19,24 @@
 //! Invariants: nothing here reads a real clock, and all random numbers come from the seed.
 //! Everything that affects the result is iterated in a defined order.
 
+mod branches;
 mod clock;
 mod frames;
 mod journal;
 mod lab;
+mod launch;
 mod member;
 mod plan;
 mod run;
 mod saved;
+mod scripted;
 mod shrink;
 mod tally;
 mod world;
 
 pub use frames::FramedLab;
 pub use lab::{LabSettings, MAX_MEMBERS, NOT_SIMULATED, SimulatedLab, planted_bug};
+pub use launch::{Launch, TimedCommand};
 pub use plan::{Action, Plan};
 pub use run::{Outcome, Settings, checks, record_plan, run, run_plan};
 pub use saved::{PLAN_FILE, SaveError, SavedPlan, save};

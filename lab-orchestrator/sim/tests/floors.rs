@@ -7,9 +7,12 @@ fn no_import_goes_upward() {
         env!("CARGO_MANIFEST_DIR"),
         "lab_sim",
         &[
+            ("frames", 7),
+            ("branches", 6),
+            ("scripted", 6),
             ("saved", 5),
             ("shrink", 5),
-            ("frames", 5),
+            ("launch", 5),
             ("run", 4),
             ("lab", 4),
             ("world", 3),

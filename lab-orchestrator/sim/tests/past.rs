@@ -1,5 +1,5 @@
 //! Tests that a moment of the past is shown as it was, and that the page can change the speed of a
-//! simulated lab.
+//! simulated lab, make branches and share a run.
 
 use lab_protocol::{Command, CommandSource, MemberNo, WorkloadSpec};
 use lab_sim::{FramedLab, LabSettings, SimulatedLab};
@@ -85,7 +85,7 @@ fn newest_time(frames: &[ServerFrame]) -> Option<u64> {
 
 #[test]
 fn the_page_sets_the_speed_and_goes_from_event_to_event() {
-    let mut lab = FramedLab::start(LabSettings::default()).expect("starts");
+    let mut lab = FramedLab::open("", 1);
     lab.run_for(3 * SECOND);
     let frames_so_far = frames(&mut lab);
     assert!(frames_so_far.iter().any(|frame| matches!(frame, ServerFrame::Pace { .. })));
@@ -118,47 +118,100 @@ fn the_page_sets_the_speed_and_goes_from_event_to_event() {
     assert!(last < paused_at + SECOND, "50 steps are a short time");
 }
 
+/// Sends a frame, waits for the end of a seek, and returns the lab's frames.
+fn send(lab: &mut FramedLab, frame: &ClientFrame) -> Vec<ServerFrame> {
+    lab.receive(&frame.encode());
+    while lab.is_seeking() {
+        lab.run_for(0);
+    }
+    frames(lab)
+}
+
+fn submit(lab: &mut FramedLab, command: Command) {
+    send(lab, &ClientFrame::Command { ticket: 1, command });
+}
+
+fn state(lab: &mut FramedLab) -> LabState {
+    match send(lab, &ClientFrame::Resync).pop() {
+        Some(ServerFrame::State { state }) => *state,
+        other => panic!("no state: {other:?}"),
+    }
+}
+
+/// Returns the address of a moment. It contains the hash of the events.
+fn address(lab: &mut FramedLab, at_micros: u64) -> String {
+    match send(lab, &ClientFrame::Share { at_micros }).pop() {
+        Some(ServerFrame::Address { fragment, .. }) => fragment,
+        other => panic!("no address: {other:?}"),
+    }
+}
+
+/// Returns a lab at 4 s. m1 crashed at 1 s and restarted at 3 s.
+fn after_a_crash() -> FramedLab {
+    let mut lab = FramedLab::open("seed=1", 0);
+    lab.run_for(SECOND);
+    submit(&mut lab, Command::Crash { member: MemberNo(1) });
+    lab.run_for(2 * SECOND);
+    submit(&mut lab, Command::Restart { member: MemberNo(1) });
+    lab.run_for(SECOND);
+    lab
+}
+
 #[test]
-fn a_branch_with_the_same_commands_repeats_the_original() {
-    let mut lab = FramedLab::start(LabSettings::default()).expect("starts");
-    let state_of = |frames: Vec<ServerFrame>| {
-        let states = frames.into_iter().rev().find_map(|frame| match frame {
-            ServerFrame::State { state } => Some(*state),
+fn a_branch_without_new_commands_repeats_the_original() {
+    let mut lab = after_a_crash();
+    let original = (address(&mut lab, u64::MAX), state(&mut lab));
+    send(&mut lab, &ClientFrame::Branch { at_micros: 2 * SECOND });
+    let branch = state(&mut lab);
+    assert!(branch.at_micros <= 2 * SECOND && branch.at_micros > SECOND);
+    // The events must not depend on the parts in which the time passes.
+    (0..640).for_each(|_| lab.run_for(3_125));
+    assert_eq!((address(&mut lab, u64::MAX), state(&mut lab)), original);
+}
+
+#[test]
+fn a_command_changes_only_its_own_branch() {
+    let mut lab = after_a_crash();
+    let original = state(&mut lab);
+    send(&mut lab, &ClientFrame::Branch { at_micros: SECOND / 2 });
+    submit(&mut lab, Command::Isolate { member: MemberNo(2) });
+    lab.run_for(SECOND);
+    let second = state(&mut lab);
+    let switched = send(&mut lab, &ClientFrame::Switch { number: 1 });
+    let Some(ServerFrame::Branches { all, .. }) = switched.first() else { panic!("no branches") };
+    assert_eq!(all[0].commands, ["crash m1", "restart m1"]);
+    assert_eq!(all[1].commands, ["isolate m2"]);
+    assert_eq!(state(&mut lab), original);
+    send(&mut lab, &ClientFrame::Switch { number: 2 });
+    assert_eq!(state(&mut lab), second);
+}
+
+#[test]
+fn a_seek_begins_only_at_an_earlier_position_of_the_same_branch() {
+    let mut other = FramedLab::open("seed=1", 0);
+    other.run_for(SECOND);
+    let before_the_crash = other.position();
+    other.run_for(1);
+    let mut lab = after_a_crash();
+    lab.receive(&ClientFrame::Branch { at_micros: 3 * SECOND }.encode());
+    assert_eq!(lab.micros_to_seek(&before_the_crash), Some(2 * SECOND));
+    assert_eq!(lab.micros_to_seek(&other.position()), None, "it has missed the crash");
+    assert_eq!(lab.micros_to_seek(&lab.position()), None, "it is after the target");
+}
+
+#[test]
+fn a_shared_address_pauses_at_its_moment_and_reports_a_different_run() {
+    let open = |fragment: &str| {
+        let mut lab = FramedLab::open(fragment, 0);
+        (0..3).for_each(|_| lab.run_for(SECOND / 2));
+        let notice = frames(&mut lab).into_iter().find_map(|frame| match frame {
+            ServerFrame::Notice { text } => Some(text),
             _ => None,
         });
-        states.expect("a state")
+        (address(&mut lab, u64::MAX), notice.unwrap_or_default())
     };
-    let command = |lab: &mut FramedLab, ticket, command| {
-        lab.receive(&ClientFrame::Command { ticket, command }.encode());
-    };
-    lab.run_for(2 * SECOND);
-    command(&mut lab, 1, Command::Crash { member: MemberNo(1) });
-    lab.run_for(3 * SECOND);
-    command(&mut lab, 2, Command::Restart { member: MemberNo(1) });
-    lab.run_for(3 * SECOND);
-    lab.receive(&ClientFrame::Resync.encode());
-    let original = state_of(frames(&mut lab));
-
-    lab.receive(&ClientFrame::Branch { at_micros: 4 * SECOND }.encode());
-    let branch = std::iter::repeat_with(|| {
-        lab.run_for(1);
-        frames(&mut lab)
-    });
-    let is_ready = |frames: &Vec<ServerFrame>| !frames.is_empty();
-    let branch = state_of(branch.take(1_000).find(is_ready).expect("a branch"));
-    assert!(branch.at_micros <= 4 * SECOND && branch.at_micros > 3 * SECOND);
-    assert!(branch.story.lines.iter().eq(original.story.lines.range(..branch.story.lines.len())));
-
-    lab.run_for(SECOND);
-    command(&mut lab, 3, Command::Restart { member: MemberNo(1) });
-    lab.run_for(3 * SECOND);
-    lab.receive(&ClientFrame::Resync.encode());
-    let repeated = state_of(frames(&mut lab));
-    assert_eq!(repeated.story.lines, original.story.lines);
-    assert_eq!(repeated.tape, original.tape);
-    let logs = |state: &LabState| -> Vec<_> {
-        let statuses = state.members.values().filter_map(|member| member.status.as_ref());
-        statuses.map(|status| (status.role, status.term, status.last, status.commit)).collect()
-    };
-    assert_eq!(logs(&repeated), logs(&original));
+    let shared = address(&mut after_a_crash(), 2_345_678);
+    assert_eq!(open(&shared), (shared.clone(), String::new()));
+    assert!(open(&shared.replace("seed=1", "seed=2")).1.contains("differs from the shared one"));
+    assert!(open("members=0").1.contains("from 1 to 9"));
 }

@@ -1,40 +1,85 @@
 // The Web Worker of a page without a server: it runs the simulated lab, and passes frames between
-// the lab and the page.
-import init, { Lab } from "./lab-worker.js";
+// the lab and the page. The worker's name is the fragment of the page's address.
+import init, * as lab from "./lab-worker.js";
+import { Copies } from "./copies.js";
 
-/// Time between two batches of events, as on the lab's websocket.
+// Time between two batches of events, as on the lab's websocket.
 const BATCH_MILLIS = 33;
 
-/// Longest time that is caught up at once, such as after a sleep of the machine.
+// Longest time that is caught up at once, such as after a sleep of the machine.
 const CATCH_UP_MILLIS = 250;
 
-/// Real time that is simulated at once.
+// Real time that is simulated at once.
 const PART_MICROS = 2000;
 
-await init({ module_or_path: new URL("./lab-worker_bg.wasm", import.meta.url) });
-const lab = new Lab(crypto.getRandomValues(new Uint32Array(1))[0]);
+// Computing time between two copies of the memory. A new branch takes at most about this long.
+const COPY_MILLIS = 1500;
 
-const send = () => {
+// Limits of the running lab, and of all its copies together.
+const MAX_LAB_MIB = 512;
+const MAX_COPIES_MIB = 384;
+const MIB = 1024 * 1024;
+
+await init({ module_or_path: new URL("./lab-worker_bg.wasm", import.meta.url) });
+lab.start(self.name, crypto.getRandomValues(new Uint32Array(1))[0]);
+
+const copies = new Copies(MAX_COPIES_MIB * MIB);
+let millisSinceCopy = 0;
+
+// After the start, `initSync` only returns the exports of the current instance.
+const memory = () => lab.initSync().memory;
+
+function send() {
   for (let frame = lab.next_frame(); frame !== undefined; frame = lab.next_frame()) {
     postMessage(frame.buffer, [frame.buffer]);
   }
-};
+}
+
+function saveCopy() {
+  copies.save(memory(), lab.position());
+  millisSinceCopy = 0;
+}
+
+// Replaces the lab by the copy that is nearest to the target of the seek, if there is one.
+function restoreNearestCopy() {
+  const distances = copies.all.map((copy) => lab.micros_to_seek(copy.position));
+  const shortest = Math.min(...distances);
+  const nearest = copies.all[distances.indexOf(shortest)];
+  // The user may return to the branch that the lab leaves now.
+  saveCopy();
+  if (shortest >= lab.micros_to_seek(lab.position())) return;
+  const controls = lab.controls();
+  // A WebAssembly memory cannot shrink, so the copy needs a new instance.
+  lab.__wbg_reset_state();
+  copies.restore(nearest, memory());
+  lab.set_controls(controls);
+}
 
 onmessage = (message) => {
+  const wasSeeking = lab.is_seeking();
   lab.receive(new Uint8Array(message.data));
   send();
+  if (lab.is_seeking() && !wasSeeking) restoreNearestCopy();
 };
 
 let last = performance.now();
-setInterval(() => {
-  const now = performance.now();
-  const micros = Math.round(Math.min(now - last, CATCH_UP_MILLIS) * 1000);
-  last = now;
+function runBatch() {
+  const began = performance.now();
+  let micros = Math.round(Math.min(began - last, CATCH_UP_MILLIS) * 1000);
+  last = began;
+  if (memory().buffer.byteLength > MAX_LAB_MIB * MIB) {
+    lab.halt(`The simulated members need more than ${MAX_LAB_MIB} MiB of memory, so the lab has stopped. Reload the page to start a new one.`);
+  }
   // Small parts: if the members need longer than the page's speed allows, the rest is left out, so
   // that commands are still answered at once.
-  for (let done = 0; done < micros && performance.now() - now < BATCH_MILLIS; done += PART_MICROS) {
-    lab.run_for(Math.min(PART_MICROS, micros - done));
+  while ((micros > 0 || lab.is_seeking()) && performance.now() - began < BATCH_MILLIS) {
+    const part = Math.min(PART_MICROS, micros);
+    lab.run_for(part);
+    micros -= part;
   }
   send();
-}, BATCH_MILLIS);
-send();
+  millisSinceCopy += performance.now() - began;
+  if (millisSinceCopy > COPY_MILLIS) saveCopy();
+  setTimeout(runBatch, began + BATCH_MILLIS - performance.now());
+}
+runBatch();

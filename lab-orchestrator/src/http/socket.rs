@@ -168,7 +168,12 @@ impl Viewer {
             ClientFrame::Resync => self.send_state().await,
             // These frames control a simulated time, which neither real processes nor a recording
             // have.
-            ClientFrame::Pace(_) | ClientFrame::Step | ClientFrame::Branch { .. } => Ok(()),
+            ClientFrame::Pace(_)
+            | ClientFrame::Step
+            | ClientFrame::Branch { .. }
+            | ClientFrame::Switch { .. }
+            | ClientFrame::SkipPlanned
+            | ClientFrame::Share { .. } => Ok(()),
             ClientFrame::Command { ticket, command } => {
                 let refusal = match &self.app.served.lab {
                     None => Some("this is a recording; it takes no commands".to_owned()),

@@ -19,4 +19,4 @@ pub use lab_state::{
     drill::DrillState, lesson::LessonState, recovery, story, tape, terminal,
 };
 pub use past::{Landmark, LandmarkKind, MAX_PAST_BYTES, Past};
-pub use socket::{ClientFrame, FrameError, LAB_PROTOCOL_VERSION, Pace, ServerFrame};
+pub use socket::{BranchSummary, ClientFrame, FrameError, LAB_PROTOCOL_VERSION, Pace, ServerFrame};

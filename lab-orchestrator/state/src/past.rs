@@ -31,7 +31,7 @@ const PART_EVENTS: usize = 20_000;
 const ONE_LOSS_MICROS: u64 = 2_000_000;
 
 /// The past of a lab.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Past {
     parts: VecDeque<Part>,
     landmarks: VecDeque<Landmark>,
@@ -47,7 +47,7 @@ pub struct Past {
 }
 
 /// A checkpoint and the events after it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Part {
     /// Time of the checkpoint.
     from_micros: u64,

@@ -8,10 +8,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::LabState;
-use lab_protocol::{Command, Numbered};
+use lab_protocol::{Command, MemberNo, Numbered};
 
 /// The version of these types. With another version the page reloads itself.
-pub const LAB_PROTOCOL_VERSION: u32 = 8;
+pub const LAB_PROTOCOL_VERSION: u32 = 9;
 
 /// The speed of a simulated lab's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,27 @@ impl Default for Pace {
     fn default() -> Self {
         Self { paused: false, percent: 100 }
     }
+}
+
+/// One branch of a simulated run. Times are microseconds of the run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BranchSummary {
+    /// Its number. The original run has the number 1.
+    pub number: u32,
+    /// The time at which it left its parent.
+    pub from_micros: u64,
+    /// The time that it has reached.
+    pub until_micros: u64,
+    /// Its newest commands, in words.
+    pub commands: Vec<String>,
+    /// The next command that it repeats from its parent or from a shared address, with its time.
+    pub next: Option<(u64, String)>,
+    /// The leader and its term.
+    pub leader: Option<(MemberNo, u64)>,
+    /// Number of acknowledged writes.
+    pub acknowledged: u64,
+    /// Number of writes that failed, or whose outcome is unknown.
+    pub not_acknowledged: u64,
 }
 
 /// A message from the lab.
@@ -78,6 +99,25 @@ pub enum ServerFrame {
         /// The speed.
         pace: Pace,
     },
+    /// The branches of a simulated lab. If `current` has changed, the whole state follows.
+    Branches {
+        /// Number of the branch that runs.
+        current: u32,
+        /// All branches, oldest first.
+        all: Vec<BranchSummary>,
+    },
+    /// The answer to [`ClientFrame::Share`].
+    Address {
+        /// The moment at which the address opens, microseconds of the run.
+        at_micros: u64,
+        /// The part of the address after `#`.
+        fragment: String,
+    },
+    /// A problem that the page shows until the user closes it.
+    Notice {
+        /// Whole sentences.
+        text: String,
+    },
 }
 
 /// A message from a browser.
@@ -102,10 +142,21 @@ pub enum ClientFrame {
     /// Pauses the time at the next event that changes the picture. A lab with real processes
     /// ignores it.
     Step,
-    /// Returns to an earlier moment and continues from there. The whole state follows when this is
-    /// done. A lab with real processes ignores it.
+    /// Makes a branch at an earlier moment, and continues it. Only for a simulated lab.
     Branch {
         /// The moment, microseconds of the run.
+        at_micros: u64,
+    },
+    /// Continues another branch. Only for a simulated lab.
+    Switch {
+        /// [`BranchSummary::number`].
+        number: u32,
+    },
+    /// Removes the commands that the current branch would repeat. Only for a simulated lab.
+    SkipPlanned,
+    /// Requests the address that opens this run at a moment. Only for a simulated lab.
+    Share {
+        /// The moment, microseconds of the run. A time in the future means the present.
         at_micros: u64,
     },
 }

@@ -139,6 +139,8 @@ pub(crate) fn bind(name: &str) -> Result<PathBuf> {
                 .remove_producers_section(true)
                 // `boot.js` sets the path of the wasm.
                 .omit_default_module_path(true)
+                // `worker.js` restores a copy of the memory into a new instance.
+                .reset_state_function(name == "lab-worker")
                 .generate(&bound)
         })
         .map_err(|error| anyhow!("{error:#}"))

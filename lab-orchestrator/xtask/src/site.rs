@@ -42,9 +42,11 @@ pub(crate) fn build() -> Result<()> {
     let mut names = Vec::new();
     page::copy_all(&places::page(), &site, &mut names)?;
     page::copy_all(&page::bind("lab-worker")?, &site, &mut names)?;
-    let worker = places::root().join("lab-orchestrator/sim/worker/worker.js");
-    let script = fs::read(&worker).with_context(|| format!("read {}", worker.display()))?;
-    write_changed(&site.join("worker.js"), &script)?;
+    for name in ["worker.js", "copies.js"] {
+        let path = places::root().join("lab-orchestrator/sim/worker").join(name);
+        let script = fs::read(&path).with_context(|| format!("read {}", path.display()))?;
+        write_changed(&site.join(name), &script)?;
+    }
     mark_as_simulated(&site)?;
     let wasm = site.join("lab-worker_bg.wasm");
     page::compress(&wasm)?;

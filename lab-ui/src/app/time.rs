@@ -107,6 +107,22 @@ impl App {
         feed.send(&ClientFrame::Branch { at_micros });
     }
 
+    /// Opens or closes the panel that shares the run. Requests the address of the shown moment.
+    pub(super) fn show_share(&mut self, open: bool) -> bool {
+        (self.sharing, self.keys) = (open, false);
+        self.next_focus = Some(if open { "#close-share" } else { "#open-share" }.to_owned());
+        let mut store = self.store.borrow_mut();
+        store.address = None;
+        store.version += 1;
+        let at_micros = store.moment.as_ref().map_or(u64::MAX, |moment| moment.at_micros);
+        drop(store);
+        if let (true, Some(feed)) = (open, &self.feed) {
+            feed.send(&ClientFrame::Share { at_micros });
+        }
+        self.tick();
+        true
+    }
+
     /// Returns the action of a key that controls the time.
     pub(super) fn time_action(&self, key: &str) -> Option<Action> {
         let store = self.store.borrow();

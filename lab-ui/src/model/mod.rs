@@ -3,6 +3,7 @@
 //! The code uses no clock and no browser: the caller passes in the frames that arrived and the
 //! time. A replay uses the same code: the lab then sends recorded events.
 
+pub mod branches;
 pub mod clock;
 pub mod drill;
 pub mod flights;

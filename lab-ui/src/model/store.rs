@@ -3,6 +3,7 @@
 use lab_protocol::{Event, LinkCondition, MemberNo, Numbered};
 use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, Pace, Past, ServerFrame};
 
+use super::branches::{BranchList, KeptBranches};
 use super::{Clock, Flights, Moment, lens::Lens, step};
 
 /// Connection to the lab.
@@ -56,6 +57,12 @@ pub struct Store {
     old_tape: Option<(u64, LabState)>,
     /// A simulated lab is returning to the moment that is shown.
     pub branching: bool,
+    /// The branches of a simulated lab.
+    pub branches: KeptBranches,
+    /// The moment that the user shares, and the fragment of its address.
+    pub address: Option<(u64, String)>,
+    /// A problem that the page shows until the user closes it; empty if there is none.
+    pub notice: String,
     /// The speed of a simulated lab's time; `None` if the time cannot be changed.
     pub pace: Option<Pace>,
     /// Description of the newest events while the time stands still.
@@ -130,6 +137,18 @@ impl Store {
                     self.flights.set_speed(percent);
                     self.newest_step.clear();
                 }
+                Reaction::Nothing
+            }
+            ServerFrame::Branches { current, all } => {
+                self.branching |= self.branches.update(BranchList { current, all }, &mut self.past);
+                Reaction::Nothing
+            }
+            ServerFrame::Address { at_micros, fragment } => {
+                self.address = Some((at_micros, fragment));
+                Reaction::Nothing
+            }
+            ServerFrame::Notice { text } => {
+                self.notice = text;
                 Reaction::Nothing
             }
             ServerFrame::Answer { refused, .. } => {

@@ -12,7 +12,7 @@ use lab_state::{
 use node_protocol::{Role, Status};
 
 use super::{
-    Connection, Store, drill::DrillSummary, headline::Writes, quorum::Quorum,
+    Connection, Store, branches::BranchList, drill::DrillSummary, headline::Writes, quorum::Quorum,
     recovery::RecoverySummary, step::StepSummary, typing, wording,
 };
 
@@ -28,6 +28,12 @@ pub struct Summary {
     pub moment_micros: Option<u64>,
     /// A simulated lab is returning to this moment.
     pub branching: bool,
+    /// The branches of a simulated lab.
+    pub branches: BranchList,
+    /// The moment that the user shares, and the fragment of its address.
+    pub address: Option<(u64, String)>,
+    /// A problem to show above the picture; empty if there is none.
+    pub notice: String,
     /// The speed of a simulated lab's time.
     pub pace: Option<Pace>,
     /// Description of the newest events while the time stands still.
@@ -195,6 +201,9 @@ impl Summary {
             may_command: store.may_command,
             moment_micros: store.moment.as_ref().map(|moment| moment.at_micros),
             branching: store.branching,
+            branches: store.branches.list.clone(),
+            address: store.address.clone(),
+            notice: store.notice.clone(),
             pace: store.pace,
             newest_step: store.newest_step.clone(),
             has_state: true,

@@ -4,6 +4,7 @@
 //! change. It emits an [`Action`] when the user does something. Its only own state is the user's
 //! unfinished input.
 
+pub mod branches;
 pub mod break_panel;
 pub mod clients;
 pub mod drill;
@@ -15,6 +16,7 @@ pub mod links;
 pub mod marks;
 pub mod recovery;
 pub mod right;
+pub mod share;
 pub mod stage;
 pub mod states;
 pub mod step;
@@ -25,7 +27,7 @@ mod tests;
 pub mod top;
 
 use lab_protocol::{Command, Link, MemberNo};
-use lab_state::{Pace, Standing};
+use lab_state::{ClientFrame, Pace, Standing};
 use node_protocol::Role;
 
 use crate::model::summary::{Condition, MemberSummary};
@@ -69,6 +71,12 @@ pub enum Action {
     StepTime,
     /// Let the simulated lab return to the shown moment and go on from there.
     Branch,
+    /// Send a frame that switches to another branch, or edits the current one.
+    ChangeBranch(ClientFrame),
+    /// Open or close the panel that shares the run.
+    ShowShare(bool),
+    /// Close the notice above the picture.
+    CloseNotice,
     /// Open or close the list of keys.
     ShowKeys(bool),
     /// Set the length of the tape, seconds.
@@ -94,6 +102,7 @@ impl Action {
                 | Self::SetPace(_)
                 | Self::StepTime
                 | Self::Branch
+                | Self::ChangeBranch(_)
         )
     }
 }

@@ -77,6 +77,11 @@ pub fn Stage(props: &StageProps) -> Html {
                 <p class="banner" role="status"><b>{"No connection to the lab."}</b>
                     {" This is the last received state. The page tries again by itself; if the lab was stopped, start it with cargo lab."}</p>
             }
+            if !summary.notice.is_empty() {
+                <p class="banner notice" id="notice" role="alert">{summary.notice.clone()}
+                    <button type="button" class="button"
+                        onclick={on_action.reform(|_: MouseEvent| Action::CloseNotice)}>{"Close"}</button></p>
+            }
             if !summary.recovery.is_empty() {
                 {render_view_switch(*recovering, on_action)}
             }
@@ -141,7 +146,7 @@ fn render_past(summary: &Summary, at_micros: u64, on_action: &Callback<Action>) 
                 <button type="button" class="button strong" onclick={back}>{"Back to now"}</button>
                 if summary.pace.is_some() {
                     <button type="button" class="button" id="branch" onclick={branch} aria-keyshortcuts="G"
-                        title="The lab returns to this moment. What happened later is dropped.">{"Go on from here"}</button>
+                        title="Makes a branch at this moment. The present run is kept.">{"Go on from here"}</button>
                 }
             }
         </p>

@@ -119,6 +119,8 @@ pub fn Top(props: &TopProps) -> Html {
                 id="open-terminal" aria-keyshortcuts="/" aria-pressed={terminal.to_string()}>{"Terminal"}</button>
             <button class="button keys-button" type="button" onclick={toggle_keys} id="open-keys"
                 aria-keyshortcuts="?" aria-expanded={keys.to_string()}>{"Keys"}</button>
+            <button class="button" type="button" id="open-share"
+                onclick={on_action.reform(|_: MouseEvent| Action::ShowShare(true))}>{"Share"}</button>
             <a class="button book" href="book/" target="_blank">{"Book"}</a>
             <button class="button" type="button" onclick={toggle_theme}
                 aria-label={format!("{other_theme} theme")}>{other_theme}</button>

@@ -121,7 +121,7 @@ impl MemberParts {
             election_ticks: settings.election_ticks,
             heartbeat_ticks: settings.heartbeat_ticks,
             pre_vote: settings.pre_vote,
-            check_quorum: true,
+            check_quorum: settings.check_quorum,
             message_bytes: settings.message_bytes,
             seed: settings.seed ^ boot,
         };

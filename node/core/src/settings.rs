@@ -19,6 +19,9 @@ pub struct MemberSettings {
     pub heartbeat_ticks: u32,
     /// Whether a candidate first asks if it could win (Raft thesis §9.6).
     pub pre_vote: bool,
+    /// Whether a leader steps down when it does not hear from a quorum (Raft thesis §6.2). Always
+    /// on in `raft-node`, as in etcd.
+    pub check_quorum: bool,
     /// Maximum size of the entries in one message to a peer, in bytes.
     pub message_bytes: u64,
     /// Entries applied before the log is compacted (`--snapshot-count`).
@@ -69,6 +72,7 @@ impl Default for MemberSettings {
             election_ticks: 100,
             heartbeat_ticks: 10,
             pre_vote: true,
+            check_quorum: true,
             message_bytes: MESSAGE_BYTES,
             snapshot_count: 100_000,
             catchup_entries: 5_000,

@@ -15,6 +15,7 @@
 
 mod client_links;
 mod clients;
+mod compaction;
 mod effects;
 mod faults;
 
@@ -51,6 +52,10 @@ pub struct LabSettings {
     pub hold_back: BTreeSet<MemberNo>,
     /// Whether a candidate first asks if it could win.
     pub pre_vote: bool,
+    /// Whether a leader steps down when it does not hear from a quorum.
+    pub check_quorum: bool,
+    /// Number of old revisions that automatic compaction keeps; `None` switches it off.
+    pub kept_revisions: Option<i64>,
     /// Entries applied before the log is compacted.
     pub snapshot_count: u64,
     /// Entries that a compaction keeps.
@@ -64,7 +69,12 @@ pub struct LabSettings {
 impl Default for LabSettings {
     fn default() -> Self {
         let MemberSettings {
-            pre_vote, snapshot_count, catchup_entries, strict_reconfig_check, ..
+            pre_vote,
+            check_quorum,
+            snapshot_count,
+            catchup_entries,
+            strict_reconfig_check,
+            ..
         } = MemberSettings::default();
         Self {
             seed: 1,
@@ -73,6 +83,8 @@ impl Default for LabSettings {
             heartbeat_millis: 100,
             hold_back: BTreeSet::new(),
             pre_vote,
+            check_quorum,
+            kept_revisions: None,
             snapshot_count,
             catchup_entries,
             strict_reconfig_check,
@@ -116,6 +128,8 @@ struct Pending {
 
 /// The purpose of a request to a member.
 enum Purpose {
+    /// An automatic compaction. If it fails, the next one removes the same revisions.
+    Compaction,
     /// An operation of a client.
     Operation(OpId),
     /// A change of the members.
@@ -126,6 +140,8 @@ enum Purpose {
 
 /// What happens when a timer ends.
 enum Timer {
+    /// The next automatic compaction starts. The value is the request of the previous one.
+    Compact(Option<RequestId>),
     /// The next operation of the workload starts.
     Workload { workload: u32 },
     /// The client of an operation stops waiting.
@@ -196,6 +212,7 @@ impl SimulatedLab {
         let first: Vec<_> = members.map(MemberNo).filter(starts).map(index_of).collect();
         self.world.begin(usize::from(self.settings.members), first)?;
         self.collect_events();
+        self.compact(None);
         Ok(())
     }
 
@@ -318,7 +335,7 @@ impl SimulatedLab {
                     Some(Purpose::ReadBack(id, member)) => {
                         self.read_back_result(id, member, result)
                     }
-                    None => {}
+                    Some(Purpose::Compaction) | None => {}
                 }
             }
             for member in ended {
@@ -327,6 +344,7 @@ impl SimulatedLab {
             }
             for timer in timers {
                 match self.timers.remove(&timer) {
+                    Some(Timer::Compact(previous)) => self.compact(previous),
                     Some(Timer::Workload { workload }) => self.start_operation(workload),
                     Some(Timer::Deadline(op)) => self.end_at_deadline(op),
                     Some(Timer::Retry(op)) => self.send_operation(op),
@@ -414,6 +432,7 @@ fn new_world(settings: &LabSettings) -> World {
             tick_micros,
             election_ticks: election_ticks.max(20),
             pre_vote: settings.pre_vote,
+            check_quorum: settings.check_quorum,
             snapshot_count: settings.snapshot_count,
             catchup_entries: settings.catchup_entries,
             strict_reconfig_check: settings.strict_reconfig_check,

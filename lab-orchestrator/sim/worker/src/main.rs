@@ -1,40 +1,80 @@
 //! The simulated lab in a Web Worker. `worker.js` passes frames between it and the page, and lets
 //! its time pass.
+//!
+//! `copies.js` saves and restores the whole memory of this module. So the lab is a global value,
+//! and no function keeps a JavaScript object.
 
-use lab_sim::{FramedLab, LabSettings};
+use std::cell::RefCell;
+
+use lab_sim::FramedLab;
 use wasm_bindgen::prelude::wasm_bindgen;
 
-/// A simulated lab that speaks the frames of the lab's websocket.
+thread_local! {
+    static LAB: RefCell<Option<FramedLab>> = const { RefCell::new(None) };
+}
+
+fn with_lab<T>(work: impl FnOnce(&mut FramedLab) -> T) -> T {
+    LAB.with_borrow_mut(|lab| work(lab.as_mut().expect("`start` is called first")))
+}
+
+/// Starts the lab: [`FramedLab::open`].
 #[wasm_bindgen]
-#[derive(Debug)]
-pub struct Lab(FramedLab);
+pub fn start(fragment: &str, seed: u32) {
+    LAB.set(Some(FramedLab::open(fragment, seed.into())));
+}
 
+/// Handles a frame of the page.
 #[wasm_bindgen]
-impl Lab {
-    /// Starts a lab with three members and the usual workload.
-    ///
-    /// # Errors
-    /// A member cannot start.
-    #[wasm_bindgen(constructor)]
-    pub fn new(seed: u32) -> Result<Self, String> {
-        let settings = LabSettings { seed: seed.into(), ..LabSettings::default() };
-        FramedLab::start(settings).map(Self)
-    }
+pub fn receive(frame: &[u8]) {
+    with_lab(|lab| lab.receive(frame));
+}
 
-    /// Handles a frame of the page.
-    pub fn receive(&mut self, frame: &[u8]) {
-        self.0.receive(frame);
-    }
+/// Lets this many microseconds of real time pass.
+#[wasm_bindgen]
+pub fn run_for(micros: u32) {
+    with_lab(|lab| lab.run_for(micros.into()));
+}
 
-    /// Lets this many microseconds of real time pass.
-    pub fn run_for(&mut self, micros: u32) {
-        self.0.run_for(micros.into());
-    }
+/// Takes the next frame for the page.
+#[wasm_bindgen]
+pub fn next_frame() -> Option<Vec<u8>> {
+    with_lab(FramedLab::next_frame)
+}
 
-    /// Takes the next frame for the page.
-    pub fn next_frame(&mut self) -> Option<Vec<u8>> {
-        self.0.next_frame()
-    }
+/// Pauses the lab, and shows the reason on the page.
+#[wasm_bindgen]
+pub fn halt(why: &str) {
+    with_lab(|lab| lab.halt(why));
+}
+
+/// See [`FramedLab::is_seeking`].
+#[wasm_bindgen]
+pub fn is_seeking() -> bool {
+    with_lab(|lab| lab.is_seeking())
+}
+
+/// See [`FramedLab::position`].
+#[wasm_bindgen]
+pub fn position() -> Vec<u8> {
+    with_lab(|lab| lab.position())
+}
+
+/// See [`FramedLab::micros_to_seek`]. Infinite if the position does not lead to the target.
+#[wasm_bindgen]
+pub fn micros_to_seek(position: &[u8]) -> f64 {
+    with_lab(|lab| lab.micros_to_seek(position)).map_or(f64::INFINITY, |micros| micros as f64)
+}
+
+/// See [`FramedLab::controls`].
+#[wasm_bindgen]
+pub fn controls() -> Vec<u8> {
+    with_lab(|lab| lab.controls())
+}
+
+/// See [`FramedLab::set_controls`].
+#[wasm_bindgen]
+pub fn set_controls(controls: &[u8]) {
+    with_lab(|lab| lab.set_controls(controls));
 }
 
 fn main() {}
