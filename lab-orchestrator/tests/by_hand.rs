@@ -1,6 +1,6 @@
 //! Tests members that are started by hand from a shell, with real processes: the lab adopts them,
-//! watches them, signals them and ends them like its own members. It does not adopt processes that
-//! do not fit.
+//! watches them, signals them and ends them like its own members. It does not adopt a process that
+//! has the wrong name or data directory, or that bypasses the lab's links.
 
 mod node;
 
@@ -110,7 +110,8 @@ async fn the_lab_controls_a_member_that_was_started_by_hand() {
     let ended = |asked, ended| Process::Down { ended, asked, wiped: false };
     wait_until(&lab, "m2 down", |state| *process(state, M2) == ended(false, Ended::Unseen)).await;
 
-    // Faults work on it as on other members. The command line is that of the guide.
+    // Faults work on an adopted member too. This time the flags are written out, and `$M2_SEAT`
+    // adds those that the lab needs (see `book/src/running-the-lab.md`).
     let line = "cd \"$RAFTLAB_DESK\"; exec \"$NODE\" --name m2 --listen-client-urls \"$M2_CLIENT\" \
                 --advertise-client-urls \"$M2_CLIENT\" --listen-peer-urls \"$M2_LISTEN\" \
                 --initial-advertise-peer-urls \"$M2_PEER\" $M2_SEAT";
@@ -169,10 +170,10 @@ async fn processes_that_do_not_fit_are_not_adopted() {
         node().display()
     );
     let rows = [
-        // This row must be first. The next row starts a copy of the data directory, and the copy
-        // can cast a vote that the original does not know.
+        // This row must be first, because it uses m3's original data directory. The next row runs
+        // m3 on a copy. If m3 votes there, the original directory lacks that vote.
         (without_links.as_str(), "does not dial its peers by the lab's proxy"),
-        // It needs a copy of the data, because m3 has already run with its data directory.
+        // Copy the data: m3 is already bootstrapped, so it cannot start with an empty directory.
         (
             "cp -r \"$RAFTLAB_DESK/m3.etcd\" ELSEWHERE; \
              eval \"exec $M3_START\" --data-dir ELSEWHERE",

@@ -18,11 +18,11 @@
 //!
 //! Each command is one line. The response is also one line: `ok`, or `error: ` and the reason. An
 //! invalid command changes nothing. A program can add its own commands with [`Controls::extend`],
-//! as the training program does.
+//! as `raft-node-training` does.
 //!
 //! Some faults must be active before the lab can connect to the socket. For these, the lab writes
-//! the commands to a file before it starts the member. The file has the path of the socket and the
-//! suffix `.start`. The member deletes this file and executes the commands before anything else.
+//! the commands to a file before it starts the member. The file's path is the socket's path with
+//! `.start` appended. The member deletes this file and executes the commands before anything else.
 //!
 //! Only a member started with `--lab-control SOCKET` has this socket. The mode of the socket is
 //! 0600, so only its owner can use it.

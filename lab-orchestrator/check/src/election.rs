@@ -4,9 +4,10 @@
 //! same term. It must say *unknown* if no member reported that it leads.
 //!
 //! `no_term_change` may say *invalid* if a member reports that it was elected after the first
-//! fault, in a higher term than the leader at the time of the fault. It must say *unknown* if there
-//! was no fault, if there was no leader at the time of the fault, or if the time of the later
-//! election is not known because only a status shows it.
+//! fault, in a higher term than the leader at the time of the fault. It must say *unknown* if:
+//! - there was no fault;
+//! - there was no leader at the time of the fault; or
+//! - the new leader is known only from a status, which does not say when it was elected.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +92,7 @@ impl NoTermChange {
         let Some(fault) = self.cluster.first_fault() else {
             return Ok(Finding::unknown("no fault happened in this run"));
         };
-        // The report of an election can arrive after a fault that happened later.
+        // Compare times, not journal order: an election before the fault can be reported after it.
         let (before, after): (Vec<_>, Vec<_>) = self
             .cluster
             .elections()

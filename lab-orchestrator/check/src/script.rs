@@ -267,8 +267,8 @@ impl Script {
     }
 }
 
-/// Adds a status with the member's role, term and log. `runs` has the first index and the term of
-/// each run. The last tuple has the last, the committed and the applied index.
+/// Adds a status with the member's role, term and log. `runs` has one pair (first index, term) for
+/// each term in the log. `last`, `commit` and `applied` are log indexes.
 pub(crate) fn log_status(
     script: Script,
     member: u8,
@@ -291,7 +291,8 @@ pub(crate) fn log_status(
     script.status(member, status)
 }
 
-/// The member reports its identity and that it follows this leader in this term, or leads itself.
+/// Adds two events for `member`: its identity, and a status in which `leader` leads in `term`.
+/// `member` is a follower unless it is `leader`.
 pub(crate) fn follows(script: Script, member: u8, leader: u8, term: u64) -> Script {
     let id = |member: u8| MemberId(u64::from(member));
     let role = if member == leader { Role::Leader } else { Role::Follower };

@@ -10,13 +10,14 @@ use super::samples::{Figures, Samples};
 /// Number of syncs in each measurement.
 const SYNCS: usize = 60;
 
-/// Size of each append, bytes: about the size of a small write's log entry.
+/// Bytes written before each sync: about the size of a small put's log entry.
 const SYNC_BYTES: usize = 512;
 
 /// Unit of processor time that Linux reports to programs (USER_HZ is 100).
 const MILLIS_PER_TICK: u64 = 10;
 
-/// Measures how long the disk takes to make a small append durable. No durable write can be faster.
+/// Measures how long a small write to a preallocated file takes, including its sync. No durable
+/// write can be faster.
 pub(super) fn fsync_figures(dir: &Path) -> io::Result<Figures> {
     let mut file = File::create(dir.join("fsync-probe"))?;
     // The file gets its full size before the measurement, so each sync writes only data.

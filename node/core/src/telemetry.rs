@@ -67,7 +67,8 @@ struct Ring {
     events: VecDeque<Traced>,
     /// Number of the next event; the first is 1.
     next_seq: u64,
-    /// Number of the first event that no reader has received; used while there is no reader.
+    /// Number of the first event that the last closed subscription did not read. A new subscription
+    /// starts here if there is no other.
     first_unread: u64,
 }
 
@@ -141,7 +142,7 @@ impl Telemetry {
     }
 
     /// Creates a subscription. If there is no other subscription, the new one first gets the stored
-    /// events that no earlier subscription has received.
+    /// events that the last closed subscription did not read.
     pub fn subscribe(&self) -> Subscription {
         let ring = self.shared.ring.lock();
         let others = self.shared.subscriptions.fetch_add(1, Ordering::Relaxed);
@@ -194,8 +195,8 @@ impl Subscription {
         self.shared.status.subscribe()
     }
 
-    /// Completes after the next event. Register it ([`Notified::enable`]) before calling
-    /// [`next`](Self::next), so that no event is missed.
+    /// Returns a future that completes after the next event. Call [`OwnedNotified::enable`] on it
+    /// before calling [`next`](Self::next), so that no event is missed.
     pub fn traced(&self) -> OwnedNotified {
         self.shared.traced.clone().notified_owned()
     }

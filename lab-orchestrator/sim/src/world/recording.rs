@@ -1,6 +1,6 @@
-//! Events that are in the journal only if this run (*lifetime*) is recorded for the lab's page: the
-//! faults as commands of the lab or as notes, the messages, paused processes, and the state of
-//! telemetry connections.
+//! Adds the events that only the lab's page needs: faults (shown as lab commands or as notes),
+//! messages, paused processes, and the state of telemetry connections. They are added to the
+//! journal only if the simulated run (a *lifetime*) is recorded.
 //!
 //! Nothing here uses random numbers or schedules events, so a lifetime is the same with and without
 //! a recording.
@@ -18,7 +18,8 @@ use super::{World, member_no};
 use crate::plan::Action;
 
 impl World {
-    /// Records the message in `self.bytes`. It is sent at `leaves`. Returns its number.
+    /// Records the sending of the message that `self.bytes` contains. `leaves` is the send time in
+    /// microseconds. Returns the message's number, or 0 without a recording.
     pub(super) fn record_message(
         &mut self,
         (from, to): (usize, usize),
@@ -103,7 +104,7 @@ impl World {
                 self.record_process(member_index, Process::Paused { pid: 0 });
                 self.record_telemetry(member_index, TelemetryState::Quiet);
             }
-            // The member was paused before, otherwise the action would have no command.
+            // `Resume` has a command only if the member was paused.
             Action::Resume(member_index) if !commands.is_empty() => {
                 self.record_process(member_index, Process::Up { pid: 0 });
                 self.record_telemetry(member_index, TelemetryState::Live);

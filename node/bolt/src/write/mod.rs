@@ -61,8 +61,8 @@ pub enum WriteError {
     /// A pair came before the first bucket.
     #[error("the key {} comes before the first bucket", Escaped(.0))]
     NoBucket(Vec<u8>),
-    /// The pairs of the second pass need other pages than those of the first. Both passes must read
-    /// the same state.
+    /// The second pass produced a different page layout than the first. `fill` must provide the
+    /// same key-value pairs in both passes.
     #[error("the second pass differs from the first ({planned} pages) at page {page}")]
     Changed {
         /// Number of pages in the first pass.

@@ -11,7 +11,7 @@ use crate::client::{Client, Timeout, lease_client};
 /// Pause after a failed renewal.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Minimum time limit for asking a member about a lease that should have expired.
+/// A renewal gets at least this much time, even if the time to live has already passed.
 const LAST_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// Renews one lease.
@@ -62,8 +62,8 @@ impl<'a> LeaseKeeper<'a> {
     /// If no member answers, retries until the time to live is over, and then also returns `None`.
     pub(crate) async fn next(&mut self) -> Option<pb::LeaseKeepAliveResponse> {
         sleep_until(self.renewed_at + self.ttl / 3).await;
-        // Earlier requests can have waited for a leader longer than the time to live. The lease can
-        // still exist, because a new leader extends it. So ask at least once.
+        // The time to live may already be over here, if the last grant or renewal waited long for a
+        // leader. The lease may still exist, because a new leader extends it. So try at least once.
         let expires_at = (self.renewed_at + self.ttl).max(Instant::now() + LAST_ATTEMPT);
         loop {
             match timeout_at(expires_at, self.renew()).await {

@@ -19,7 +19,8 @@ impl Story {
                 | Event::FaultEnded { fault: Fault::FrozenClock { .. } }
                 | Event::MessageReleased { .. }
         );
-        // The line of the step mode already reports the clocks and the released messages.
+        // A `StepMode` command has a line of its own, which already says that the clocks stop or
+        // run and that held messages are delivered.
         if step_mode.is_some() && is_step_mode_event {
             return;
         }
@@ -142,7 +143,7 @@ pub fn sides(members: &[MemberNo], cuts: &[Link]) -> Option<Vec<BTreeSet<MemberN
             sides.push(side);
         }
     }
-    // If the sum is higher, a member is in several groups.
+    // The groups must not overlap, so their sizes must add up to the number of members.
     let sum: usize = sides.iter().map(BTreeSet::len).sum();
     (sum == members.len()).then_some(sides)
 }

@@ -179,8 +179,8 @@ impl Schedule<'_> {
     /// Saves one member's state and tests it. `revision` is the member's revision from the status
     /// call.
     ///
-    /// The error `Untested` means that no file was saved. If a file was saved but could not be
-    /// tested, this returns its name, and the period contains the error.
+    /// If no file could be saved, returns `Err(Untested)`. If the file was saved but its test
+    /// restore could not run, returns `Ok` and adds the error to `period`.
     async fn save_from(
         &mut self,
         endpoint: &str,
@@ -235,7 +235,7 @@ impl Schedule<'_> {
         Ok(name)
     }
 
-    /// Tests the kept backup whose last test is the oldest.
+    /// Tests the least recently tested of the kept backups.
     async fn test_older(
         &mut self,
         new: Option<BackupName>,
