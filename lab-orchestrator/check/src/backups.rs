@@ -1,10 +1,15 @@
 //! Checks that after a total loss the cluster is restored from the newest verified backup.
 //!
-//! `backups_bound_loss` may say *invalid* if all disks were lost while there was no verified
-//! backup, if the lab announced another data loss than the newest verified backup shows, or if the
-//! restored cluster began with another revision than this backup has. It says *unknown* if there
-//! was no total loss, or no restore after the loss. It also says *unknown* if too few backups were
-//! verified, or if none was found damaged.
+//! `backups_bound_loss` may say *invalid* if:
+//! - all disks were lost while there was no verified backup;
+//! - the lab announced a data loss that does not match the newest verified backup; or
+//! - the restored cluster did not begin at the revision of this backup.
+//!
+//! It says *unknown* if:
+//! - there was no total loss;
+//! - there was no restore after the loss;
+//! - too few backups were verified; or
+//! - none was found damaged.
 
 use std::collections::BTreeMap;
 

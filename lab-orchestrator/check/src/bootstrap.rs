@@ -1,10 +1,14 @@
 //! Measures the two ways out of a failed bootstrap: to repair the cluster, and to start again from
 //! nothing.
 //!
-//! `bootstrap_measured` may say *invalid* if a step ended although the members had not agreed on a
-//! leader after the last command of the step, or if the new cluster has the token of the old one.
-//! It says *unknown* if the run did not reach the end of both steps, or if the bootstrap had not
-//! failed.
+//! `bootstrap_measured` may say *invalid* if:
+//! - a step ended although the members had not agreed on a leader after the last command of the
+//!   step; or
+//! - the new cluster has the token of the old one.
+//!
+//! It says *unknown* if:
+//! - the run did not reach the end of both steps; or
+//! - the bootstrap had not failed.
 
 use lab_protocol::{CheckResult, Event, Numbered, Process};
 use lab_state::LabState;

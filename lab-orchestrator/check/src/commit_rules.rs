@@ -5,9 +5,12 @@
 //! and a leader of a later term reports another entry at that index, or a log that ends before it.
 //! It says *unknown* if no leader was seen after an entry was committed in an earlier term.
 //!
-//! `state_machine_safety` may say *invalid* if two members of one cluster report that they applied
-//! entries of different terms at one index, or if a member applied more than it knew to be
-//! committed. It says *unknown* if no index was reported twice.
+//! `state_machine_safety` may say *invalid* if:
+//! - two members of one cluster report that they applied entries of different terms at one index;
+//!   or
+//! - a member applied more than it knew to be committed.
+//!
+//! It says *unknown* if no index was reported twice.
 //!
 //! Both checks use only status reports, which contain the terms of the member's log together with
 //! its commit and applied index. They do not see a leader that reported no status in its term.

@@ -1,20 +1,30 @@
 //! Checks for the end of a run: all acknowledged writes exist, all members have the same data, and
 //! after the faults all members follow one leader.
 //!
-//! `acked_not_lost` may say *invalid* if the read-back of a member contradicts an acknowledged put:
-//! the key has another value at the same revision, or it has an older revision, or it is missing
-//! although no delete, lease or other client can have deleted it. It says *unknown* if the lab's
-//! watch did not receive a revision that may have deleted the key, if too few puts were
-//! acknowledged, or if a member was not read back after the last acknowledged write.
+//! `acked_not_lost` may say *invalid* when the read-back of a member contradicts an acknowledged
+//! put. This is the case if:
+//! - the key has a different value at the same revision;
+//! - the key has an older revision; or
+//! - the key is missing although no delete, lease or other client could have deleted it.
 //!
-//! `members_equal` may say *invalid* if two members of one cluster have different keys at the same
-//! revision, or different hashes in one round of read-backs, or if the members belong to several
-//! clusters. It says *unknown* if a member was not read back at the revision of the others.
+//! It says *unknown* if:
+//! - the lab's watch did not receive a revision that may have deleted the key;
+//! - too few puts were acknowledged; or
+//! - a member was not read back after the last acknowledged write.
+//!
+//! `members_equal` may say *invalid* if:
+//! - two members of one cluster have different keys at the same revision;
+//! - they have different hashes in one round of read-backs; or
+//! - the members belong to several clusters.
+//!
+//! It says *unknown* if a member was not read back at the revision of the others.
 //!
 //! `converged` may say *invalid* if the members had not converged when they were read back after
 //! healing: they did not all follow one leader and have its whole log. Before the read-back, the
-//! lab waits for convergence. It says *unknown* if nothing was healed, if the run ended before the
-//! read-back, or if reports were lost.
+//! lab waits for convergence. It says *unknown* if:
+//! - nothing was healed;
+//! - the run ended before the read-back; or
+//! - reports were lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,8 +2,9 @@
 //! outcome.
 //!
 //! Both checks judge puts that were sent after a leader's process had ended and before the next
-//! leader was elected. They say *unknown* without such puts, or if only a status shows the
-//! election, because then its time is not known.
+//! leader was elected. They say *unknown* if:
+//! - there are no such puts; or
+//! - only a status shows the election, because then its time is not known.
 //!
 //! `write_in_election_completes` may say *invalid* in two cases:
 //!
@@ -12,8 +13,9 @@
 //!    election to the end of the put, the put's member and a leader with a majority worked.
 //!
 //! `short_deadline_ends_unknown` judges puts whose deadline was before the election. It may say
-//! *invalid* if such a put was acknowledged before the election, or if a member that worked
-//! answered that the put failed.
+//! *invalid* if:
+//! - such a put was acknowledged before the election; or
+//! - a member that worked answered that the put failed.
 
 use std::collections::HashMap;
 

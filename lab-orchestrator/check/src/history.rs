@@ -97,7 +97,7 @@ impl Operation {
         }
     }
 
-    /// Returns whether the operation can have taken effect.
+    /// Returns whether the operation may have taken effect.
     pub(crate) fn may_have_happened(&self) -> bool {
         !matches!(self.returned, Some((_, Outcome::Fail { .. })))
     }

@@ -5,9 +5,9 @@
 //! run:
 //!
 //! 1. An answer says that the lease is gone, but its TTL has not passed since the grant was
-//!    requested. No revoke can have taken effect.
+//!    requested. No revoke could have taken effect.
 //! 2. An answer says that the lease is gone, but the remaining time that an earlier answer stated
-//!    has not passed. Again, no revoke can have taken effect.
+//!    has not passed. Again, no revoke could have taken effect.
 //! 3. An answer says that the lease exists, though a revoke was acknowledged before the request.
 //!
 //! `lease_extended` may say *invalid* if a leader was elected well after the grant, and reports

@@ -6,9 +6,12 @@
 //! - A read has an element twice, or an element that was never appended.
 //! - Two values of a list have their elements in different orders, or a list got shorter.
 //!
-//! It says *unknown* if too few acknowledged elements had to be in a read, or if the run had
-//! several clusters. It also says *unknown* instead of *invalid* if the lab's watch did not receive
-//! a revision that another client may have made.
+//! It says *unknown* if:
+//! - too few acknowledged elements had to be in a read; or
+//! - the run had several clusters.
+//!
+//! It also says *unknown* instead of *invalid* if the lab's watch did not receive a revision that
+//! another client may have made.
 
 use std::collections::{BTreeMap, BTreeSet};
 

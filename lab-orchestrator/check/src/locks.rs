@@ -15,8 +15,11 @@
 //! 3. A guarded write without other conditions was refused, although its answer shows that the
 //!    client held the lock.
 //!
-//! It says *unknown* if there are too few guarded writes, or if the run had several clusters. It
-//! also says *unknown* instead of *invalid* if the lab's watch did not receive a revision that
+//! It says *unknown* if:
+//! - there are too few guarded writes; or
+//! - the run had several clusters.
+//!
+//! It also says *unknown* instead of *invalid* if the lab's watch did not receive a revision that
 //! another client may have made.
 
 use std::collections::BTreeMap;

@@ -1,14 +1,18 @@
 //! Raft's guarantees for logs: leaders only append, and logs match (Raft paper figure 3).
 //!
-//! `leader_append_only` may say *invalid* if a leader reports that it replaced an entry or wrote an
-//! index again. It may also say *invalid* if a leader reports two statuses in one term, and the
-//! later one shows another entry at an index, or a shorter log. It says *unknown* if no leader was
-//! seen to append.
+//! `leader_append_only` may say *invalid* if:
+//! - a leader reports that it replaced an entry or wrote an index again; or
+//! - a leader reports two statuses in one term, and the later one shows another entry at an index,
+//!   or a shorter log.
 //!
-//! `log_matching` may say *invalid* if two members of one cluster report an entry with the same
-//! index and term, but with different fingerprints or after entries of different terms, or if a log
-//! has an entry of a lower term after one of a higher term. It says *unknown* if no two members
-//! reported the same entry.
+//! It says *unknown* if no leader was seen to append.
+//!
+//! `log_matching` may say *invalid* if:
+//! - two members of one cluster report an entry with the same index and term, but with different
+//!   fingerprints or after entries of different terms; or
+//! - a log has an entry of a lower term after one of a higher term.
+//!
+//! It says *unknown* if no two members reported the same entry.
 
 use std::collections::BTreeMap;
 

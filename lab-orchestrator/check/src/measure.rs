@@ -1,8 +1,11 @@
 //! Measures the answers to a lesson's questions from the journal of the run, and grades the
 //! reader's predictions.
 //!
-//! A question has no answer if the run did not reach its steps, or if the check that measures it
-//! says *unknown*. Then the reader's prediction is not graded.
+//! A question has no answer if:
+//! - the run did not reach its steps; or
+//! - the check that measures it says *unknown*.
+//!
+//! Then the reader's prediction is not graded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,17 +1,26 @@
 //! Membership changes: the final voters, the fault tolerance on the way, and leadership transfers
 //! before a leader stops.
 //!
-//! - `voters`: *invalid* if the last reported configuration has another number of voters than
-//!   expected or an unwanted voter, or if a voter does not run; *unknown* if no member reported the
-//!   voters, or if a running voter has reported nothing since its start.
-//! - `tolerance_kept`: *invalid* if too few voters worked after enough voters had worked; *unknown*
-//!   if there never were enough. A voter works if it runs, can reach the others and has reported
-//!   since its start.
-//! - `leadership_handed_over`: *invalid* if a leader's process ended or paused before another
-//!   member was elected; *unknown* if there was no leader, or only a status shows the next
-//!   election.
-//! - `restarted`: *invalid* if a voter has no process that started after the step; *unknown* if the
-//!   step was not reached.
+//! `voters` says:
+//! - *invalid* if:
+//!   - the last reported configuration has an unexpected number of voters or an unwanted voter; or
+//!   - a voter does not run.
+//! - *unknown* if:
+//!   - no member reported the voters; or
+//!   - a running voter has reported nothing since its start.
+//!
+//! `tolerance_kept` says:
+//! - *invalid* if too few voters worked after enough voters had worked.
+//! - *unknown* if there never were enough. A voter works if it runs, can reach the others and has
+//!   reported since its start.
+//!
+//! `leadership_handed_over` says:
+//! - *invalid* if a leader's process ended or paused before another member was elected.
+//! - *unknown* if there was no leader, or only a status shows the next election.
+//!
+//! `restarted` says:
+//! - *invalid* if a voter has no process that started after the step.
+//! - *unknown* if the step was not reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -189,7 +189,7 @@ impl ClusterChanges {
         self.first_not_received(next, last)
     }
 
-    /// The changes that no answer explains, without those that the lab's clients can have made: an
+    /// The changes that no answer explains, without those that the lab's clients may have made: an
     /// operation of unknown outcome, or the end of a lease that they attached to the key.
     pub(crate) fn by_others<'a>(
         &'a self,
@@ -222,7 +222,7 @@ impl ClusterChanges {
     }
 }
 
-/// The changes that operations of unknown outcome and leases of the lab's clients can have made.
+/// The changes that operations of unknown outcome and leases of the lab's clients may have made.
 struct OwnChanges<'a> {
     /// The number of writes of unknown outcome of each key and value.
     puts: HashMap<(&'a str, &'a str), usize>,

@@ -1,9 +1,13 @@
 //! A leader that is cut off from its quorum steps down, and its uncommitted entries are truncated.
 //!
-//! `minority_leader_leaves_office` may say *invalid* if cut links separated a leader from every
-//! majority, and this leader reported that it led after the allowed time, or that it stepped down
-//! too late. It says *unknown* if no leader was separated for long enough, and if the leader was
-//! paused, ended or had another fault in this time.
+//! `minority_leader_leaves_office` may say *invalid* about a leader that cut links separated from
+//! every majority, if:
+//! - it reported that it led after the allowed time; or
+//! - it reported that it stepped down too late.
+//!
+//! It says *unknown* if:
+//! - no leader was separated for long enough; or
+//! - the leader was paused, ended or had another fault in this time.
 //!
 //! `minority_tail_truncated` judges the entries that such a leader appended after the cut. It may
 //! say *invalid* in two cases:
@@ -13,8 +17,9 @@
 //! 2. After the leader could reach a majority again, it reported one of these entries as committed,
 //!    but the leader of that term or of a later one has another entry at the same index.
 //!
-//! It says *unknown* if no report shows what became of these entries, or if they can have been
-//! committed after all: Raft allows that if the leader is elected again.
+//! It says *unknown* if:
+//! - no report shows what became of these entries; or
+//! - they may have been committed after all: Raft allows that if the leader is elected again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,23 +1,40 @@
 //! The result of a recovery: lost writes, the identity of the cluster, and whether it serves again.
 //!
-//! - `lost_writes`: *invalid* if more acknowledged writes than allowed are newer than the snapshot
-//!   of a restore, or belong to a cluster that was given up; *unknown* if no write was
+//! `lost_writes` says:
+//! - *invalid* if more acknowledged writes than allowed are newer than the snapshot of a restore,
+//!   or belong to a cluster that was given up.
+//! - *unknown* if no write was acknowledged.
+//!
+//! `identity_changed` says:
+//! - *invalid* if:
+//!   - a running member belongs to the run's first cluster; or
+//!   - the running members belong to several clusters.
+//! - *unknown* if no running member reported its identity.
+//!
+//! `identity_kept` says:
+//! - *invalid* if a running member does not belong to the run's first cluster.
+//! - *unknown* if no running member reported its identity.
+//!
+//! `writes_resumed` says:
+//! - *invalid* if clients sent enough writes after the last loss of the quorum, and too few were
 //!   acknowledged.
-//! - `identity_changed`: *invalid* if a running member belongs to the run's first cluster, or if
-//!   the running members belong to several clusters; *unknown* if no running member reported its
-//!   identity.
-//! - `identity_kept`: *invalid* if a running member belongs to another cluster than the run's first
-//!   one; *unknown* if no running member reported its identity.
-//! - `writes_resumed`: *invalid* if clients sent enough writes after the last loss of the quorum,
-//!   and too few were acknowledged; *unknown* if nothing failed, if too few writes were sent, or if
-//!   too many have not ended.
-//! - `nobody_ended_by_itself`: *invalid* if a process exited or crashed without a command, and its
-//!   member was not removed; *unknown* if no process ran, if another program ended a process with a
-//!   signal, if it is not known how a process ended, or if the run ended before the other members
-//!   could report the removal of the member.
-//! - `watches_see`: *invalid* if the watches received too few events after a restore, although
-//!   clients wrote often enough to keys that had been watched before it; *unknown* if nothing was
-//!   restored, or too little was written.
+//! - *unknown* if:
+//!   - nothing failed;
+//!   - too few writes were sent; or
+//!   - too many have not ended.
+//!
+//! `nobody_ended_by_itself` says:
+//! - *invalid* if a process exited or crashed without a command, and its member was not removed.
+//! - *unknown* if:
+//!   - no process ran;
+//!   - another program ended a process with a signal;
+//!   - it is not known how a process ended; or
+//!   - the run ended before the other members could report the removal of the member.
+//!
+//! `watches_see` says:
+//! - *invalid* if the watches received too few events after a restore, although clients wrote often
+//!   enough to keys that had been watched before it.
+//! - *unknown* if nothing was restored, or too little was written.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,17 @@
 //! Sets: every acknowledged element is in every later read, and no read has an element that was
 //! never added.
 //!
-//! `set_complete` may say *invalid* if a read of a whole set lacks an element that was acknowledged
-//! before the read began, or has an element that no client had sent or whose put failed, or has an
-//! element with another value. It says *unknown* if too few acknowledged elements had to be in a
-//! read, or if the run had several clusters. It also says *unknown* instead of *invalid* if the
-//! lab's watch did not receive a revision that another client may have made.
+//! `set_complete` may say *invalid* if:
+//! - a read of a whole set lacks an element that was acknowledged before the read began;
+//! - it has an element that no client had sent or whose put failed; or
+//! - it has an element with a different value.
+//!
+//! It says *unknown* if:
+//! - too few acknowledged elements had to be in a read; or
+//! - the run had several clusters.
+//!
+//! It also says *unknown* instead of *invalid* if the lab's watch did not receive a revision that
+//! another client may have made.
 
 use std::collections::{BTreeMap, BTreeSet};
 

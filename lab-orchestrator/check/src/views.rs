@@ -109,7 +109,7 @@ impl KeyReads {
     }
 
     /// Changes of keys under a prefix that a client outside the lab may have made. A change does
-    /// not count if the lab's clients can have made it: with an operation of unknown outcome, or by
+    /// not count if the lab's clients may have made it: with an operation of unknown outcome, or by
     /// the end of a lease.
     pub(crate) fn changes_by_others(&self, prefix: &str) -> Vec<WatchEvent> {
         let seen = self.other_clients.all_changes();

@@ -28,7 +28,7 @@ type Value<'a> = &'a Edn<'a>;
 /// A set or list.
 #[derive(Default)]
 struct Object<'a> {
-    /// For each element, the operations that can have added it.
+    /// For each element, the operations that may have added it.
     added: BTreeMap<Value<'a>, Vec<usize>>,
     /// For each element, an operation that failed to add it.
     failed: BTreeMap<Value<'a>, usize>,
@@ -238,7 +238,7 @@ impl<'a> Object<'a> {
         Ok(versions)
     }
 
-    /// Checks that a read found no element twice, and only elements that an operation can have
+    /// Checks that a read found no element twice, and only elements that an operation may have
     /// added.
     fn check_elements(&self, read: &Read<'_>, all: &[Operation<'_>]) -> Result<(), Violation> {
         let reader = all[read.operation].describe();

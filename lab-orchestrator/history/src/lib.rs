@@ -1,4 +1,4 @@
-//! Judges a file with the history of a cluster's clients. Another tool can have written the file.
+//! Judges a file with the history of a cluster's clients. Another tool may have written the file.
 //!
 //! ```text
 //!  EDN: Jepsen, Porcupine ──► edn ─┐

@@ -196,7 +196,7 @@ impl Register<'_> {
         Finding::with_lines(Judgement::Invalid, because, lines)
     }
 
-    /// Returns the last operation before `until` that can have written this value.
+    /// Returns the last operation before `until` that may have written this value.
     fn writer(&self, value: Option<&str>, until: usize) -> Option<&Operation<'_>> {
         let can_write = |effect: &Effect| match effect {
             Effect::Write(new) | Effect::Cas(_, new) => new.as_deref() == value,

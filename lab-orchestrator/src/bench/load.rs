@@ -1,4 +1,6 @@
 //! The load: clients that send the next request as soon as the last was answered (a closed loop).
+//!
+//! Error texts complete the sentence "failed to …".
 
 use std::time::Duration;
 
@@ -51,7 +53,7 @@ pub(super) struct Load {
 pub(super) async fn measure(load: Load, endpoints: &[Uri]) -> Result<Figures> {
     let figures = observe(load, endpoints).await?;
     if figures.answers == 0 {
-        bail!("get a single answer; {} calls failed", figures.errors);
+        bail!("get any answer from the cluster: all {} calls failed", figures.errors);
     }
     Ok(figures)
 }

@@ -11,8 +11,8 @@
 //!
 //! The sizes and the limits for cores and disks are those of etcd's guide "Hardware
 //! recommendations". The limit for fsyncs in a small cluster is that of etcd's FAQ: 99 of 100 take
-//! at most 10 ms. The limits for memory are half of those in the guide, because this node does not
-//! keep values in memory.
+//! at most 10 ms. The limits for memory are half of those in etcd's hardware guide, because this
+//! node does not keep values in memory.
 
 use std::fmt;
 

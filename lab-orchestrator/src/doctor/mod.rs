@@ -83,7 +83,7 @@ pub fn doctor(args: &DoctorArgs) -> Result<ExitCode> {
     } else {
         format_report(&report, std::env::var_os("NO_COLOR").is_none())
     };
-    // Ignore an error: the reader of a pipe can have closed it.
+    // Ignore an error: the reader of a pipe may have closed it.
     out.write_all(text.as_bytes()).ok();
     Ok(if report.suits.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -212,7 +212,8 @@ impl LabDirectory {
 
     /// Reads the record; `None` in a new directory.
     ///
-    /// Errors: another number of members than `asked`, a newer record, one that cannot be read.
+    /// Errors: a number of members that differs from `asked`, a newer record, one that cannot be
+    /// read.
     pub fn record(&self, asked: Option<u8>) -> Result<Option<LabRecord>, DirectoryError> {
         let path = self.root.join("lab.json");
         let text = match fs::read_to_string(&path) {

@@ -274,7 +274,7 @@ impl AllKeys {
             let Some(header) = &response.header else { return };
             let current = ClusterId(header.cluster_id);
             if cluster.replace(current) != Some(current) && self.next(current) != start {
-                // The member belongs to another cluster than expected, so the watch must start at
+                // The member belongs to an unexpected cluster, so the watch must start at
                 // another revision.
                 return;
             }

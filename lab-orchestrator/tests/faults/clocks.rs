@@ -24,7 +24,7 @@ async fn a_frozen_clock_advances_only_by_granted_ticks() {
         })
     };
     cluster.wait_for_event("a campaign", begins_campaign).await;
-    assert!(cluster.describe().contains(&format!("is granted {ticks} ticks")));
+    assert!(cluster.describe().contains(&format!("clock advances by {ticks} ticks")));
     for member in [leader, follower, other] {
         cluster.run(Command::Lift { fault: frozen(member) }).await;
     }

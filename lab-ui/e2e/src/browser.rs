@@ -305,8 +305,8 @@ impl Tab {
     }
 
     /// Sets the window's size, the colour scheme and the preference for reduced motion.
-    pub(crate) async fn set_look(&self, look: Look) -> Result<()> {
-        let Look { width, height, mobile, dark, reduced_motion } = look;
+    pub(crate) async fn set_appearance(&self, appearance: Appearance) -> Result<()> {
+        let Appearance { width, height, mobile, dark, reduced_motion } = appearance;
         let size = SetDeviceMetricsOverrideParams::new(width, height, 1.0, mobile);
         self.page.execute(size).await.context("set the window's size")?;
         let feature = |name: &str, value: &str| MediaFeature {
@@ -355,7 +355,7 @@ impl Tab {
 
 /// The window's size in CSS pixels, and the user's preferences.
 #[derive(Clone, Copy)]
-pub(crate) struct Look {
+pub(crate) struct Appearance {
     pub(crate) width: i64,
     pub(crate) height: i64,
     pub(crate) mobile: bool,
@@ -363,7 +363,7 @@ pub(crate) struct Look {
     pub(crate) reduced_motion: bool,
 }
 
-impl Look {
+impl Appearance {
     /// A desktop window in light colours.
     pub(crate) const DESKTOP: Self =
         Self { width: 1440, height: 900, mobile: false, dark: false, reduced_motion: false };

@@ -21,7 +21,7 @@ use anyhow::{Context as _, Result};
 use serde_json::Value;
 
 use crate::Environment;
-use crate::browser::{Chromium, Look, Tab};
+use crate::browser::{Appearance, Chromium, Tab};
 use crate::lab::Lab;
 
 /// The time limit for the page to start, for an election, or for a click to take effect.
@@ -61,7 +61,7 @@ impl LabPage {
         let lab = Lab::start(&environment.program, arguments).await?;
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
-        tab.set_look(Look::DESKTOP).await?;
+        tab.set_appearance(Appearance::DESKTOP).await?;
         tab.open(&lab.url).await?;
         let lab_page = Self { lab, chromium, tab };
         lab_page.wait_for_page().await?;

@@ -8,8 +8,8 @@ use sha1::{Digest, Sha1};
 /// Returns the id of a member with these peer URLs.
 ///
 /// `added_at_unix_seconds` is `None` for a cluster's first members, so that all members compute the
-/// same ids. For a member added later, it is the time of the addition, so that it gets another id
-/// than a former member with the same URLs.
+/// same ids. For a member added later, it is the time of the addition, so that its id differs from
+/// that of a former member with the same URLs.
 pub fn member_id(
     peer_urls: &[String],
     token: &str,

@@ -11,7 +11,7 @@ use node_oracle::{Programs, workspace_program};
 /// Exit code of the script if it cannot separate its ports from those of the machine.
 const NO_NAMESPACE: i32 = 77;
 
-/// The script with the guide's commands, in `folder`.
+/// The script with the commands of etcd's guide "Disaster recovery", in `folder`.
 fn script(folder: &Path, tool: &Path, server: &Path, client: &Path) -> Command {
     let mut command =
         Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/disaster_recovery.sh"));
@@ -22,8 +22,8 @@ fn script(folder: &Path, tool: &Path, server: &Path, client: &Path) -> Command {
     command
 }
 
-/// Runs the guide's commands; returns the output of the restored members, or `None` if the system
-/// does not permit a network namespace.
+/// Runs the commands of etcd's guide "Disaster recovery"; returns the output of the restored
+/// members, or `None` if the system does not permit a network namespace.
 ///
 /// # Panics
 /// If a command fails, or in CI without a namespace.

@@ -8,7 +8,7 @@
 #
 # Works in the current directory, which must be empty, and prints the restored keys.
 #
-# The guide's ports 2379 and 2380 may belong to another etcd on this machine. So all commands run in
+# The default ports 2379 and 2380 may belong to another etcd on this machine. So all commands run in
 # a network namespace of their own. Exits with code 77 if the system does not permit one.
 set -euo pipefail
 

@@ -298,7 +298,7 @@ pub(super) mod tests {
         for (encoded, expected) in [
             (&[][..], Some(&b""[..])),
             (&[0x07], Some(b"0")),
-            // Padding with other bits than ones.
+            // Padding that contains a zero bit.
             (&[0x00], None),
             // Padding with a whole byte.
             (&[0x07, 0xff], None),

@@ -49,7 +49,7 @@ pub(super) async fn open(
     Ok((opened, removed_members))
 }
 
-/// Logs a warning if the flags describe another cluster than the one on the disk. These flags are
+/// Logs a warning if the flags do not describe the cluster on the disk. These flags are
 /// ignored, as in etcd.
 fn warn_if_flags_describe_another_cluster(config: &Config, stored: ClusterId) {
     let Ok(members) = config.initial_members() else { return };

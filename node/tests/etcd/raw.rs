@@ -332,7 +332,7 @@ async fn send_watch_requests(raw: &mut RawClient) {
         ),
     ];
     for (request_name, requests) in streams {
-        // etcd 3.4 responds to this request in another way than 3.5.
+        // etcd 3.4 and 3.5 respond differently to this request.
         if request_name == "from a negative revision" && !raw.since_3_5 {
             continue;
         }

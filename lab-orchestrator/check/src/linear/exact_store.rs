@@ -55,7 +55,7 @@ impl<'a> ExactStore<'a> {
         }
     }
 
-    /// Applies an operation of unknown outcome. Returns whether it can have made this revision.
+    /// Applies an operation of unknown outcome. Returns whether it may have made this revision.
     pub(super) fn apply_unknown(&mut self, operation: &'a Operation, at: i64) -> bool {
         match &operation.call {
             Call::Put { key, value } => self.put(key, value, 0, at),

@@ -1,9 +1,9 @@
-//! Searches for operations of unknown outcome that can have made the gaps: the revisions without a
+//! Searches for operations of unknown outcome that may have made the gaps: the revisions without a
 //! known maker.
 //!
 //! The other rules look at each answer alone, and accept it if some unknown write can explain it.
 //! This search looks at all answers together. It replays the operations, and at each gap it tries
-//! every unknown write and every end of a lease that can have happened there. If no choice agrees
+//! every unknown write and every end of a lease that may have happened there. If no choice agrees
 //! with all answers, the history is broken.
 //!
 //! The search is limited, because there can be very many choices. If it reaches a limit, it reports
@@ -81,7 +81,7 @@ struct Search<'a, 'o> {
     gaps: &'o [i64],
     /// All operations whose revision is known, in their order.
     steps: Vec<ReplayStep>,
-    /// The unknown writes that can have made a gap, each with the highest revision that was known
+    /// The unknown writes that may have made a gap, each with the highest revision that was known
     /// before it was sent.
     writes: Vec<(usize, i64)>,
     /// The leases that keys were attached to, each with the highest revision that was known before

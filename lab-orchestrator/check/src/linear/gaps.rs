@@ -2,7 +2,7 @@
 //!
 //! An *unknown write* is a write of unknown outcome. If a read saw its unique value, the write is
 //! *placed* at the revision of the row that the read returned. The remaining gaps must have been
-//! made by the remaining unknown writes, or by leases that ended. Each of these can have happened
+//! made by the remaining unknown writes, or by leases that ended. Each of these may have happened
 //! at any revision above its lower bound, the highest revision that was reported before its
 //! invocation. Counting from the lowest gap therefore shows exactly whether there are enough writes
 //! and leases for the gaps.
@@ -20,9 +20,10 @@ use crate::history::Operation;
 pub(crate) struct Gaps<'a> {
     /// Unknown writes whose value was seen: by revision, the write, and the key and value.
     pub(crate) placed: BTreeMap<i64, (Source, &'a str, &'a str)>,
-    /// Revisions without a known maker, ascending, up to the first one that nothing can have made.
+    /// Revisions without a known maker, ascending, up to the first one that nothing could have
+    /// made.
     pub(crate) gaps: Vec<i64>,
-    /// The first revision that no operation can have made.
+    /// The first revision that no operation could have made.
     pub(crate) impossible: Option<i64>,
     /// For each key, the possible effects of unknown writes that are not placed.
     pub(crate) possible_changes: Vec<PossibleChange>,

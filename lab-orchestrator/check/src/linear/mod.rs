@@ -25,7 +25,7 @@
 //! ```
 //!
 //! `linearizable` may say *invalid* if one of these rules is broken by two answers, or by an answer
-//! and the writes that the clients sent. It says *unknown* with too few operations, and without
+//! and the writes that the clients sent. It says *unknown* with too few operations, or without
 //! writes or reads.
 //!
 //! Clients outside the lab may write too. The lab's watch over all keys receives their changes, and

@@ -9,7 +9,7 @@
 //!   rules for unknown writes apply. If the write was acknowledged, or its value had been seen
 //!   before, there are two explanations: the write was applied twice, or another client read the
 //!   value and wrote it back. [`Copies`] says which of the two is assumed.
-//! - Otherwise they are added as an acknowledged transaction of an unknown client. It can have
+//! - Otherwise they are added as an acknowledged transaction of an unknown client. It may have
 //!   begun at any time.
 
 use std::collections::{HashMap, HashSet};

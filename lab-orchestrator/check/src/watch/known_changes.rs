@@ -23,7 +23,7 @@ pub(super) struct RevisionChanges<'a> {
     pub(super) revision: i64,
     pub(super) by: KnownFrom,
     pub(super) changes: Vec<Change<'a>>,
-    /// The reason why no operation can have made the received changes, and the position of the
+    /// The reason why no operation could have made the received changes, and the position of the
     /// operation that contradicts them.
     pub(super) unexplained: Option<(String, Option<usize>)>,
 }
@@ -113,7 +113,7 @@ impl<'a> KnownChanges<'a> {
 
 /// A possible cause of a deletion in a gap.
 enum Deleter {
-    /// Only the end of this lease can have caused it.
+    /// Only the end of this lease could have caused it.
     Lease(i64),
     /// An operation of unknown outcome, or the end of any lease.
     Unknown,
@@ -366,7 +366,7 @@ impl<'a, 'o: 'a, 't> Builder<'a, 'o, 't> {
         RevisionChanges { revision, by, changes, unexplained: None }
     }
 
-    /// Returns whether an unknown operation can have made this revision before a watch received it.
+    /// Returns whether an unknown operation may have made this revision before a watch received it.
     fn may_have_made(&self, position: usize, revision: i64, received: u64) -> bool {
         let run = self.order.run;
         run.lower_bounds[position].revision < revision

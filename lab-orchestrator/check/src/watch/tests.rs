@@ -405,7 +405,7 @@ fn a_watch_must_receive_all_deletions_of_an_ended_lease() {
     judge(receive(leased(7), 1, all), Valid, "3 events");
     let half = vec![delete("a", 3), put(c4.clone())];
     judge(receive(leased(7), 1, half), Invalid, "watch atomic: watch 1");
-    // Without a lease, no operation can have made that revision, so there is no valid order.
+    // Without a lease, no operation could have made that revision, so there is no valid order.
     judge(receive(leased(0), 1, vec![delete("a", 3)]), Unknown, "no operation can have made");
     let free = leased(7).put(3, 1, "d", "four").ok(3, 5, None).put(4, 1, "x", "y").info(4);
     let free = receive(free, 1, vec![delete("a", 3), delete("b", 3), put(c4)]);

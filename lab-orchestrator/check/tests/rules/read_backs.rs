@@ -104,7 +104,7 @@ fn put_something(events: &[Event], returned: &Event, outcome: &Outcome) -> bool 
 }
 
 /// Plants the loss of a write: removes or changes a row at one member. An acknowledged put without
-/// a lease wrote this row, and no operation of unknown outcome can have deleted it. Sometimes all
+/// a lease wrote this row, and no operation of unknown outcome could have deleted it. Sometimes all
 /// members lose the row, and a client's delete finds nothing.
 fn lose_a_write(events: &mut Vec<Event>, reads: &mut [ReadBack], random: &mut Random) -> bool {
     let is_kept = |(key, value, _): &&(String, String, i64)| {

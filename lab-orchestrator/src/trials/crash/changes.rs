@@ -201,7 +201,7 @@ impl Life<'_> {
                 continue;
             }
             match self.restart(member).await {
-                // The change can have removed the member in the meantime.
+                // The change may have removed the member in the meantime.
                 Err(ActionError::Inconclusive(_)) if self.being_removed.contains(&member) => {}
                 other => other?,
             }

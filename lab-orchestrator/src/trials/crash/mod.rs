@@ -19,9 +19,9 @@
 //! With `--changes` the trial makes membership changes instead. During each, one member ends
 //! between the proposal and the write to disk.
 //!
-//! The trial fails if a process ends at another point or in another way than ordered, if it does
-//! not start again, or if a check is not valid. The directory and recording of a failed cluster are
-//! kept. Each cluster starts without data.
+//! The trial fails if a process does not end at the ordered point and in the ordered way, if it
+//! does not start again, or if a check is not valid. The directory and recording of a failed
+//! cluster are kept. Each cluster starts without data.
 //!
 //! The same seed gives the same random choices, but not the same run, because the processes are
 //! real.

@@ -299,7 +299,7 @@ impl<'a> Nemesis<'a> {
         Ok(())
     }
 
-    /// Submits a command. A refusal is not an error: another fault can have made the command
+    /// Submits a command. A refusal is not an error: another fault may have made the command
     /// impossible.
     async fn submit(&mut self, command: Command) -> Result<(), ActionError> {
         match timeout(COMMAND_TIMEOUT, self.session.ask(command)).await {
@@ -365,7 +365,7 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Repeats a membership change until it is done: the cluster refuses to promote a learner that
-    /// is behind, and a change without an answer can have succeeded.
+    /// is behind, and a change without an answer may have succeeded.
     async fn change_members(&mut self, command: Command) -> Result<(), ActionError> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {

@@ -82,7 +82,7 @@ pub struct Tape {
     cut: BTreeSet<Link>,
     /// Links that are delayed.
     delayed: BTreeSet<Link>,
-    /// Links in any other condition than open, cut or delayed.
+    /// Links that are not open, cut or delayed.
     disturbed: BTreeSet<Link>,
     /// Time of the last acknowledged write, or of the first write after a time without writes. The
     /// next gap begins there.

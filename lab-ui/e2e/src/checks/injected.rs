@@ -148,8 +148,7 @@ async fn check_processes(lab_page: &LabPage, member: &str) -> Result<()> {
         // Flipping the same bits twice restores the file.
         for _ in 0..2 {
             inject(lab_page, name).await?;
-            wait_for_story(lab_page, &format!("On {member}'s disk a bit is flipped in the {file}"))
-                .await?;
+            wait_for_story(lab_page, &format!("Bits are flipped in {member}'s {file}")).await?;
         }
     }
     lab_page.act_on_member(member, "Restart").await?;
@@ -159,7 +158,7 @@ async fn check_processes(lab_page: &LabPage, member: &str) -> Result<()> {
     lab_page.wait_for_process(member, "down").await?;
     for (file, name) in [("log", "Cut off its log's end"), ("state", "Cut off its state's end")] {
         inject(lab_page, name).await?;
-        wait_for_story(lab_page, &format!("On {member}'s disk a third is cut off the {file}"))
+        wait_for_story(lab_page, &format!("The last third is removed from {member}'s {file}"))
             .await?;
     }
     // The page asks for confirmation.

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use crate::Environment;
 use crate::accessible::{axe_source, ensure_accessible};
-use crate::browser::Look;
+use crate::browser::Appearance;
 use crate::lab_page::{LabPage, TIMEOUT};
 
 /// The page's message about the last refused command.
@@ -163,10 +163,10 @@ async fn check_appearance(
     axe: &str,
     name: &str,
 ) -> Result<()> {
-    for (look, colours) in
-        [(Look::DESKTOP, "light"), (Look { dark: true, ..Look::DESKTOP }, "dark")]
+    for (appearance, colours) in
+        [(Appearance::DESKTOP, "light"), (Appearance { dark: true, ..Appearance::DESKTOP }, "dark")]
     {
-        lab_page.tab.set_look(look).await?;
+        lab_page.tab.set_appearance(appearance).await?;
         // Wait for two frames. Then wait 300 ms for the panels, because they are updated less often
         // than the drawings.
         let two_frames = "new Promise(done => \
@@ -179,5 +179,5 @@ async fn check_appearance(
         ensure!(gap >= 0.0, "keep members apart: two overlap by {} px", -gap);
         ensure_accessible(&lab_page.tab, axe, &format!("with members {name}, {colours}")).await?;
     }
-    lab_page.tab.set_look(Look::DESKTOP).await
+    lab_page.tab.set_appearance(Appearance::DESKTOP).await
 }

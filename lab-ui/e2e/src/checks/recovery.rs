@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use crate::Environment;
 use crate::accessible::{axe_source, ensure_accessible};
-use crate::browser::Look;
+use crate::browser::Appearance;
 use crate::lab_page::{LabPage, TIMEOUT};
 
 /// The commands of etcd's recovery guide that restore and start a member. They use the lab's
@@ -180,10 +180,10 @@ pub(super) async fn check_appearance(
     axe: &str,
     name: &str,
 ) -> Result<()> {
-    for (look, colours) in
-        [(Look::DESKTOP, "light"), (Look { dark: true, ..Look::DESKTOP }, "dark")]
+    for (appearance, colours) in
+        [(Appearance::DESKTOP, "light"), (Appearance { dark: true, ..Appearance::DESKTOP }, "dark")]
     {
-        lab_page.tab.set_look(look).await?;
+        lab_page.tab.set_appearance(appearance).await?;
         // Wait for two frames. Then wait 300 ms for the panels, because they are updated less often
         // than the drawings.
         let two_frames = "new Promise(done => \
@@ -197,5 +197,5 @@ pub(super) async fn check_appearance(
         ensure!(over <= 0.0, "keep the page in its window: it is {over} px too wide");
         ensure_accessible(&lab_page.tab, axe, &format!("{name}, {colours}")).await?;
     }
-    lab_page.tab.set_look(Look::DESKTOP).await
+    lab_page.tab.set_appearance(Appearance::DESKTOP).await
 }

@@ -5,7 +5,7 @@
 use anyhow::{Context as _, Result, ensure};
 
 use crate::Environment;
-use crate::browser::{Chromium, Look};
+use crate::browser::{Appearance, Chromium};
 use crate::lab::Lab;
 use crate::lab_page::{LabPage, TIMEOUT};
 
@@ -60,7 +60,7 @@ pub(super) async fn replayed(environment: &Environment) -> Result<()> {
     let replay = Lab::replay(&environment.program, &recording).await?;
     let mut chromium = Chromium::start(&environment.chromium).await?;
     let tab = chromium.tab().await?;
-    tab.set_look(Look::DESKTOP).await?;
+    tab.set_appearance(Appearance::DESKTOP).await?;
     tab.open(&replay.url).await?;
     let ready = "'ready' in document.documentElement.dataset";
     tab.wait("the page runs", ready, "document.title", TIMEOUT).await?;

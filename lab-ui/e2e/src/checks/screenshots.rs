@@ -8,18 +8,21 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::Environment;
 use crate::accessible::{axe_source, ensure_accessible};
-use crate::browser::Look;
+use crate::browser::Appearance;
 use crate::lab_page::{LabPage, TIMEOUT};
 
 /// The name of each screenshot, and the window's settings.
-const SCREENSHOTS: [(&str, Look); 5] = [
-    ("light", Look::DESKTOP),
-    ("dark", Look { dark: true, ..Look::DESKTOP }),
-    ("laptop", Look { width: 1280, height: 720, ..Look::DESKTOP }),
-    ("small", Look { width: 390, height: 844, mobile: true, dark: false, reduced_motion: false }),
+const SCREENSHOTS: [(&str, Appearance); 5] = [
+    ("light", Appearance::DESKTOP),
+    ("dark", Appearance { dark: true, ..Appearance::DESKTOP }),
+    ("laptop", Appearance { width: 1280, height: 720, ..Appearance::DESKTOP }),
+    (
+        "small",
+        Appearance { width: 390, height: 844, mobile: true, dark: false, reduced_motion: false },
+    ),
     (
         "small-dark",
-        Look { width: 390, height: 844, mobile: true, dark: true, reduced_motion: true },
+        Appearance { width: 390, height: 844, mobile: true, dark: true, reduced_motion: true },
     ),
 ];
 
@@ -33,15 +36,15 @@ pub(super) async fn screenshots(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
     let lab_page = LabPage::open(environment, &[]).await?;
     let mut found = Vec::new();
-    for (name, look) in SCREENSHOTS {
-        lab_page.tab.set_look(look).await?;
+    for (name, appearance) in SCREENSHOTS {
+        lab_page.tab.set_appearance(appearance).await?;
         wait_for_frames(&lab_page).await?;
         lab_page.tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
         found.extend(ensure_fits_window(&lab_page, name).await.err());
-        let when = format!("in the look `{name}`");
+        let when = format!("in screenshot `{name}`");
         found.extend(ensure_accessible(&lab_page.tab, &axe, &when).await.err());
     }
-    lab_page.tab.set_look(Look::DESKTOP).await?;
+    lab_page.tab.set_appearance(Appearance::DESKTOP).await?;
     lab_page.start_workload().await?;
     tokio::time::sleep(LOAD_DURATION).await;
     let old = lab_page.leader().await?;
@@ -49,16 +52,17 @@ pub(super) async fn screenshots(environment: &Environment) -> Result<()> {
     lab_page.wait_for_other_leader(&old).await?;
     lab_page.select_member(&old).await?;
     tokio::time::sleep(LOAD_DURATION).await;
-    for (name, look) in
-        [("broken-light", Look::DESKTOP), ("broken-dark", Look { dark: true, ..Look::DESKTOP })]
-    {
-        lab_page.tab.set_look(look).await?;
+    for (name, appearance) in [
+        ("broken-light", Appearance::DESKTOP),
+        ("broken-dark", Appearance { dark: true, ..Appearance::DESKTOP }),
+    ] {
+        lab_page.tab.set_appearance(appearance).await?;
         wait_for_frames(&lab_page).await?;
         lab_page.tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
-        let when = format!("in the look `{name}`");
+        let when = format!("in screenshot `{name}`");
         found.extend(ensure_accessible(&lab_page.tab, &axe, &when).await.err());
     }
-    // Check all looks before reporting a failure.
+    // Check all appearances before reporting a failure.
     let found: Vec<String> = found.iter().map(|error| format!("{error:#}")).collect();
     ensure!(found.is_empty(), "{}", found.join("; "));
     lab_page.end().await
@@ -89,7 +93,7 @@ async fn ensure_fits_window(lab_page: &LabPage, name: &str) -> Result<()> {
         .await?;
     ensure!(
         sticking_out.is_empty(),
-        "fit the window of the look `{name}`: these stick out of it: {sticking_out}"
+        "fit the page into the window in screenshot `{name}`; elements outside: {sticking_out}"
     );
     Ok(())
 }
@@ -98,7 +102,7 @@ async fn ensure_fits_window(lab_page: &LabPage, name: &str) -> Result<()> {
 pub(super) async fn book(environment: &Environment) -> Result<()> {
     let mut lab_page = LabPage::open(environment, &[]).await?;
     let book = lab_page.chromium.tab().await?;
-    book.set_look(Look::DESKTOP).await?;
+    book.set_appearance(Appearance::DESKTOP).await?;
     let url = format!("{}/book/", lab_page.lab.origin);
     book.open(&url).await?;
     let contents = "document.querySelectorAll('.sidebar a').length > 5";

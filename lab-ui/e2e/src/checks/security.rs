@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::Environment;
-use crate::browser::Look;
+use crate::browser::Appearance;
 use crate::lab_page::LabPage;
 
 /// The time limit for the answer to a raw request.
@@ -110,7 +110,7 @@ async fn second_origin(lab_page: &mut LabPage) -> Result<()> {
         }
     });
     let tab = lab_page.chromium.tab().await?;
-    tab.set_look(Look::DESKTOP).await?;
+    tab.set_appearance(Appearance::DESKTOP).await?;
     tab.open(&elsewhere).await?;
     let found = tab.value(&format!("{ATTACK}('{}')", lab_page.lab.origin)).await?;
     server.shutdown().await;

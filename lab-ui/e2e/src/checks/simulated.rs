@@ -5,7 +5,7 @@
 use anyhow::{Context as _, Result};
 
 use crate::Environment;
-use crate::browser::{Chromium, Look, Tab};
+use crate::browser::{Appearance, Chromium, Tab};
 use crate::lab_page::TIMEOUT;
 use crate::static_server::StaticServer;
 
@@ -34,7 +34,7 @@ impl Site {
         let server = StaticServer::start(above.to_owned()).await?;
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
-        tab.set_look(Look::DESKTOP).await?;
+        tab.set_appearance(Appearance::DESKTOP).await?;
         tab.open(&format!("http://{}/{name}/", server.address)).await?;
         tab.wait("a leader is shown", &format!("{LEADER} !== ''"), TEXT, TIMEOUT).await?;
         Ok(Self { _server: server, chromium, tab })

@@ -10,7 +10,7 @@ use super::replayed::PAGE_STATE;
 use super::simulated::{LEADER, Site, TEXT};
 use crate::Environment;
 use crate::accessible::{axe_source, ensure_accessible};
-use crate::browser::{Look, Tab};
+use crate::browser::{Appearance, Tab};
 use crate::lab_page::{LabPage, TIMEOUT};
 
 /// The shown time in seconds.
@@ -21,11 +21,14 @@ const SHOWN_SECONDS: &str = "(parts => parts.length > 1 ? parts[0] * 60 + parts[
 const WORDS: &str = "document.querySelector('.tape-words').textContent";
 
 /// The windows of the screenshots.
-const LOOKS: [(&str, Look); 4] = [
-    ("light", Look::DESKTOP),
-    ("dark", Look { dark: true, ..Look::DESKTOP }),
-    ("laptop", Look { width: 1_000, height: 720, ..Look::DESKTOP }),
-    ("small", Look { width: 390, height: 844, mobile: true, dark: false, reduced_motion: false }),
+const APPEARANCES: [(&str, Appearance); 4] = [
+    ("light", Appearance::DESKTOP),
+    ("dark", Appearance { dark: true, ..Appearance::DESKTOP }),
+    ("laptop", Appearance { width: 1_000, height: 720, ..Appearance::DESKTOP }),
+    (
+        "small",
+        Appearance { width: 390, height: 844, mobile: true, dark: false, reduced_motion: false },
+    ),
 ];
 
 /// Pauses a simulated lab with the keyboard, goes from event to event, opens the list of keys, and
@@ -200,14 +203,17 @@ async fn press_key(tab: &Tab, key: &str) -> Result<()> {
 
 /// Takes a screenshot in each window, and runs the accessibility checker.
 async fn take_pictures(tab: &Tab, environment: &Environment, axe: &str, name: &str) -> Result<()> {
-    for (look_name, look) in LOOKS {
-        tab.set_look(look).await?;
+    for (appearance_name, appearance) in APPEARANCES {
+        tab.set_appearance(appearance).await?;
         tokio::time::sleep(Duration::from_millis(600)).await;
-        let name = format!("time-{name}-{look_name}");
+        let name = format!("time-{name}-{appearance_name}");
         tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
         ensure_accessible(tab, axe, &format!("in the picture `{name}`")).await?;
         let fits = "document.documentElement.scrollWidth <= document.documentElement.clientWidth";
-        ensure!(tab.value(fits).await? == true, "fit the window in the picture `{name}`");
+        ensure!(
+            tab.value(fits).await? == true,
+            "fit the page into the window in screenshot `{name}`"
+        );
     }
-    tab.set_look(Look::DESKTOP).await
+    tab.set_appearance(Appearance::DESKTOP).await
 }

@@ -5,7 +5,7 @@
 use anyhow::{Result, ensure};
 
 use crate::Environment;
-use crate::browser::Look;
+use crate::browser::Appearance;
 use crate::checks::injected::inject;
 use crate::lab_page::{LabPage, TIMEOUT};
 
@@ -24,7 +24,10 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
         for dark in [false, true] {
             let theme = if dark { "dark" } else { "light" };
             let name = format!("sight-{width}x{height}-{theme}");
-            lab_page.tab.set_look(Look { width, height, dark, ..Look::DESKTOP }).await?;
+            lab_page
+                .tab
+                .set_appearance(Appearance { width, height, dark, ..Appearance::DESKTOP })
+                .await?;
             let mut check = async |when: &str, selector: &str| {
                 let problem = lab_page.tab.text(&reason_hidden(selector)).await?;
                 if !problem.is_empty() {

@@ -117,7 +117,7 @@ impl Plan {
     /// [`Self::image_bytes`] bytes are written to `out` in order.
     ///
     /// # Errors
-    /// Errors of `fill`, [`WriteError::Changed`] if its pairs need other pages than before (other
+    /// Errors of `fill`, [`WriteError::Changed`] if its pairs now need different pages (other
     /// changes are not noticed), and I/O errors of `out`.
     pub fn write<E: From<WriteError>>(
         &self,

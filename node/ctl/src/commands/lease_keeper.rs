@@ -12,7 +12,7 @@ use crate::client::{Client, Timeout, lease_client};
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// A renewal gets at least this much time, even if the time to live has already passed.
-const LAST_ATTEMPT: Duration = Duration::from_secs(1);
+const MIN_RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Renews one lease.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl<'a> LeaseKeeper<'a> {
         sleep_until(self.renewed_at + self.ttl / 3).await;
         // The time to live may already be over here, if the last grant or renewal waited long for a
         // leader. The lease may still exist, because a new leader extends it. So try at least once.
-        let expires_at = (self.renewed_at + self.ttl).max(Instant::now() + LAST_ATTEMPT);
+        let expires_at = (self.renewed_at + self.ttl).max(Instant::now() + MIN_RENEWAL_TIMEOUT);
         loop {
             match timeout_at(expires_at, self.renew()).await {
                 Ok(Ok(response)) => return response,

@@ -279,7 +279,7 @@ pub(in crate::trials::prove) async fn perform(
         }
         Owner::User(existing) => existing.leader.unwrap_or(0),
     };
-    // The watches are on another member than the leader, if there is one: index 0, or 1 if the
+    // The watches are on a follower, if there is one: index 0, or 1 if the
     // leader has index 0.
     let member_index = usize::from(leader_index == 0 && cluster.members.len() > 1);
     let (member, origin) = (cluster.name(member_index), cluster.members[member_index].1.clone());

@@ -57,7 +57,7 @@ impl Story {
             }
             Event::ClockMoved { member, how: ClockMove::Ticked { ticks } } => {
                 let word = if *ticks == 1 { "tick" } else { "ticks" };
-                (Tone::Asked, format!("{member} is granted {ticks} {word}."))
+                (Tone::Asked, format!("{member}'s clock advances by {ticks} {word}."))
             }
             Event::TimersSet { member, ticks } => {
                 (Tone::Asked, format!("{member} campaigns after {ticks} ticks without a leader."))
@@ -69,10 +69,10 @@ impl Story {
                     MemberFile::Snapshot => "snapshot",
                 };
                 let damage = match damage {
-                    Damage::BitFlip => "a bit is flipped in",
-                    Damage::Truncate => "a third is cut off",
+                    Damage::BitFlip => "Bits are flipped in",
+                    Damage::Truncate => "The last third is removed from",
                 };
-                (Tone::Fault, format!("On {member}'s disk {damage} the {file} ({path})."))
+                (Tone::Fault, format!("{damage} {member}'s {file} file ({path})."))
             }
             Event::MessageReleased { number, .. } => {
                 let Some(held) = state.held.get(number) else { return };

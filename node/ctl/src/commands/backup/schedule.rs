@@ -168,7 +168,7 @@ impl Schedule<'_> {
                 Err(TestError::Stopped) => return Err(Stopped),
                 // The error was reported already; another member may have a valid snapshot.
                 Err(TestError::Damaged(_)) => {}
-                Err(TestError::Untested(why)) => {
+                Err(TestError::Inconclusive(why)) => {
                     report_error(period, format!("no backup of {endpoint}: {why}"));
                 }
             }
@@ -179,7 +179,7 @@ impl Schedule<'_> {
     /// Saves one member's state and tests it. `revision` is the member's revision from the status
     /// call.
     ///
-    /// If no file could be saved, returns `Err(Untested)`. If the file was saved but its test
+    /// If no file was saved, returns `Err(Inconclusive)`. If the file was saved but its test
     /// restore could not run, returns `Ok` and adds the error to `period`.
     async fn save_from(
         &mut self,
@@ -199,7 +199,7 @@ impl Schedule<'_> {
             download_snapshot(&client, &path, Some(MAX_SILENCE)),
         );
         let fetched = self.stop.run_until_signal(fetching).await?;
-        fetched.map_err(|failure| TestError::Untested(failure.text))?;
+        fetched.map_err(|failure| TestError::Inconclusive(failure.text))?;
         let status = match self.check_file(part.0.clone()).await {
             Ok(status) => status,
             Err(TestError::Damaged(why)) => {
@@ -208,7 +208,7 @@ impl Schedule<'_> {
             Err(error) => return Err(error),
         };
         let name = BackupName { at, revision: status.revision };
-        self.directory.add(&path, name).map_err(TestError::Untested)?;
+        self.directory.add(&path, name).map_err(TestError::Inconclusive)?;
         let file = self.directory.path(name);
         let mut verified = false;
         if self.args.verify {
@@ -218,7 +218,7 @@ impl Schedule<'_> {
                 Err(TestError::Damaged(why)) => {
                     return Err(self.report_damaged(&file, name, why, period));
                 }
-                Err(TestError::Untested(why)) => {
+                Err(TestError::Inconclusive(why)) => {
                     report_error(
                         period,
                         format!("{} is kept, but could not be tested: {why}", file.display()),
@@ -266,7 +266,7 @@ impl Schedule<'_> {
             Err(TestError::Damaged(why)) => {
                 self.report_damaged(&file, older, why, period);
             }
-            Err(TestError::Untested(why)) => {
+            Err(TestError::Inconclusive(why)) => {
                 report_error(
                     period,
                     format!("{} could not be tested again: {why}", file.display()),
@@ -307,7 +307,7 @@ impl Schedule<'_> {
         loop {
             let now = now();
             let at = whole_second(now);
-            if !self.directory.is_taken(at).map_err(TestError::Untested)? {
+            if !self.directory.is_taken(at).map_err(TestError::Inconclusive)? {
                 return Ok(at);
             }
             let rest_of_second = MIN_INTERVAL.saturating_sub(elapsed_between(at, now));

@@ -25,8 +25,8 @@ const PEER_URL: &str = "http://127.0.0.1:2380";
 pub(super) enum TestError {
     /// The content is not a valid snapshot, or the disk cannot read it.
     Damaged(String),
-    /// The test could not run; the file may be good.
-    Untested(String),
+    /// The backup could not be downloaded or saved, or its test could not run. It may be good.
+    Inconclusive(String),
     /// A signal interrupted the test.
     Stopped,
 }
@@ -63,7 +63,7 @@ pub(super) fn restore(
     folder: &Path,
     stop: &AtomicBool,
 ) -> Result<(), TestError> {
-    let untested = |error: &dyn Error| TestError::Untested(with_causes(error));
+    let inconclusive = |error: &dyn Error| TestError::Inconclusive(with_causes(error));
     let _cleanup = RemoveOnDrop(folder.to_path_buf());
     let restore_settings = Restore {
         snapshot: file.to_path_buf(),
@@ -71,9 +71,9 @@ pub(super) fn restore(
         wal_dir: None,
         name: MEMBER.to_owned(),
         initial_cluster: InitialCluster::parse(&format!("{MEMBER}={PEER_URL}"))
-            .map_err(|error| untested(&error))?,
+            .map_err(|error| inconclusive(&error))?,
         token: MEMBER.to_owned(),
-        advertised_peer_urls: Url::parse_list(PEER_URL).map_err(|error| untested(&error))?,
+        advertised_peer_urls: Url::parse_list(PEER_URL).map_err(|error| inconclusive(&error))?,
         skip_hash_check: false,
         bump: None,
     };
@@ -84,11 +84,11 @@ pub(super) fn restore(
         })
         .map_err(|error| restore_error(&error, file))?;
     let database = directory::database(folder);
-    let database_status = Status::read(&database).map_err(|error| untested(&error))?;
+    let database_status = Status::read(&database).map_err(|error| inconclusive(&error))?;
     let revisions = [restored.revision, database_status.revision];
     if revisions != [status.revision; 2] {
         // The file's hash is correct, so the restore itself must be wrong.
-        return Err(TestError::Untested(format!(
+        return Err(TestError::Inconclusive(format!(
             "it has revision {}, but the restored database has {revisions:?}",
             status.revision
         )));
@@ -98,7 +98,7 @@ pub(super) fn restore(
 
 /// Decides whether a failed restore means that the file is damaged.
 fn restore_error(error: &RestoreError, file: &Path) -> TestError {
-    let untested = || TestError::Untested(with_causes(error));
+    let inconclusive = || TestError::Inconclusive(with_causes(error));
     match error {
         RestoreError::Stopped => TestError::Stopped,
         RestoreError::HashMissing | RestoreError::HashWrong { .. } => {
@@ -112,7 +112,7 @@ fn restore_error(error: &RestoreError, file: &Path) -> TestError {
         RestoreError::InitialCluster(_)
         | RestoreError::DataDir(_)
         | RestoreError::WalDir(_)
-        | RestoreError::File(_) => untested(),
+        | RestoreError::File(_) => inconclusive(),
     }
 }
 
@@ -124,7 +124,7 @@ fn test_error(cause: Option<&io::Error>, error: &dyn Error) -> TestError {
             || cause.kind() == io::ErrorKind::UnexpectedEof
     };
     match cause {
-        Some(cause) if !is_unreadable(cause) => TestError::Untested(with_causes(error)),
+        Some(cause) if !is_unreadable(cause) => TestError::Inconclusive(with_causes(error)),
         _ => TestError::Damaged(with_causes(error)),
     }
 }
@@ -242,11 +242,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = snapshot(folder.path());
         let gone = check_file(&folder.path().join("gone"));
-        assert!(matches!(gone, Err(TestError::Untested(_))), "{gone:?}");
+        assert!(matches!(gone, Err(TestError::Inconclusive(_))), "{gone:?}");
         let status = check_file(&file).expect("a valid snapshot");
         // A directory cannot be created below a file.
         let tested = restore(&file, &status, &file.join("test"), &AtomicBool::new(false));
-        assert!(matches!(tested, Err(TestError::Untested(_))), "{tested:?}");
+        assert!(matches!(tested, Err(TestError::Inconclusive(_))), "{tested:?}");
         assert!(file.exists());
     }
 }
