@@ -396,8 +396,8 @@ mod tests {
             ("clock-rate 0", Err("10 to 10000")),
             ("slow-syncs soon", Err("`soon` is not a valid number")),
             ("stick-syncs yes", Err("neither `on` nor `off`")),
-            ("campaign", Err("still starting")),
-            ("tick 1", Err("still starting")),
+            ("campaign", Err("not begun yet")),
+            ("tick 1", Err("not begun yet")),
             ("hits", Err("`hits` is not a command; commands are: slow-syncs")),
             ("", Err("`` is not a command")),
         ] {

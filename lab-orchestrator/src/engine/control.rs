@@ -15,7 +15,7 @@ use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Part of the answer with which a member refuses an order while it reads its disk.
-const STILL_STARTING: &str = "is still starting";
+const NOT_BEGUN: &str = "has not begun yet";
 
 /// Maximum time until a started process listens at its control socket.
 const START_DEADLINE: Duration = Duration::from_secs(2);
@@ -177,7 +177,7 @@ async fn send(mut member: UnixStream, order: &Order) -> io::Result<()> {
     match BufReader::new(member).read_line(&mut answer).await {
         Ok(_) if answer.is_empty() || answer.starts_with("ok") => Ok(()),
         Ok(_) => {
-            let kind = match answer.contains(STILL_STARTING) {
+            let kind = match answer.contains(NOT_BEGUN) {
                 true => io::ErrorKind::ResourceBusy,
                 false => io::ErrorKind::Other,
             };
