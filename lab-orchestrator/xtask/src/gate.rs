@@ -21,7 +21,7 @@ struct Gate {
     run: fn(&[String]) -> Result<()>,
 }
 
-const GATES: [Gate; 25] = [
+const GATES: &[Gate] = &[
     Gate {
         name: "clean-clone",
         shows: "a fresh clone builds the lab and has a leader (needs the network, about eight minutes)",
@@ -43,8 +43,18 @@ const GATES: [Gate; 25] = [
     },
     Gate {
         name: "frames",
-        shows: "frame intervals and script time in Chromium under the default workload",
-        run: |_| test::browser_gate(&["frames", "accounting"]),
+        shows: "frame intervals and script time in Chromium, with real and simulated members",
+        run: |_| test::browser_gate(&["frames", "frames-simulated", "accounting"]),
+    },
+    Gate {
+        name: "long-run",
+        shows: "ten minutes back in a simulated run: the picture within 200 ms, a branch within 3 s",
+        run: |_| test::browser_gate(&["long-run"]),
+    },
+    Gate {
+        name: "same-runs",
+        shows: "200 random plans of faults and clients give the same events in Chromium and natively",
+        run: |_| test::browser_gate(&["same-runs-200"]),
     },
     Gate {
         name: "security",
@@ -165,7 +175,7 @@ const GATES: [Gate; 25] = [
 pub(crate) fn run(name: Option<&str>, arguments: &[String]) -> Result<()> {
     let Some(name) = name else {
         println!("cargo gate NAME, where NAME is one of:\n");
-        for Gate { name, shows, .. } in &GATES {
+        for Gate { name, shows, .. } in GATES {
             println!("  {name:<16} {shows}");
         }
         return Ok(());

@@ -7,8 +7,8 @@
 //! Each check starts its own lab, so that checks do not depend on each other. `cargo lab-test page`
 //! builds everything and sets four variables: `RAFTLAB_PROGRAM` (the lab), `RAFTLAB_CHROMIUM` (the
 //! browser), `RAFTLAB_PICTURES` (the folder for screenshots), `RAFTLAB_SITE` (the page that needs
-//! no server). Arguments name the checks to run; without arguments, all except `frames` run. The
-//! last line is `N passed, N failed`.
+//! no server). Arguments name the checks to run; without arguments, all except those of gates
+//! run. The last line is `N passed, N failed`.
 //!
 //! Error texts complete the sentence "failed to …".
 
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::checks::{CHECKS, Check};
+use crate::checks::{CHECKS, Check, GATE_CHECKS};
 
 /// The input of every check.
 pub(crate) struct Environment {
@@ -39,9 +39,8 @@ pub(crate) struct Environment {
     pub(crate) site: Option<PathBuf>,
 }
 
-/// The check that measures times. These times depend on the machine and its load, so the check runs
-/// only if it is named: `cargo gate frames`.
-const TIMED_CHECK: &str = "frames";
+/// The time limit of a gate's check.
+const GATE_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 /// The time limit of a check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(180);
@@ -61,22 +60,25 @@ async fn main() -> ExitCode {
 /// Runs the named checks. Returns the number of failures.
 async fn run() -> Result<usize> {
     let names: Vec<String> = std::env::args().skip(1).collect();
-    let unknown = names.iter().find(|name| CHECKS.iter().all(|check| check.name != name.as_str()));
+    let all = || CHECKS.iter().chain(GATE_CHECKS);
+    let is_gate = |name| GATE_CHECKS.iter().any(|check| check.name == name);
+    let unknown = names.iter().find(|name| all().all(|check| check.name != name.as_str()));
     if let Some(unknown) = unknown {
-        let known: Vec<&str> = CHECKS.iter().map(|check| check.name).collect();
+        let known: Vec<&str> = all().map(|check| check.name).collect();
         anyhow::bail!("find the check `{unknown}`; there are {}", known.join(", "));
     }
     let environment = environment()?;
-    let chosen = CHECKS.iter().filter(|check| match &names[..] {
-        [] => check.name != TIMED_CHECK,
+    let chosen = all().filter(|check| match &names[..] {
+        [] => !is_gate(check.name),
         names => names.iter().any(|name| name == check.name),
     });
     let (mut passed, mut failed) = (0, 0);
     for Check { name, description, run } in chosen {
         let began = Instant::now();
-        let outcome = match tokio::time::timeout(CHECK_TIMEOUT, run(&environment)).await {
+        let timeout = if is_gate(name) { GATE_TIMEOUT } else { CHECK_TIMEOUT };
+        let outcome = match tokio::time::timeout(timeout, run(&environment)).await {
             Ok(outcome) => outcome,
-            Err(_) => Err(anyhow::anyhow!("finish within {} s", CHECK_TIMEOUT.as_secs())),
+            Err(_) => Err(anyhow::anyhow!("finish within {} s", timeout.as_secs())),
         };
         let seconds = began.elapsed().as_secs_f64();
         match outcome {

@@ -3,12 +3,16 @@
 //! Error texts complete the sentence "failed to …".
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use chromiumoxide::cdp::browser_protocol::performance::EnableParams;
+use lab_protocol::{Command, WorkloadSpec};
+use lab_sim::{Launch, TimedCommand};
 use serde_json::{Value, json};
 
+use super::simulated::Site;
+use super::time::SHOWN_SECONDS;
 use crate::Environment;
 use crate::browser::Tab;
 use crate::lab_page::LabPage;
@@ -44,10 +48,34 @@ const MAX_MEASUREMENTS: usize = 3;
 pub(super) async fn frames(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     lab_page.start_workload().await?;
-    lab_page.tab.page().execute(EnableParams::default()).await.context("ask for metrics")?;
+    measure(&lab_page.tab, environment).await?;
+    lab_page.end().await
+}
+
+/// Checks the frame budget with five simulated members and 200 writes a second. The worker must
+/// keep up with real time.
+pub(super) async fn frames_simulated(environment: &Environment) -> Result<()> {
+    let mut launch = Launch::new(1);
+    launch.settings.members = 5;
+    let spec = WorkloadSpec { puts_per_second: 200, ..WorkloadSpec::default() };
+    launch.commands.push(TimedCommand { at_micros: 0, command: Command::SetWorkload { spec } });
+    let site = Site::open_address(environment, &launch.to_string()).await?;
+    tokio::time::sleep(WARM_UP).await;
+    let (began, seconds_before) = (Instant::now(), site.tab.number(SHOWN_SECONDS).await?);
+    measure(&site.tab, environment).await?;
+    let simulated = site.tab.number(SHOWN_SECONDS).await? - seconds_before;
+    let speed = simulated / began.elapsed().as_secs_f64();
+    println!("        simulated time: {speed:.3} times real time");
+    ensure!(speed >= 0.98, "keep up with real time");
+    site.end().await
+}
+
+/// Measures until the frames are within the budget, at most [`MAX_MEASUREMENTS`] times.
+async fn measure(tab: &Tab, environment: &Environment) -> Result<()> {
+    tab.page().execute(EnableParams::default()).await.context("ask for metrics")?;
     tokio::time::sleep(WARM_UP).await;
     for attempt in 1..=MAX_MEASUREMENTS {
-        let measurement = Measurement::new(&lab_page.tab).await?;
+        let measurement = Measurement::new(tab).await?;
         measurement.report(&environment.screenshots)?;
         match measurement.within_budget() {
             Err(error) if attempt < MAX_MEASUREMENTS => {
@@ -59,7 +87,7 @@ pub(super) async fn frames(environment: &Environment) -> Result<()> {
             }
         }
     }
-    lab_page.end().await
+    Ok(())
 }
 
 /// The result of one measurement, in milliseconds.

@@ -1,5 +1,6 @@
 //! The list of all checks. Each check uses the page in a real browser.
 
+mod branches;
 mod drill;
 mod faults;
 mod frames;
@@ -8,6 +9,7 @@ mod lesson;
 mod members;
 mod recovery;
 mod replayed;
+mod same_runs;
 mod screenshots;
 mod security;
 mod simulated;
@@ -31,8 +33,8 @@ pub(crate) struct Check {
     pub(crate) run: for<'a> fn(&'a Environment) -> BoxFuture<'a, Result<()>>,
 }
 
-/// All checks, in the order in which they run.
-pub(crate) const CHECKS: [Check; 29] = [
+/// The checks of every test run, in the order in which they run.
+pub(crate) const CHECKS: &[Check] = &[
     Check {
         name: "leader",
         description: "the page shows one leader and two followers",
@@ -62,6 +64,16 @@ pub(crate) const CHECKS: [Check; 29] = [
         name: "past-simulated",
         description: "the same with a simulated lab",
         run: |environment| Box::pin(time::past_simulated(environment)),
+    },
+    Check {
+        name: "branches",
+        description: "a branch repeats the original until it gets a command; both are kept",
+        run: |environment| Box::pin(branches::branches(environment)),
+    },
+    Check {
+        name: "same-runs",
+        description: "four random plans give the same events in the browser and natively",
+        run: |environment| Box::pin(same_runs::same_runs(environment, 4)),
     },
     Check {
         name: "crash",
@@ -149,11 +161,6 @@ pub(crate) const CHECKS: [Check; 29] = [
         run: |environment| Box::pin(workload::accounting(environment)),
     },
     Check {
-        name: "frames",
-        description: "frame intervals and script time over 30 s under the default workload",
-        run: |environment| Box::pin(frames::frames(environment)),
-    },
-    Check {
         name: "sight",
         description: "what to do next is visible on small laptops, and *Split* after *Partition*",
         run: |environment| Box::pin(visible_controls::visible_controls(environment)),
@@ -177,5 +184,29 @@ pub(crate) const CHECKS: [Check; 29] = [
         name: "security",
         description: "another origin, a rebound Host and a socket without token are refused",
         run: |environment| Box::pin(security::security(environment)),
+    },
+];
+
+/// Checks that take long or measure times. They run only if they are named, as `cargo gate` does.
+pub(crate) const GATE_CHECKS: &[Check] = &[
+    Check {
+        name: "frames",
+        description: "frame intervals and script time over 30 s under the default workload",
+        run: |environment| Box::pin(frames::frames(environment)),
+    },
+    Check {
+        name: "frames-simulated",
+        description: "the same with five simulated members and 200 writes a second",
+        run: |environment| Box::pin(frames::frames_simulated(environment)),
+    },
+    Check {
+        name: "long-run",
+        description: "ten minutes back: the picture within 200 ms, a branch within 3 s",
+        run: |environment| Box::pin(branches::long_run(environment)),
+    },
+    Check {
+        name: "same-runs-200",
+        description: "200 random plans give the same events in the browser and natively",
+        run: |environment| Box::pin(same_runs::same_runs(environment, 200)),
     },
 ];

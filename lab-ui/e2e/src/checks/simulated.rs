@@ -24,9 +24,16 @@ pub(super) struct Site {
 }
 
 impl Site {
-    /// Serves the page's files from a sub-folder of a web server, opens the page, and waits until a
-    /// leader is shown.
+    /// Opens the page, and waits until a leader is shown.
     pub(super) async fn open(environment: &Environment) -> Result<Self> {
+        let site = Self::open_address(environment, "").await?;
+        site.tab.wait("a leader is shown", &format!("{LEADER} !== ''"), TEXT, TIMEOUT).await?;
+        Ok(site)
+    }
+
+    /// Serves the page's files from a sub-folder of a web server, and opens the page with this
+    /// fragment.
+    pub(super) async fn open_address(environment: &Environment, fragment: &str) -> Result<Self> {
         let site = environment.site.as_ref();
         let site = site.context("find RAFTLAB_SITE: `cargo lab-test page` builds and sets it")?;
         let above = site.parent().context("find the folder above the site")?;
@@ -35,8 +42,7 @@ impl Site {
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
         tab.set_appearance(Appearance::DESKTOP).await?;
-        tab.open(&format!("http://{}/{name}/", server.address)).await?;
-        tab.wait("a leader is shown", &format!("{LEADER} !== ''"), TEXT, TIMEOUT).await?;
+        tab.open(&format!("http://{}/{name}/#{fragment}", server.address)).await?;
         Ok(Self { _server: server, chromium, tab })
     }
 

@@ -14,14 +14,15 @@ use crate::browser::{Appearance, Tab};
 use crate::lab_page::{LabPage, TIMEOUT};
 
 /// The shown time in seconds.
-const SHOWN_SECONDS: &str = "(parts => parts.length > 1 ? parts[0] * 60 + parts[1] : parts[0])\
+pub(super) const SHOWN_SECONDS: &str = "(parts => parts.length > 1 ? parts[0] * 60 + parts[1] : parts[0])\
      (document.querySelector('#shown-time').textContent.split(':').map(parseFloat))";
 
 /// The text beside the shown time.
 const WORDS: &str = "document.querySelector('.tape-words').textContent";
 
 /// The windows of the screenshots.
-const APPEARANCES: [(&str, Appearance); 4] = [
+const APPEARANCES: [(&str, Appearance); 5] = [
+    ("projector", Appearance { width: 1_920, height: 1_080, ..Appearance::DESKTOP }),
     ("light", Appearance::DESKTOP),
     ("dark", Appearance { dark: true, ..Appearance::DESKTOP }),
     ("laptop", Appearance { width: 1_000, height: 720, ..Appearance::DESKTOP }),
@@ -98,7 +99,10 @@ pub(super) async fn past_simulated(environment: &Environment) -> Result<()> {
     let before = format!("{is_past} && !{crashed}");
     tab.wait("the page shows a moment before the crash", &before, TEXT, TIMEOUT).await?;
     tab.click("#branch").await?;
-    let goes_on = format!("!({is_past}) && !{crashed} && {SHOWN_SECONDS} > 3");
+    let planned = "document.querySelector('#skip-planned') !== null";
+    tab.wait("the branch would repeat the commands", planned, TEXT, TIMEOUT).await?;
+    tab.click("#skip-planned").await?;
+    let goes_on = format!("!({is_past}) && !({planned}) && !{crashed} && {SHOWN_SECONDS} > 3");
     tab.wait("the lab goes on without the crash", &goes_on, TEXT, TIMEOUT).await?;
     site.end().await
 }
@@ -169,7 +173,7 @@ async fn go_back(tab: &Tab, environment: &Environment, name: &str) -> Result<()>
 
 /// Returns an expression that moves the slider. The slider counts tenths of a second from the
 /// oldest moment, which is at the left end.
-fn drag(tenths: u32) -> String {
+pub(super) fn drag(tenths: u32) -> String {
     format!(
         "(slider => {{ slider.value = {tenths}; \
          slider.dispatchEvent(new Event('input', {{ bubbles: true }})); return true; }})\
@@ -192,7 +196,7 @@ async fn unchanged_state(tab: &Tab) -> Result<String> {
 }
 
 /// Presses a key while no control has the focus.
-async fn press_key(tab: &Tab, key: &str) -> Result<()> {
+pub(super) async fn press_key(tab: &Tab, key: &str) -> Result<()> {
     let event = format!(
         "(document.activeElement?.blur(), document.body.dispatchEvent(\
          new KeyboardEvent('keydown', {{ key: '{key}', bubbles: true }})), true)"
@@ -202,7 +206,12 @@ async fn press_key(tab: &Tab, key: &str) -> Result<()> {
 }
 
 /// Takes a screenshot in each window, and runs the accessibility checker.
-async fn take_pictures(tab: &Tab, environment: &Environment, axe: &str, name: &str) -> Result<()> {
+pub(super) async fn take_pictures(
+    tab: &Tab,
+    environment: &Environment,
+    axe: &str,
+    name: &str,
+) -> Result<()> {
     for (appearance_name, appearance) in APPEARANCES {
         tab.set_appearance(appearance).await?;
         tokio::time::sleep(Duration::from_millis(600)).await;
