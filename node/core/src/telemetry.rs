@@ -67,8 +67,8 @@ struct Ring {
     events: VecDeque<Traced>,
     /// Number of the next event; the first is 1.
     next_seq: u64,
-    /// Number of the first event that the last closed subscription did not read. A new subscription
-    /// starts here if there is no other.
+    /// Read position (an event number), saved when the only remaining subscription closes. The next
+    /// subscription starts here.
     first_unread: u64,
 }
 
@@ -109,8 +109,8 @@ impl Telemetry {
         self.shared.status.borrow().clone()
     }
 
-    /// Whether there is a subscription. Check this before you build an event that is expensive and
-    /// that a later subscription does not need, such as the text of entries.
+    /// Whether there is a subscription. If there is none, the caller can skip expensive events,
+    /// such as those with the text of entries. Do not skip events that a later subscription needs.
     pub fn has_subscription(&self) -> bool {
         self.shared.subscriptions.load(Ordering::Relaxed) > 0
     }

@@ -356,8 +356,8 @@ impl Drop for PartialFile {
     }
 }
 
-/// Asks all endpoints for their revision at the same time. Returns those with the highest revision
-/// first, then by the given order, and those that failed last.
+/// Asks all endpoints for their revision at the same time. Returns them sorted by revision, highest
+/// first. Endpoints with the same revision keep their order. Endpoints that failed come last.
 async fn endpoints_by_revision(context: &Context) -> Vec<(String, Result<i64, String>)> {
     let mut calls = JoinSet::new();
     for (at, endpoint) in context.client.endpoints().iter().enumerate() {
