@@ -196,9 +196,12 @@ fn invalid_pairs_are_errors() {
     for (pairs, expected) in [
         (
             &[(&b"b"[..], &b""[..]), (b"a", b"")][..],
-            r#"in bucket "key" the key "a" comes after "b""#,
+            r#"in bucket "key" the key "a" is not greater than the previous key "b""#,
         ),
-        (&[(b"a", b""), (b"a", b"")], r#"in bucket "key" the key "a" comes after "a""#),
+        (
+            &[(b"a", b""), (b"a", b"")],
+            r#"in bucket "key" the key "a" is not greater than the previous key "a""#,
+        ),
         (&[(b"", b"")], r#"in bucket "key" the key "" is empty"#),
         (&[(&long, b"")], "is longer than bbolt allows"),
         (&[(&long[1..], b"")], "accepted"),

@@ -32,7 +32,7 @@ use crate::format::Escaped;
 pub enum WriteError {
     /// A key is not greater than the one before it.
     #[error(
-        "in bucket {} the key {} comes after {}",
+        "in bucket {} the key {} is not greater than the previous key {}",
         Escaped(bucket),
         Escaped(key),
         Escaped(previous)
