@@ -187,6 +187,11 @@ impl FramedLab {
         self.controls.seek_micros.is_some()
     }
 
+    /// Number of events so far. The time to simulate a part of the run grows with it.
+    pub fn event_count(&self) -> u64 {
+        self.lab.state().seq
+    }
+
     /// Returns the lab's time and its commands so far, encoded. They identify a copy of the lab.
     pub fn position(&self) -> Vec<u8> {
         let position = (self.lab.now_micros(), self.lab.submitted());

@@ -58,9 +58,9 @@ impl Launch {
     pub fn new(seed: u64) -> Self {
         let settings = LabSettings {
             seed,
-            snapshot_count: 4_000,
-            catchup_entries: 1_000,
-            kept_revisions: Some(1_000),
+            snapshot_count: 2_000,
+            catchup_entries: 500,
+            kept_revisions: Some(500),
             ..LabSettings::default()
         };
         let (commands, other) = Default::default();

@@ -3,22 +3,15 @@
 // A running member cannot be cloned, but the memory that contains it can. To return to an earlier
 // moment, the worker restores the last copy before that moment, and simulates the rest again.
 //
-// A copy is a list of blocks. It shares each unchanged block with the previous copy.
+// A copy is a list of blocks. They are compressed later, one at a time, so that the lab does not
+// stand still.
 
-const BLOCK_WORDS = 1024;
-const BLOCK_BYTES = BLOCK_WORDS * 4;
+const BLOCK_BYTES = 1024 * 1024;
 const WASM_PAGE_BYTES = 65536;
 
-// The content of new memory. It does not count towards the limit.
-const ZEROS = { words: new Int32Array(BLOCK_WORDS), users: Infinity };
-
 export class Copies {
-  // Oldest first. Each is `{ position, blocks }`.
+  // Oldest first. The first `compressed` blocks of a copy are compressed.
   all = [];
-  // Size of the blocks of all copies.
-  bytes = 0;
-  // Blocks of the copy that was saved or restored last.
-  #previous = [];
   #maxBytes;
 
   constructor(maxBytes) {
@@ -26,38 +19,38 @@ export class Copies {
   }
 
   // Adds a copy. Drops the oldest copies if all together are too large.
-  save(memory, position) {
-    const words = new Int32Array(memory.buffer);
+  save({ buffer }, position) {
+    if (buffer.byteLength > this.#maxBytes) return;
+    while (this.#bytes() + buffer.byteLength > this.#maxBytes) this.all.shift();
     const blocks = [];
-    for (let at = 0; at < words.length; at += BLOCK_WORDS) {
-      let block = this.#previous[blocks.length] ?? ZEROS;
-      if (!isUnchanged(block.words, words, at)) {
-        block = { words: words.slice(at, at + BLOCK_WORDS), users: 0 };
-      }
-      if (block.users++ === 0) this.bytes += BLOCK_BYTES;
-      blocks.push(block);
+    for (let at = 0; at < buffer.byteLength; at += BLOCK_BYTES) {
+      blocks.push(buffer.slice(at, at + BLOCK_BYTES));
     }
-    this.all.push({ position, blocks });
-    this.#previous = blocks;
-    while (this.bytes > this.#maxBytes && this.all.length > 1) {
-      for (const block of this.all.shift().blocks) {
-        if (--block.users === 0) this.bytes -= BLOCK_BYTES;
-      }
+    this.all.push({ position, blocks, compressed: 0, memoryBytes: buffer.byteLength });
+  }
+
+  // Compresses one more block of each copy.
+  async compressMore() {
+    for (const copy of this.all.filter((copy) => copy.compressed < copy.blocks.length)) {
+      const block = copy.blocks[copy.compressed];
+      copy.blocks[copy.compressed++] = await pipe(block, new CompressionStream("deflate"));
     }
   }
 
-  // Writes a copy into the memory of a new instance of the module.
-  restore({ blocks }, memory) {
-    memory.grow((blocks.length * BLOCK_BYTES - memory.buffer.byteLength) / WASM_PAGE_BYTES);
-    const words = new Int32Array(memory.buffer);
-    blocks.forEach((block, index) => words.set(block.words, index * BLOCK_WORDS));
-    this.#previous = blocks;
+  #bytes() {
+    return this.all.flatMap((copy) => copy.blocks).reduce((sum, block) => sum + block.byteLength, 0);
   }
 }
 
-function isUnchanged(block, words, at) {
-  for (let index = 0; index < BLOCK_WORDS; index++) {
-    if (block[index] !== words[at + index]) return false;
+// Writes a copy into the memory of a new instance of the module.
+export async function restore({ blocks, compressed, memoryBytes }, memory) {
+  memory.grow((memoryBytes - memory.buffer.byteLength) / WASM_PAGE_BYTES);
+  for (const [index, block] of blocks.entries()) {
+    const plain = index < compressed ? await pipe(block, new DecompressionStream("deflate")) : block;
+    new Uint8Array(memory.buffer).set(new Uint8Array(plain), index * BLOCK_BYTES);
   }
-  return true;
+}
+
+function pipe(bytes, stream) {
+  return new Response(new Response(bytes).body.pipeThrough(stream)).arrayBuffer();
 }

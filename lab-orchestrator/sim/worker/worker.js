@@ -1,7 +1,7 @@
 // The Web Worker of a page without a server: it runs the simulated lab, and passes frames between
 // the lab and the page. The worker's name is the fragment of the page's address.
 import init, * as lab from "./lab-worker.js";
-import { Copies } from "./copies.js";
+import { Copies, restore } from "./copies.js";
 
 // Time between two batches of events, as on the lab's websocket.
 const BATCH_MILLIS = 33;
@@ -12,8 +12,8 @@ const CATCH_UP_MILLIS = 250;
 // Real time that is simulated at once.
 const PART_MICROS = 2000;
 
-// Computing time between two copies of the memory. A new branch takes at most about this long.
-const COPY_MILLIS = 1500;
+// Events between two copies of the memory. A new branch simulates at most this many again.
+const COPY_EVENTS = 80000;
 
 // Limits of the running lab, and of all its copies together.
 const MAX_LAB_MIB = 512;
@@ -24,7 +24,7 @@ await init({ module_or_path: new URL("./lab-worker_bg.wasm", import.meta.url) })
 lab.start(self.name, crypto.getRandomValues(new Uint32Array(1))[0]);
 
 const copies = new Copies(MAX_COPIES_MIB * MIB);
-let millisSinceCopy = 0;
+let eventsAtCopy = 0;
 
 // After the start, `initSync` only returns the exports of the current instance.
 const memory = () => lab.initSync().memory;
@@ -37,11 +37,11 @@ function send() {
 
 function saveCopy() {
   copies.save(memory(), lab.position());
-  millisSinceCopy = 0;
+  eventsAtCopy = lab.event_count();
 }
 
 // Replaces the lab by the copy that is nearest to the target of the seek, if there is one.
-function restoreNearestCopy() {
+async function restoreNearestCopy() {
   const distances = copies.all.map((copy) => lab.micros_to_seek(copy.position));
   const shortest = Math.min(...distances);
   const nearest = copies.all[distances.indexOf(shortest)];
@@ -51,19 +51,26 @@ function restoreNearestCopy() {
   const controls = lab.controls();
   // A WebAssembly memory cannot shrink, so the copy needs a new instance.
   lab.__wbg_reset_state();
-  copies.restore(nearest, memory());
+  await restore(nearest, memory());
   lab.set_controls(controls);
+  eventsAtCopy = lab.event_count();
 }
 
-onmessage = (message) => {
+async function receive(frame) {
   const wasSeeking = lab.is_seeking();
-  lab.receive(new Uint8Array(message.data));
+  lab.receive(frame);
   send();
-  if (lab.is_seeking() && !wasSeeking) restoreNearestCopy();
-};
+  if (lab.is_seeking() && !wasSeeking) await restoreNearestCopy();
+}
+
+// Runs tasks one after the other, because the lab must not run while its memory is restored.
+let newestTask = Promise.resolve();
+function enqueue(task) {
+  newestTask = newestTask.then(task).catch(reportError);
+}
 
 let last = performance.now();
-function runBatch() {
+async function runBatch() {
   const began = performance.now();
   let micros = Math.round(Math.min(began - last, CATCH_UP_MILLIS) * 1000);
   last = began;
@@ -78,8 +85,12 @@ function runBatch() {
     micros -= part;
   }
   send();
-  millisSinceCopy += performance.now() - began;
-  if (millisSinceCopy > COPY_MILLIS) saveCopy();
-  setTimeout(runBatch, began + BATCH_MILLIS - performance.now());
+  if (!lab.is_seeking()) {
+    if (Math.abs(lab.event_count() - eventsAtCopy) > COPY_EVENTS) saveCopy();
+    await copies.compressMore();
+  }
+  setTimeout(enqueue, began + BATCH_MILLIS - performance.now(), runBatch);
 }
-runBatch();
+
+onmessage = (message) => enqueue(() => receive(new Uint8Array(message.data)));
+enqueue(runBatch);

@@ -49,8 +49,10 @@ fn lines(branch: &BranchSummary, fogged: bool) -> Vec<String> {
             Some((leader, term)) => format!("{leader} leads, term {term}"),
             None => "no leader".to_owned(),
         });
-        let all = branch.acknowledged + branch.not_acknowledged;
-        lines.push(format!("{} of {all} writes ok", branch.acknowledged));
+        lines.push(format!("{} writes ok", branch.acknowledged));
+        if branch.not_acknowledged > 0 {
+            lines.push(format!("{} not ok", branch.not_acknowledged));
+        }
     }
     lines.push(match branch.commands.is_empty() {
         true => "no command".to_owned(),

@@ -7,7 +7,7 @@ use super::{Purpose, SimulatedLab, Timer, index_of};
 use crate::world::RequestId;
 
 /// Time between two compactions.
-const INTERVAL_MICROS: u64 = 20_000_000;
+const INTERVAL_MICROS: u64 = 10_000_000;
 
 impl SimulatedLab {
     /// Asks the leader to compact, and starts the timer for the next compaction. Cancels the

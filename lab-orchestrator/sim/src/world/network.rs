@@ -26,6 +26,12 @@ impl World {
     pub(super) fn schedule_deliveries(&mut self, member_index: usize, delay: u64) {
         let InTransit { mut packets, mut snapshots, connections } =
             std::mem::take(&mut *self.common.in_transit.lock());
+        // raft-rs visits its peers in an order that depends on the size of a pointer. A lab must
+        // give the same events in a browser.
+        if self.is_lab {
+            packets.make_contiguous().sort_by_key(|(_, to, _)| *to);
+            snapshots.make_contiguous().sort_by_key(|message| message.to);
+        }
         // A member connects to the others when it starts, before its first step. So after a step of
         // another member, the list can contain these connections.
         for ends in connections {

@@ -53,6 +53,12 @@ pub fn is_seeking() -> bool {
     with_lab(|lab| lab.is_seeking())
 }
 
+/// See [`FramedLab::event_count`].
+#[wasm_bindgen]
+pub fn event_count() -> f64 {
+    with_lab(|lab| lab.event_count()) as f64
+}
+
 /// See [`FramedLab::position`].
 #[wasm_bindgen]
 pub fn position() -> Vec<u8> {
