@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lab_protocol::{
-    Command, CommandId, CommandSource, DrillEvent, Event, LessonEvent, MemberNo, Score, Verdict,
-};
+use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo};
+pub use lab_runner::SubmitError;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::journal::Journal;
@@ -34,22 +33,6 @@ pub(crate) enum Request {
     },
     /// Append an event to the journal.
     Append { event: Event },
-}
-
-/// Why a command was not carried out.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SubmitError {
-    /// It was refused, or it failed after it had begun.
-    #[error("{why}")]
-    Refused {
-        /// Number of the command in the journal.
-        id: CommandId,
-        /// The reason, as a sentence.
-        why: String,
-    },
-    /// The lab is ending.
-    #[error("the lab is ending and takes no more commands")]
-    Ended,
 }
 
 impl LabHandle {
@@ -103,45 +86,8 @@ impl LabHandle {
         self.outputs.get(&member).filter(|_| exists).map(Output::text)
     }
 
-    /// Records in the journal that a step of a scenario begins.
-    pub async fn append_step(
-        &self,
-        number: u32,
-        text: impl Into<String>,
-    ) -> Result<(), SubmitError> {
-        self.append(Event::Step { number, text: text.into() }).await
-    }
-
-    /// Records a scenario's name for a group of members.
-    pub async fn name_members(
-        &self,
-        name: &str,
-        members: Vec<MemberNo>,
-    ) -> Result<(), SubmitError> {
-        self.append(Event::Named { name: name.to_owned(), members }).await
-    }
-
-    /// Appends the verdict of a run.
-    pub async fn append_verdict(&self, verdict: Verdict) -> Result<(), SubmitError> {
-        self.append(Event::Judged(Box::new(verdict))).await
-    }
-
-    /// Appends the score of a drill.
-    pub async fn append_score(&self, score: Score) -> Result<(), SubmitError> {
-        self.append(Event::Scored(Box::new(score))).await
-    }
-
-    /// Appends an event of a drill, in which a person repairs the cluster.
-    pub async fn append_drill_event(&self, event: DrillEvent) -> Result<(), SubmitError> {
-        self.append(Event::Drill(event)).await
-    }
-
-    /// Appends an event of a lesson, in which a person predicts the result of a run.
-    pub async fn append_lesson_event(&self, event: LessonEvent) -> Result<(), SubmitError> {
-        self.append(Event::Lesson(event)).await
-    }
-
-    async fn append(&self, event: Event) -> Result<(), SubmitError> {
+    /// Appends an event that the lab itself does not cause, such as the beginning of a step.
+    pub(crate) async fn append(&self, event: Event) -> Result<(), SubmitError> {
         self.requests.send(Request::Append { event }).await.map_err(|_| SubmitError::Ended)
     }
 }

@@ -18,8 +18,8 @@
 //! choice comes from the run's seed, which the journal's first event contains. `tests/floors.rs`
 //! lists which modules may import which.
 //!
-//! `simulated` runs the same lab without processes, for scenarios with many seeds. Only this module
-//! links the members' code into `raft-lab`; everywhere else the members are processes.
+//! `scenario::simulated` runs the same lab without processes, for scenarios with many seeds. Only
+//! this module links the members' code into `raft-lab`; everywhere else the members are processes.
 
 pub mod attach;
 pub mod bench;
@@ -43,7 +43,6 @@ pub mod report;
 pub mod scenario;
 mod second_client;
 pub mod session;
-pub(crate) mod simulated;
 pub mod supervisor;
 pub mod terminal;
 pub mod trials;

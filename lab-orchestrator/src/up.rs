@@ -25,7 +25,7 @@ use crate::lab::{Lab, LabPlan};
 use crate::record::{self, Recorder};
 use crate::replay::Replay;
 use crate::scenario::{Play, Runner};
-use crate::session::failed_start;
+use crate::session::{connect, failed_start};
 use crate::supervisor::{has_cluster, quoted};
 
 /// The page's default port.
@@ -228,7 +228,7 @@ async fn play_drill(handle: &LabHandle, loaded: Option<&LoadedScenario>) -> Resu
     let Some(drill) = &loaded.scenario.drill else { return std::future::pending().await };
     say(&format!("  {}  {}\n  {}\n", drill.id, loaded.scenario.title, drill.brief));
     let mut progress = |line: &str| say(line);
-    let runner = Runner::of(handle.clone(), &loaded.scenario, loaded.seed, &mut progress);
+    let runner = Runner::of(connect(handle.clone()), &loaded.scenario, loaded.seed, &mut progress);
     say("  type `hint` for a hint, which costs points, and `done` when you have finished\n");
     let result = runner.perform_with_person(&loaded.name, &loaded.scenario, drill);
     let (verdict, score) = tokio::select! {
@@ -257,7 +257,7 @@ async fn play_lesson(handle: &LabHandle, loaded: Option<&LoadedScenario>) -> Res
     say(&format!("  {}\n  {}\n", scenario.title, learn.hook));
     say("  predict on the page what will happen; then the lesson starts\n");
     let mut progress = |line: &str| say(line);
-    let runner = Runner::of(handle.clone(), scenario, *seed, &mut progress);
+    let runner = Runner::of(connect(handle.clone()), scenario, *seed, &mut progress);
     let runner = runner.with_lesson(learn.clone());
     let (verdict, score) = match &scenario.drill {
         None => {

@@ -19,7 +19,6 @@ fn no_import_goes_upward() {
             ("scenario", 5),
             ("session", 4),
             ("lab", 4),
-            ("simulated", 4),
             ("http", 4),
             ("handle", 3),
             ("cli", 3),

@@ -14,6 +14,7 @@ fn no_import_goes_upward() {
             ("shrink", 5),
             ("launch", 5),
             ("run", 4),
+            ("scenario", 4),
             ("lab", 4),
             ("world", 3),
             ("member", 2),

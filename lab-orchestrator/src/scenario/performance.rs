@@ -18,7 +18,7 @@ use crate::lab::{Lab, LabPlan};
 use crate::record::{self, Recorder};
 use crate::report::{self, Figures, HISTORY_FILE, Page, REPORT_FILE};
 use crate::second_client::{self, Calls};
-use crate::session::failed_start;
+use crate::session::{connect, failed_start};
 use crate::supervisor::quoted;
 use crate::workload;
 
@@ -134,7 +134,7 @@ impl Performance {
         let command = command_to_repeat(self, node);
         std::fs::write(run.join(COMMAND_FILE), &command)
             .context("save the command with the run")?;
-        let runner = Runner::of(handle.clone(), scenario, seed, &mut *say);
+        let runner = Runner::of(connect(handle.clone()), scenario, seed, &mut *say);
         let performed = async {
             tokio::select! {
                 verdict = runner.perform(name, scenario, play) => {

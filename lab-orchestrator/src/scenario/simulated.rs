@@ -8,14 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use lab_protocol::{CheckResult, Judgement, Verdict};
-use lab_scenario::{Scenario, Span, Target};
-use lab_sim::LabSettings;
+use lab_protocol::Judgement;
+use lab_sim::{LabSettings, NoVerdict, Player, ScenarioLab, ScenarioRun};
 
+use super::Report;
 use super::performance::{Performance, report_without_run};
-use super::{Report, Runner};
 use crate::cli::{Outcome, Signalled, signalled};
-use crate::simulated;
 
 /// Performs each scenario with a number of seeds, and prints the results. With one seed it prints
 /// the whole report.
@@ -132,66 +130,20 @@ fn perform_seeds(
 fn perform(performance: &Performance, say: &mut (dyn FnMut(&str) + Send)) -> Result<Report> {
     let Performance { name, scenario, play, seed, .. } = performance;
     let (began, seed) = (Instant::now(), *seed);
-    let settings = match settings(scenario, seed) {
+    let settings = match LabSettings::of_scenario(scenario, seed) {
         Ok(settings) => settings,
         Err(why) => return Ok(report_without_run(name, scenario, seed, why)),
     };
-    let performed = simulated::in_simulated_time(async {
-        let tasks = tokio::task::LocalSet::new();
-        let performed = async {
-            let (handle, lab) = simulated::start(settings).map_err(anyhow::Error::msg)?;
-            let runner = Runner::of(handle, scenario, seed, say);
-            let performed = runner.perform(name, scenario, play).await;
-            drop(lab);
-            performed.context("perform the scenario")
-        };
-        tasks.run_until(performed).await
-    });
-    let (verdict, score): (Verdict, _) = performed.context("start the simulated time")??;
-    // Without a part of the scenario, the results of the other checks mean nothing.
-    let is_missing = |check: &&CheckResult| check.because.contains(lab_sim::NOT_SIMULATED);
-    if let Some(missing) = verdict.checks.iter().find(is_missing) {
-        let why = format!("{}: {}", missing.check, missing.because);
-        return Ok(report_without_run(name, scenario, seed, why));
-    }
+    let player = Player::Automatic(play.clone());
+    let run = ScenarioRun { name: name.clone(), scenario: scenario.clone(), player };
+    let (verdict, score) = match ScenarioLab::perform(settings, run, say) {
+        Ok(judged) => judged,
+        Err(NoVerdict::NotSimulated(why)) => {
+            return Ok(report_without_run(name, scenario, seed, why));
+        }
+        Err(error @ NoVerdict::Lab(_)) => return Err(error).context("perform the scenario"),
+    };
     let (title, play) = (scenario.title.clone(), scenario.drill.as_ref().map(|_| play.to_string()));
     let seconds = began.elapsed().as_secs_f64();
     Ok(Report { title, play, seed, seconds, run: None, verdict, score })
-}
-
-/// Returns the settings of the simulated lab that a scenario needs.
-///
-/// # Errors
-/// The scenario needs something that is not simulated.
-fn settings(scenario: &Scenario, seed: u64) -> Result<LabSettings, String> {
-    let cluster = &scenario.cluster;
-    let mut settings = LabSettings { seed, members: cluster.members, ..LabSettings::default() };
-    let millis = |span: Span| span.millis(cluster.unit_lengths());
-    settings.election_timeout_millis = millis(cluster.election_timeout);
-    settings.heartbeat_millis = millis(cluster.heartbeat);
-    settings.strict_reconfig_check = cluster.strict_reconfig_check;
-    settings.snapshot_count = cluster.snapshot_count.unwrap_or(settings.snapshot_count);
-    settings.hold_back = cluster
-        .hold_back
-        .iter()
-        .filter_map(|target| match target {
-            Target::Member(member) => Some(*member),
-            // Impossible: a file with another target here was refused when it was read.
-            _ => None,
-        })
-        .collect();
-    for flag in &cluster.flags {
-        match flag.as_str() {
-            "--pre-vote=false" => settings.pre_vote = false,
-            "--pre-vote=true" | "--pre-vote" => settings.pre_vote = true,
-            _ => match flag.split_once("catchup-entries=").map(|(_, count)| count.parse()) {
-                Some(Ok(count)) => settings.catchup_entries = count,
-                _ => return Err(format!("the flag {flag} is not simulated")),
-            },
-        }
-    }
-    if let Some(bug) = &cluster.bug {
-        settings.planted = lab_sim::planted_bug(bug)?;
-    }
-    Ok(settings)
 }

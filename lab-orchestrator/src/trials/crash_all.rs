@@ -88,7 +88,7 @@ async fn rounds(lab: &Lab, args: &CrashAllArgs, seed: u64) -> Result<Verdict> {
     let mut session = Session::with_checks(lab.handle().clone(), checks);
     let mut draws = ChaCha8Rng::seed_from_u64(seed);
     let formed = session.wait_for(&Condition::AllAgree, RECOVERY_TIMEOUT).await;
-    formed.map_err(ActionError::into_error).context("form the cluster")?;
+    formed.context("form the cluster")?;
     for number in 1..=args.rounds {
         let line = match round(&mut session, &mut draws, args).await {
             Ok(line) => line,
@@ -130,7 +130,7 @@ async fn round(
     session.wait_for(&Condition::Acked(MIN_PUTS), RECOVERY_TIMEOUT).await?;
     // Crash at a random moment.
     let pause = Duration::from_millis(draws.random_range(0..400));
-    session.follow_until(tokio::time::Instant::now() + pause, |_| false).await?;
+    session.follow_for(pause, |_| false).await?;
 
     let all: BTreeSet<_> = (1..=args.members).map(MemberNo).collect();
     session.submit_each(&all, |member| Command::Crash { member }).await?;

@@ -19,13 +19,26 @@ use crate::places;
 ///
 /// These packages must stay small, because every program that uses them also gets their
 /// dependencies.
-const SHARED_PACKAGES: [(&str, &[&str]); 6] = [
+const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
     ("node-protocol", &["postcard", "serde", "thiserror"]),
     // schemars is optional. Only `raft-lab` uses it, for the schema of scenario files.
     ("lab-protocol", &["node-protocol", "postcard", "schemars", "serde", "thiserror"]),
     ("lab-core", &["lab-protocol", "lab-state", "node-protocol", "rand", "rand_chacha"]),
     ("lab-state", &["lab-protocol", "node-protocol", "postcard", "serde", "thiserror"]),
     ("lab-scenario", &["lab-protocol", "schemars", "serde"]),
+    (
+        "lab-runner",
+        &[
+            "futures-util",
+            "lab-check",
+            "lab-protocol",
+            "lab-scenario",
+            "lab-state",
+            "rand",
+            "rand_chacha",
+            "thiserror",
+        ],
+    ),
     ("lab-check", &["lab-protocol", "lab-scenario", "lab-state", "node-protocol"]),
 ];
 

@@ -11,7 +11,6 @@ use lab_state::LabState;
 use parking_lot::Mutex;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
-use tokio::time::Instant;
 
 use super::ledger::{EndKind, Ledger};
 use crate::engine::control::{self, Order};
@@ -169,8 +168,7 @@ impl Life<'_> {
         may_be_down: &[MemberNo],
         condition: impl Fn(&LabState) -> bool,
     ) -> Result<bool, ActionError> {
-        let deadline = Instant::now() + within;
-        let seen = self.session.follow_until(deadline, |observed| {
+        let seen = self.session.follow_for(within, |observed| {
             condition(&observed.counters.state)
                 || unexpected_exit(&observed.counters.state, may_be_down).is_some()
         });
@@ -223,7 +221,7 @@ impl Life<'_> {
 
     /// Follows the journal for this time.
     pub(super) async fn follow_for(&mut self, time: Duration) -> Result<(), ActionError> {
-        self.session.follow_until(Instant::now() + time, |_| false).await?;
+        self.session.follow_for(time, |_| false).await?;
         Ok(())
     }
 

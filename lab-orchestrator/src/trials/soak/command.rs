@@ -186,11 +186,7 @@ async fn run_windows(
     let total = Duration::from_secs(u64::from(args.minutes) * 60);
     let ends = Instant::now() + total;
     let progress_line = ProgressLine::new();
-    nemesis
-        .wait_until_formed()
-        .await
-        .map_err(ActionError::into_error)
-        .context("form the cluster")?;
+    nemesis.wait_until_formed().await.context("form the cluster")?;
     for number in 1.. {
         let remaining = ends.saturating_duration_since(Instant::now());
         if number > 1 && remaining < MIN_WINDOW {

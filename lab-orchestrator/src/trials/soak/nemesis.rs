@@ -134,14 +134,13 @@ impl<'a> Nemesis<'a> {
         self.session.stop_workload().await?;
         self.session.submit(Command::SetWatches { count: 0 }).await?;
         self.follow_for(REQUESTS_EXPIRED).await?;
-        let deadline = Instant::now() + LEASE_TIMEOUT;
         let no_leases = |state: &LabState| {
             let mut all = state.current_members();
             all.all(|(_, member)| member.status.as_ref().is_some_and(|status| status.leases == 0))
         };
         if !self
             .session
-            .follow_until(deadline, |observed| no_leases(&observed.counters.state))
+            .follow_for(LEASE_TIMEOUT, |observed| no_leases(&observed.counters.state))
             .await?
         {
             return Err(ActionError::Violated(format!(
@@ -218,7 +217,7 @@ impl<'a> Nemesis<'a> {
     /// Waits for a moment, ends the faults that are due, takes measurements, and checks that no
     /// member has ended without a reason.
     async fn check_due(&mut self) -> Result<(), ActionError> {
-        self.session.follow_until(Instant::now() + CHECK_INTERVAL, |_| false).await?;
+        self.session.follow_for(CHECK_INTERVAL, |_| false).await?;
         let now = Instant::now();
         let (due, active): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.active).into_iter().partition(|(until, _)| *until <= now);
@@ -386,7 +385,7 @@ impl<'a> Nemesis<'a> {
 
     /// Follows the journal for this time.
     async fn follow_for(&mut self, time: Duration) -> Result<(), ActionError> {
-        self.session.follow_until(Instant::now() + time, |_| false).await?;
+        self.session.follow_for(time, |_| false).await?;
         self.measure();
         Ok(())
     }

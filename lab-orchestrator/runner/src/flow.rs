@@ -11,13 +11,13 @@
 use std::time::Duration;
 
 use lab_check::holds;
-use lab_protocol::{Command, Link, LinkCondition};
+use lab_protocol::{Command, Event, Link, LinkCondition};
 use lab_scenario::{Action, Condition, Mix, Scenario, Span, Step, TimeUnit, Verb};
-use tokio::time::{Instant, timeout_at};
 
-use super::draws::{ActionPosition, Draws};
-use super::runner::Runner;
-use crate::session::{ActionError, LabFailure, Session};
+use crate::connection::LabTime;
+use crate::draws::{ActionPosition, Draws};
+use crate::runner::Runner;
+use crate::session::{ActionError, JournalSession};
 
 /// Time for the cluster to form before the first step.
 const CLUSTER_FORM_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,19 +41,19 @@ enum Actions<'s> {
     /// These actions, in order. `next` counts the actions that were taken.
     List { next: u32, rest: std::slice::Iter<'s, Action> },
     /// Actions drawn at random, until this time.
-    Mix { next: u32, mix: &'s Mix, until: Instant },
+    Mix { next: u32, mix: &'s Mix, until: LabTime },
 }
 
 /// Time or condition of a list's next action.
 enum Due {
-    At(Instant),
-    When { condition: Condition, within: Duration, deadline: Instant },
+    At(LabTime),
+    When { condition: Condition, within: Duration, deadline: LabTime },
     Never,
 }
 
 impl Runner<'_> {
     /// Waits for the cluster to form, starts the workload, and performs all steps.
-    pub(super) async fn perform_all_steps(
+    pub(crate) async fn perform_all_steps(
         &mut self,
         scenario: &Scenario,
     ) -> Result<(), ActionError> {
@@ -74,18 +74,18 @@ impl Runner<'_> {
 
     /// Performs steps in order. Their numbers begin after `before`, the number of the steps that
     /// were already performed.
-    pub(super) async fn perform_steps(
+    pub(crate) async fn perform_steps(
         &mut self,
         before: u32,
         steps: &[Step],
     ) -> Result<(), ActionError> {
-        let start = Instant::now();
+        let start = self.session.now();
         for (number, step) in (before + 1..).zip(steps) {
             if let Some(at) = step.at {
                 let at = start + at.duration(self.session.unit_lengths());
                 self.session.wait_until_time(at).await?;
             }
-            let began = Instant::now();
+            let began = self.session.now();
             let default_name = format!("step {number}");
             let name = step.name.as_ref().unwrap_or(&default_name);
             if let Some(condition) = &step.when {
@@ -112,7 +112,7 @@ impl Runner<'_> {
                 };
                 self.say(&format!("{number:>3}  {text}"));
                 // In the journal the step begins before its first command.
-                self.session.lab.append_step(number, &text).await.map_err(|_| LabFailure::Ended)?;
+                self.session.lab.append(Event::Step { number, text: text.clone() }).await?;
                 self.session.catch_up()?;
                 if repetition == 0 {
                     self.session.since = self.session.observed.counters.baseline();
@@ -124,7 +124,7 @@ impl Runner<'_> {
                     .map_or_else(|| text.clone(), |condition| format!("{text}: {condition}"));
                 self.record_failure(name, &guards, done)?;
             }
-            self.say(&format!("     {:.1} s", began.elapsed().as_secs_f64()));
+            self.say(&format!("     {:.1} s", (self.session.now() - began).as_secs_f64()));
         }
         Ok(())
     }
@@ -137,7 +137,7 @@ impl Runner<'_> {
         step: &Step,
     ) -> Result<(), ActionError> {
         let unit_lengths = self.session.unit_lengths();
-        let now = Instant::now();
+        let now = self.session.now();
         let drawn = match step.one_of.len() {
             0 => None,
             count => {
@@ -181,14 +181,14 @@ impl Runner<'_> {
             }
         }
         if let Some(hold) = step.hold {
-            self.session.wait_until_time(Instant::now() + hold.duration(unit_lengths)).await?;
+            self.session.wait_until_time(self.session.now() + hold.duration(unit_lengths)).await?;
         }
         Ok(())
     }
 
     /// Whether a step has an `until` that does not hold yet.
     fn repeats(&self, step: &Step) -> bool {
-        let Session { observed, since, .. } = &self.session;
+        let JournalSession { observed, since, .. } = &self.session;
         step.until.as_ref().is_some_and(|until| !holds(until, &observed.counters, since))
     }
 
@@ -201,8 +201,8 @@ impl Runner<'_> {
     ) -> Result<(), ActionError> {
         loop {
             self.session.check()?;
-            let now = Instant::now();
-            let mut next: Option<Instant> = None;
+            let now = self.session.now();
+            let mut next: Option<LabTime> = None;
             let mut waits = false;
             let mut ready = None;
             for (index, track) in tracks.iter().enumerate() {
@@ -229,7 +229,7 @@ impl Runner<'_> {
                 (None, None) => return Ok(()),
                 (None, Some(next)) if waits => {
                     // A timeout is not an error here: the loop checks all lists again.
-                    timeout_at(next, self.session.next_change()).await.unwrap_or(Ok(()))?;
+                    self.session.lab.wait_for_change(next).await?;
                 }
                 (None, Some(next)) => self.session.wait_until_time(next).await?,
             }
@@ -245,7 +245,7 @@ impl Runner<'_> {
     ) -> Result<(), ActionError> {
         let unit_lengths = self.session.unit_lengths();
         let number = track.number;
-        track.due = Due::At(Instant::now());
+        track.due = Due::At(self.session.now());
         match &mut track.actions {
             Actions::List { next, rest } => {
                 let Some(action) = rest.next() else {
@@ -255,18 +255,18 @@ impl Runner<'_> {
                 *next += 1;
                 match action.verb() {
                     Verb::Wait(span) => {
-                        track.due = Due::At(Instant::now() + span.duration(unit_lengths));
+                        track.due = Due::At(self.session.now() + span.duration(unit_lengths));
                     }
                     Verb::WaitUntil { condition, within } => {
                         let within = within.unwrap_or(DEFAULT_WAIT).duration(unit_lengths);
-                        let deadline = Instant::now() + within;
+                        let deadline = self.session.now() + within;
                         track.due = Due::When { condition: condition.clone(), within, deadline };
                     }
                     _ => self.perform_action_at([step, number, *next, repetition], action).await?,
                 }
             }
             Actions::Mix { next, mix, until } => {
-                if Instant::now() >= *until {
+                if self.session.now() >= *until {
                     track.due = Due::Never;
                     return Ok(());
                 }
@@ -277,14 +277,12 @@ impl Runner<'_> {
                 self.say(&format!("     {action}"));
                 match self.perform_action_at([step, number, *next, repetition], action).await {
                     // A mix continues if an action is not possible at the moment.
-                    Err(ActionError::Inconclusive(why))
-                        if !why.contains(lab_sim::NOT_SIMULATED) =>
-                    {
+                    Err(ActionError::Inconclusive(why)) => {
                         self.say(&format!("     not possible: {why}"))
                     }
                     done => done?,
                 }
-                track.due = Due::At((Instant::now() + pause).min(*until));
+                track.due = Due::At((self.session.now() + pause).min(*until));
             }
         }
         Ok(())
@@ -301,7 +299,7 @@ impl Runner<'_> {
     }
 
     /// Delays all open links by half of the scenario's round-trip time.
-    pub(super) async fn delay_links(&mut self) -> Result<(), ActionError> {
+    pub(crate) async fn delay_links(&mut self) -> Result<(), ActionError> {
         let round_trip = self.session.unit_lengths().round_trip;
         if round_trip.is_zero() {
             return Ok(());

@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use lab_check::RunCounters;
 use lab_protocol::{
-    Call, Command, EngineKind, Grudge, Link, LinkCondition, MemberNo, WorkloadSpec,
+    Call, Command, EngineKind, Event, Grudge, Link, LinkCondition, MemberNo, WorkloadSpec,
 };
 use lab_scenario::{Action, LinkTarget, MemberVerb, Span, Target, Verb};
 use lab_state::terminal::LineResult;
-use tokio::time::Instant;
 
-use super::runner::Runner;
-use super::target::resolve;
-use crate::session::{ActionError, LabFailure};
+use crate::runner::Runner;
+use crate::session::ActionError;
+use crate::target::resolve;
 
 type Members = BTreeSet<MemberNo>;
 
@@ -26,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Runner<'_> {
     /// Performs one action. Single puts and reads are only started, not waited for.
-    pub(super) async fn perform_action(&mut self, action: &Action) -> Result<(), ActionError> {
+    pub(crate) async fn perform_action(&mut self, action: &Action) -> Result<(), ActionError> {
         self.session.catch_up()?;
         self.perform_verb(action.verb()).await?;
         self.delay_links().await
@@ -151,7 +150,7 @@ impl Runner<'_> {
     /// Runs a line in the lab's terminal. Repeats it, as a person would, while real etcd refuses to
     /// change its members because the voters have not been connected for long enough.
     async fn type_line(&mut self, line: &str, must_fail: bool) -> Result<(), ActionError> {
-        let healthy_by = Instant::now() + ETCD_HEALTHY_TIMEOUT;
+        let healthy_by = self.session.now() + ETCD_HEALTHY_TIMEOUT;
         loop {
             let typed = self.type_once(line, must_fail).await;
             let is_etcd = EngineKind::of(&self.session.known_state().engine) == EngineKind::Etcd;
@@ -160,10 +159,10 @@ impl Runner<'_> {
                     if is_etcd
                         && !must_fail
                         && why.contains("unhealthy cluster")
-                        && Instant::now() < healthy_by =>
+                        && self.session.now() < healthy_by =>
                 {
                     self.say("     etcd wants all voters to be connected for 5 s; trying again");
-                    self.session.follow_until(Instant::now() + RETRY_PAUSE, |_| false).await?;
+                    self.session.follow_for(RETRY_PAUSE, |_| false).await?;
                 }
                 typed => return typed,
             }
@@ -173,10 +172,7 @@ impl Runner<'_> {
     /// Runs a line in the lab's terminal once, and checks its exit code.
     async fn type_once(&mut self, line: &str, must_fail: bool) -> Result<(), ActionError> {
         match (self.submit(Command::Type { line: line.to_owned() }).await, must_fail) {
-            // A line that is not simulated has not failed: nothing was tried.
-            (Err(ActionError::Inconclusive(why)), true)
-                if !why.contains(lab_sim::NOT_SIMULATED) =>
-            {
+            (Err(ActionError::Inconclusive(why)), true) => {
                 self.say(&format!("     {why}"));
                 return Ok(());
             }
@@ -257,21 +253,20 @@ impl Runner<'_> {
 
     /// Gives these members a name for later actions.
     async fn name_members(&mut self, name: String, members: Members) -> Result<(), ActionError> {
-        let appended =
-            self.session.lab.name_members(&name, members.iter().copied().collect()).await;
-        appended.map_err(|_| LabFailure::Ended)?;
+        let named = Event::Named { name: name.clone(), members: members.iter().copied().collect() };
+        self.session.lab.append(named).await?;
         self.session.observed.counters.names.insert(name, members);
         Ok(())
     }
 
     /// Converts a span to milliseconds in this cluster.
-    pub(super) fn millis(&self, span: Span) -> u32 {
+    pub(crate) fn millis(&self, span: Span) -> u32 {
         span.millis(self.session.unit_lengths())
     }
 
     /// Returns the members that a target means now. `taken` are the members in the earlier groups
     /// of the same action; the target `rest` means all others.
-    pub(super) fn find(
+    pub(crate) fn find(
         &mut self,
         target: &Target,
         taken: &Members,
@@ -282,7 +277,7 @@ impl Runner<'_> {
 
     /// Submits a command for each member that a target means now, and gives these members the name,
     /// if there is one.
-    pub(super) async fn submit_for_target(
+    pub(crate) async fn submit_for_target(
         &mut self,
         (target, name): (Target, Option<String>),
         command: impl Fn(MemberNo) -> Command,
@@ -296,7 +291,7 @@ impl Runner<'_> {
     }
 
     /// Submits a command for each link that a target means now.
-    pub(super) async fn submit_for_links(
+    pub(crate) async fn submit_for_links(
         &mut self,
         target: &LinkTarget,
         command: impl Fn(Link) -> Command,
@@ -308,7 +303,7 @@ impl Runner<'_> {
     }
 
     /// Returns the links that a target means now.
-    pub(super) fn links_of(&mut self, target: &LinkTarget) -> Result<BTreeSet<Link>, ActionError> {
+    pub(crate) fn links_of(&mut self, target: &LinkTarget) -> Result<BTreeSet<Link>, ActionError> {
         let senders = self.find(&target.from, &Members::new())?;
         let receivers = self.find(&target.to, &senders)?;
         let mut links = BTreeSet::new();

@@ -7,15 +7,15 @@ use lab_protocol::{Call, Command, CommandId, Event, MemberNo, Numbered, OpId, Ou
 
 /// Everything that a session has read in the journal so far.
 #[derive(Debug)]
-pub(crate) struct Observed {
+pub struct Observed {
     /// The lab's state, its counters, and the names that a scenario has given to members.
-    pub(crate) counters: RunCounters,
+    pub counters: RunCounters,
     /// Operations that have not returned, with their calls.
-    pub(super) open: BTreeMap<OpId, Call>,
+    pub(crate) open: BTreeMap<OpId, Call>,
     /// Acknowledged puts.
-    pub(crate) acked: u64,
+    pub acked: u64,
     /// Writes with an unknown outcome.
-    pub(crate) unknown: u64,
+    pub unknown: u64,
     /// Id of the last lease that was granted.
     pub(crate) granted: Option<i64>,
     /// The user's commands `Hint` and `FinishDrill` that are not done yet.
@@ -25,11 +25,11 @@ pub(crate) struct Observed {
     /// Whether the user has finished the drill.
     pub(crate) is_done: bool,
     /// Revision and hash of each member at the last read-back.
-    pub(crate) hashes: BTreeMap<MemberNo, (i64, u32)>,
+    pub hashes: BTreeMap<MemberNo, (i64, u32)>,
 }
 
 impl Observed {
-    pub(super) fn new(counters: RunCounters) -> Self {
+    pub(crate) fn new(counters: RunCounters) -> Self {
         Self {
             counters,
             open: BTreeMap::new(),
@@ -43,7 +43,7 @@ impl Observed {
         }
     }
 
-    pub(super) fn observe(&mut self, numbered: &Numbered) {
+    pub(crate) fn observe(&mut self, numbered: &Numbered) {
         self.counters.observe(numbered);
         match &numbered.event {
             Event::RunStarted { .. } => self.open.clear(),

@@ -1,7 +1,7 @@
 //! Performs a scenario: its steps, then its end, then the verdict.
 //!
 //! The steps are in `flow`, the actions in `verbs` and `faults`; all of them act through the
-//! runner's [`Session`].
+//! runner's [`JournalSession`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use lab_check::{CheckSuite, LessonMeasurements, RunCounters, Scorer};
 use lab_protocol::{
-    CheckResult, Command, DrillBrief, DrillEvent, Goal, Judgement, LessonEvent, MemberNo, Score,
-    Verdict,
+    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, LessonEvent, MemberNo,
+    Score, Verdict,
 };
 use lab_scenario::{Condition, Drill, Learn, Scenario, THE_END};
-use tokio::time::Instant;
 
-use super::draws::Draws;
-use crate::handle::LabHandle;
-use crate::session::{ActionError, CALL_DEADLINE, LabFailure, Observed, Session};
+use crate::connection::{LabConnection, LabFailure};
+use crate::draws::Draws;
+use crate::observed::Observed;
+use crate::session::{ActionError, CALL_DEADLINE, JournalSession};
 
 /// Time for a healed cluster to converge, in addition to ten election timeouts.
 const CONVERGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -71,27 +71,32 @@ enum End {
 
 /// The performance of one scenario on one lab.
 pub struct Runner<'a> {
-    pub(super) session: Session,
+    pub(crate) session: JournalSession,
     /// Results of the steps that failed.
     failed_steps: Vec<CheckResult>,
     /// The ids of the leases, by their names in the scenario.
-    pub(super) leases: BTreeMap<String, i64>,
-    pub(super) seed: u64,
+    pub(crate) leases: BTreeMap<String, i64>,
+    pub(crate) seed: u64,
     /// Random choices of the current action.
-    pub(super) draws: Draws,
+    pub(crate) draws: Draws,
     /// Number of single puts so far. It is part of their keys and values, so that each is unique.
-    pub(super) puts: u64,
+    pub(crate) puts: u64,
     /// Duration of the current action in milliseconds, if it is undone afterwards.
-    pub(super) lasts: Option<u64>,
+    pub(crate) lasts: Option<u64>,
     progress: Progress<'a>,
     lesson: Option<Learn>,
 }
 
 impl<'a> Runner<'a> {
     /// Prepares a scenario on a lab that has just been started.
-    pub fn of(lab: LabHandle, scenario: &Scenario, seed: u64, progress: Progress<'a>) -> Self {
+    pub fn of(
+        lab: Box<dyn LabConnection>,
+        scenario: &Scenario,
+        seed: u64,
+        progress: Progress<'a>,
+    ) -> Self {
         let mut session =
-            Session::with_suite(lab, RunCounters::of(scenario), CheckSuite::of(scenario));
+            JournalSession::new(lab, RunCounters::of(scenario), CheckSuite::of(scenario));
         session.stop_if.clone_from(&scenario.stop_if);
         session.checks.scorer = scenario.drill.as_ref().map(Scorer::new);
         Self {
@@ -122,9 +127,7 @@ impl<'a> Runner<'a> {
         let has_predictions = |observed: &Observed| {
             observed.counters.state.lesson.as_ref().is_some_and(|lesson| lesson.guesses.is_some())
         };
-        while !self.session.follow_until(Instant::now() + PREDICTIONS_WAIT, has_predictions).await?
-        {
-        }
+        while !self.session.follow_for(PREDICTIONS_WAIT, has_predictions).await? {}
         self.append_lesson_event(LessonEvent::Began).await
     }
 
@@ -145,7 +148,7 @@ impl<'a> Runner<'a> {
     }
 
     async fn append_lesson_event(&self, event: LessonEvent) -> Result<(), LabFailure> {
-        self.session.lab.append_lesson_event(event).await.map_err(|_| LabFailure::Ended)
+        self.session.lab.append(Event::Lesson(event)).await
     }
 
     /// Performs the scenario to its end, whatever happens, and judges it.
@@ -173,7 +176,7 @@ impl<'a> Runner<'a> {
         };
         if end == End::Healed {
             let last = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX).saturating_add(1);
-            self.session.lab.append_step(last, THE_END).await.map_err(|_| LabFailure::Ended)?;
+            self.session.lab.append(Event::Step { number: last, text: THE_END.to_owned() }).await?;
         }
         self.finish(end, scenario.workload.is_some()).await?;
         self.reveal_answers().await?;
@@ -224,11 +227,11 @@ impl<'a> Runner<'a> {
         &self,
         verdict: Verdict,
     ) -> Result<(Verdict, Option<Score>), LabFailure> {
-        let Session { lab, checks, .. } = &self.session;
-        lab.append_verdict(verdict.clone()).await.map_err(|_| LabFailure::Ended)?;
+        let JournalSession { lab, checks, .. } = &self.session;
+        lab.append(Event::Judged(Box::new(verdict.clone()))).await?;
         let score = checks.scorer.as_ref().map(|scorer| scorer.score(&verdict));
         if let Some(score) = &score {
-            lab.append_score(score.clone()).await.map_err(|_| LabFailure::Ended)?;
+            lab.append(Event::Scored(Box::new(score.clone()))).await?;
         }
         Ok((verdict, score))
     }
@@ -236,12 +239,12 @@ impl<'a> Runner<'a> {
     /// Waits while a person repairs the cluster. Gives hints and shows the goals, until the person
     /// has finished or the time limit is reached.
     async fn wait_for_person(&mut self, drill: &Drill) -> Result<(), LabFailure> {
-        let deadline = Instant::now() + drill.time.duration(self.session.unit_lengths());
+        let deadline = self.session.now() + drill.time.duration(self.session.unit_lengths());
         self.append_drill_event(DrillEvent::Opened).await?;
         self.say("     it is your turn");
         let (mut hints_given, mut shown_goals) = (0, Vec::new());
         loop {
-            let update = (Instant::now() + GOALS_INTERVAL).min(deadline);
+            let update = (self.session.now() + GOALS_INTERVAL).min(deadline);
             let acted = move |observed: &Observed| observed.is_done || observed.hints > hints_given;
             self.session.follow_until(update, acted).await?;
             while hints_given < self.session.observed.hints.min(drill.hints.len()) {
@@ -252,7 +255,7 @@ impl<'a> Runner<'a> {
                 self.say(&format!("     hint {number}: {text}"));
                 self.append_drill_event(DrillEvent::Hinted { number, text }).await?;
             }
-            if self.session.observed.is_done || Instant::now() >= deadline {
+            if self.session.observed.is_done || self.session.now() >= deadline {
                 return Ok(());
             }
             let goals = self.goals();
@@ -273,7 +276,7 @@ impl<'a> Runner<'a> {
     }
 
     async fn append_drill_event(&self, event: DrillEvent) -> Result<(), LabFailure> {
-        self.session.lab.append_drill_event(event).await.map_err(|_| LabFailure::Ended)
+        self.session.lab.append(Event::Drill(event)).await
     }
 
     /// Performs one solution of a drill, then the steps that always follow.
@@ -352,12 +355,12 @@ impl<'a> Runner<'a> {
     }
 
     /// Submits a command and waits until it is done.
-    pub(super) async fn submit(&mut self, command: Command) -> Result<(), ActionError> {
+    pub(crate) async fn submit(&mut self, command: Command) -> Result<(), ActionError> {
         self.session.submit(lasting(self.lasts, command)).await
     }
 
     /// Submits one command for each member at once, and waits until all are done.
-    pub(super) async fn submit_each(
+    pub(crate) async fn submit_each(
         &mut self,
         members: &BTreeSet<MemberNo>,
         command: impl Fn(MemberNo) -> Command,
@@ -367,7 +370,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Records the result of a step if it failed, and returns it.
-    pub(super) fn record_failure(
+    pub(crate) fn record_failure(
         &mut self,
         check: &str,
         guards: &str,
@@ -391,7 +394,7 @@ impl<'a> Runner<'a> {
         Verdict::of(name, results.chain(self.session.checks.suite.results()).collect())
     }
 
-    pub(super) fn say(&mut self, line: &str) {
+    pub(crate) fn say(&mut self, line: &str) {
         (self.progress)(line);
     }
 }

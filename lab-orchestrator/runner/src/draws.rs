@@ -11,15 +11,15 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// Position of an action: step, list in the step, index in the list, and repetition.
-pub(super) type ActionPosition = [u32; 4];
+pub(crate) type ActionPosition = [u32; 4];
 
 /// The random choices of one action.
 #[derive(Clone, Debug)]
-pub(super) struct Draws(ChaCha8Rng);
+pub(crate) struct Draws(ChaCha8Rng);
 
 impl Draws {
     /// Returns the choices of the action at this position.
-    pub(super) fn at(seed: u64, position: ActionPosition) -> Self {
+    pub(crate) fn at(seed: u64, position: ActionPosition) -> Self {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
         for (part, number) in bytes[8..24].chunks_exact_mut(4).zip(position) {
@@ -34,7 +34,7 @@ impl Draws {
     }
 
     /// Chooses `count` of these members, or all if there are fewer.
-    pub(super) fn members(
+    pub(crate) fn members(
         &mut self,
         from: &BTreeSet<MemberNo>,
         count: usize,
@@ -43,7 +43,7 @@ impl Draws {
     }
 
     /// Returns these members in random order.
-    pub(super) fn shuffled(&mut self, from: &BTreeSet<MemberNo>) -> Vec<MemberNo> {
+    pub(crate) fn shuffled(&mut self, from: &BTreeSet<MemberNo>) -> Vec<MemberNo> {
         let sort_keys = self.sort_keys();
         let mut from: Vec<_> = from.iter().copied().collect();
         from.sort_by_key(|member| sort_keys.get(usize::from(member.0)).copied());
@@ -51,12 +51,12 @@ impl Draws {
     }
 
     /// Returns a random number below `count`; 0 if `count` is 0.
-    pub(super) fn below(&mut self, count: usize) -> usize {
+    pub(crate) fn below(&mut self, count: usize) -> usize {
         self.0.random_range(0..count.max(1))
     }
 
     /// Returns a random factor between 0.5 and 1.5.
-    pub(super) fn factor(&mut self) -> f64 {
+    pub(crate) fn factor(&mut self) -> f64 {
         self.0.random_range(0.5..1.5)
     }
 }

@@ -7,14 +7,14 @@ use lab_protocol::{
 };
 use lab_scenario::{FaultVerb, LinkTarget, Shape, Span, Target};
 
-use super::runner::Runner;
+use crate::runner::Runner;
 use crate::session::ActionError;
 
 type Members = BTreeSet<MemberNo>;
 
 impl Runner<'_> {
     /// Performs an action that injects or lifts a fault.
-    pub(super) async fn perform_fault(&mut self, verb: &FaultVerb) -> Result<(), ActionError> {
+    pub(crate) async fn perform_fault(&mut self, verb: &FaultVerb) -> Result<(), ActionError> {
         let unit_lengths = self.session.unit_lengths();
         let millis_of = |span: Span| span.millis(unit_lengths);
         match verb {
@@ -84,7 +84,7 @@ impl Runner<'_> {
     }
 
     /// Sets the condition of links.
-    pub(super) async fn set_links(
+    pub(crate) async fn set_links(
         &mut self,
         target: &LinkTarget,
         condition: LinkCondition,

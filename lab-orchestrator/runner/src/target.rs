@@ -8,12 +8,12 @@ use lab_protocol::{MemberNo, Process};
 use lab_scenario::Target;
 use lab_state::{LabState, MemberState, Standing};
 
-use super::draws::Draws;
+use crate::draws::Draws;
 
 /// Returns the members that a target means in this state.
 ///
 /// `taken` are the members in the earlier groups of the same action.
-pub(super) fn resolve(
+pub(crate) fn resolve(
     target: &Target,
     state: &LabState,
     names: &Names,

@@ -1,0 +1,34 @@
+//! Performs scenarios on any lab that takes commands, gives events and has a clock.
+//!
+//! ```text
+//!  Scenario ─ Runner ─ JournalSession ─ LabConnection ─┬─ a lab on real processes
+//!                           │ events                   └─ a simulated lab
+//!                           └─► lab-check ─► Verdict
+//! ```
+//!
+//! The runner submits commands and reads the journal, as the page does. Conditions such as
+//! `old_leader resigned` are evaluated from the journal alone, by `lab-check`, so that a run and
+//! its recording are judged alike. A *drill* is a scenario in which a person repairs the cluster; a
+//! *lesson* asks for predictions first.
+//!
+//! Every run ends in the same way: all faults are undone (not in a drill), the runner waits for the
+//! cluster to converge, all keys are read, and every check is judged. If the lab itself fails,
+//! there is no verdict but an error.
+//!
+//! This package has no clock, thread or runtime of its own. It builds for WebAssembly.
+
+mod connection;
+mod draws;
+mod faults;
+mod flow;
+mod observed;
+mod runner;
+mod session;
+mod target;
+mod verbs;
+
+pub use connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
+pub use futures_util::future::{BoxFuture, LocalBoxFuture};
+pub use observed::Observed;
+pub use runner::{Play, Progress, Runner};
+pub use session::{ActionError, JournalSession};

@@ -1,0 +1,312 @@
+//! Submits commands to a lab, reads its journal event by event, and waits for conditions.
+//!
+//! ```text
+//!  submit ─ Command ─► lab ─► journal ─ catch_up ─┬─► observed   counters since the run began
+//!                                                 └─► checks     their results
+//! ```
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lab_check::{
+    Baseline, CheckSuite, LessonMeasurements, RunCounters, Scorer, convergence, holds,
+};
+use lab_protocol::{Call, Command, MemberNo, Verdict, WorkloadSpec};
+use lab_scenario::{Condition, TimeUnitLengths};
+use lab_state::LabState;
+
+use crate::connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
+use crate::observed::Observed;
+
+/// Time for open calls to return at the end of a run. It is longer than the default deadlines of
+/// calls.
+pub(crate) const CALL_DEADLINE: Duration = Duration::from_secs(20);
+
+/// Time after which the members' reports contain all earlier changes. Members report changes about
+/// thirty times a second.
+const REPORT_DELAY: Duration = Duration::from_millis(200);
+
+/// Events taken from the journal at a time.
+const BATCH: usize = 4096;
+
+/// Why an action or a wait did not succeed.
+#[derive(Debug, thiserror::Error)]
+pub enum ActionError {
+    /// The action could not be done, so the run proves nothing, and its verdict is *unknown*.
+    #[error("{0}")]
+    Inconclusive(String),
+    /// An expected condition did not hold, so the verdict is *invalid*.
+    #[error("{0}")]
+    Violated(String),
+    /// The lab failed.
+    #[error(transparent)]
+    Lab(#[from] LabFailure),
+}
+
+/// The checks of a session, which see each event that it reads.
+pub(crate) struct SessionChecks {
+    pub(crate) suite: CheckSuite,
+    /// Computes the score of a drill.
+    pub(crate) scorer: Option<Scorer>,
+    /// Measures the answers to the questions of a lesson.
+    pub(crate) measurements: Option<LessonMeasurements>,
+}
+
+/// A client of a running lab that reads every event of its journal.
+pub struct JournalSession {
+    pub(crate) lab: Box<dyn LabConnection>,
+    /// Everything that was read in the journal so far.
+    pub observed: Box<Observed>,
+    pub(crate) checks: Box<SessionChecks>,
+    /// Number of single calls that have not returned.
+    open_calls: usize,
+    /// State of the counters at the beginning of the current wait or step. Conditions such as
+    /// "three elections" count from there.
+    pub(crate) since: Baseline,
+    /// State of the counters at the beginning of the run.
+    began: Baseline,
+    /// Conditions that end the run at once.
+    pub(crate) stop_if: Vec<Condition>,
+}
+
+impl fmt::Debug for JournalSession {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("JournalSession").field("now", &self.now()).finish_non_exhaustive()
+    }
+}
+
+impl JournalSession {
+    /// Joins a running lab, from its first event on; the checks in `suite` see every event that is
+    /// read.
+    pub fn new(lab: Box<dyn LabConnection>, counters: RunCounters, suite: CheckSuite) -> Self {
+        Self {
+            lab,
+            observed: Box::new(Observed::new(counters)),
+            checks: Box::new(SessionChecks { suite, scorer: None, measurements: None }),
+            open_calls: 0,
+            since: Baseline::default(),
+            began: Baseline::default(),
+            stop_if: Vec::new(),
+        }
+    }
+
+    /// The lab's time.
+    pub(crate) fn now(&self) -> LabTime {
+        self.lab.now()
+    }
+
+    /// Submits a command and waits until it is done.
+    ///
+    /// # Errors
+    /// It was refused, or the lab has ended.
+    pub async fn ask(&self, command: Command) -> CommandResult {
+        self.lab.submit(command).await
+    }
+
+    /// The lab's state as of the last event that was read.
+    pub fn known_state(&self) -> &LabState {
+        &self.observed.counters.state
+    }
+
+    /// Lengths of the cluster's time units, from which a scenario's spans are computed.
+    pub(crate) fn unit_lengths(&self) -> TimeUnitLengths {
+        self.observed.counters.unit_lengths
+    }
+
+    /// Reads everything that is in the journal now.
+    pub fn catch_up(&mut self) -> Result<(), LabFailure> {
+        loop {
+            let events = self.lab.take_events(BATCH)?;
+            for event in &events {
+                self.observed.observe(event);
+                let SessionChecks { suite, scorer, measurements } = &mut *self.checks;
+                suite.observe(event);
+                scorer.iter_mut().for_each(|scorer| scorer.observe(event));
+                measurements.iter_mut().for_each(|measured| measured.observe(event));
+            }
+            if events.len() < BATCH {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Like [`ask`](Self::ask), for an action of a scenario: if the command is refused, the run is
+    /// inconclusive.
+    pub async fn submit(&self, command: Command) -> Result<(), ActionError> {
+        command_result(self.ask(command).await)
+    }
+
+    /// Submits one command for each member, all at the same time, and waits until all are done.
+    pub async fn submit_each(
+        &self,
+        members: &BTreeSet<MemberNo>,
+        command: impl Fn(MemberNo) -> Command,
+    ) -> Result<(), ActionError> {
+        let answers = join_all(members.iter().map(|member| self.ask(command(*member)))).await;
+        answers.into_iter().try_for_each(command_result)
+    }
+
+    /// Begins a single call and does not wait for it. The condition `answered` waits for its end.
+    pub(crate) fn begin_call(&mut self, member: MemberNo, call: Call, deadline_millis: u32) {
+        self.open_calls += 1;
+        self.lab.submit_in_background(Command::Invoke { member, call, deadline_millis });
+    }
+
+    /// Follows the journal until `enough` holds, and returns true; or for the time `within`, and
+    /// returns false.
+    pub async fn follow_for(
+        &mut self,
+        within: Duration,
+        enough: impl Fn(&Observed) -> bool,
+    ) -> Result<bool, LabFailure> {
+        self.follow_until(self.now() + within, enough).await
+    }
+
+    /// Follows the journal until `enough` holds, and returns true; or until the deadline, and
+    /// returns false.
+    pub(crate) async fn follow_until(
+        &mut self,
+        deadline: LabTime,
+        enough: impl Fn(&Observed) -> bool,
+    ) -> Result<bool, LabFailure> {
+        loop {
+            self.catch_up()?;
+            if enough(&self.observed) {
+                return Ok(true);
+            }
+            if !self.lab.wait_for_change(deadline).await? {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Waits until the status of every member is from now or later, but no longer than `within`.
+    pub(crate) async fn wait_for_new_statuses(
+        &mut self,
+        within: Duration,
+    ) -> Result<(), LabFailure> {
+        self.catch_up()?;
+        let since = self.known_state().at_micros;
+        let are_new =
+            |observed: &Observed| convergence::all_reported_since(&observed.counters.state, since);
+        self.follow_for(within, are_new).await.map(drop)
+    }
+
+    /// Waits for a condition that counts from now.
+    pub async fn wait_for(
+        &mut self,
+        condition: &Condition,
+        within: Duration,
+    ) -> Result<(), ActionError> {
+        self.catch_up()?;
+        self.since = self.observed.counters.baseline();
+        self.wait_since(condition, within).await
+    }
+
+    /// Waits for a condition that counts from [`since`](Self::since).
+    pub(crate) async fn wait_since(
+        &mut self,
+        condition: &Condition,
+        within: Duration,
+    ) -> Result<(), ActionError> {
+        let deadline = self.now() + within;
+        loop {
+            self.check()?;
+            if self.holds(condition) {
+                return Ok(());
+            }
+            if !self.lab.wait_for_change(deadline).await? {
+                return Err(self.timeout_error(condition, within));
+            }
+        }
+    }
+
+    /// Follows the journal until the time `at`.
+    pub(crate) async fn wait_until_time(&mut self, at: LabTime) -> Result<(), ActionError> {
+        loop {
+            self.check()?;
+            if !self.lab.wait_for_change(at).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads the journal up to now and the results of single calls.
+    ///
+    /// # Errors
+    /// A call was refused, or a condition in `stop_if` holds.
+    pub(crate) fn check(&mut self) -> Result<(), ActionError> {
+        self.catch_up()?;
+        while let Some(done) = self.lab.take_background_result() {
+            self.open_calls -= 1;
+            done.map_err(|error| ActionError::Inconclusive(error.to_string()))?;
+        }
+        let stops = |condition: &&Condition| holds(condition, &self.observed.counters, &self.began);
+        match self.stop_if.iter().find(stops) {
+            None => Ok(()),
+            Some(condition) => {
+                let description = convergence::describe(self.known_state());
+                let why = format!("the run was stopped, because `{condition}`; {description}");
+                Err(ActionError::Inconclusive(why))
+            }
+        }
+    }
+
+    /// Whether a condition holds, counted from [`since`](Self::since).
+    pub(crate) fn holds(&self, condition: &Condition) -> bool {
+        // It can take a moment until the journal contains a new call.
+        (self.open_calls == 0 || !concerns_answers(condition))
+            && holds(condition, &self.observed.counters, &self.since)
+    }
+
+    /// Returns the error for a condition that did not hold in time.
+    pub(crate) fn timeout_error(&self, condition: &Condition, within: Duration) -> ActionError {
+        ActionError::Violated(format!(
+            "waited {:.1} s for `{condition}`; then {}",
+            within.as_secs_f64(),
+            convergence::describe(self.known_state())
+        ))
+    }
+
+    /// Ends the workload and waits until all its operations have returned.
+    pub async fn stop_workload(&mut self) -> Result<(), ActionError> {
+        self.submit(Command::SetWorkload { spec: WorkloadSpec::idle() }).await?;
+        let deadline = self.now() + CALL_DEADLINE;
+        while self.follow_until(deadline, |observed| observed.open.is_empty()).await? {
+            // The members' newest reports may be older than the last operation, and an operation
+            // may have begun while the workload was being stopped.
+            self.follow_for(REPORT_DELAY, |_| false).await?;
+            if self.observed.open.is_empty() {
+                return Ok(());
+            }
+        }
+        let open = self.observed.open.len();
+        Err(ActionError::Inconclusive(format!("{open} operations never returned")))
+    }
+
+    /// Returns the verdict of the checks on everything that was read so far.
+    pub fn verdict(&self, name: &str) -> Verdict {
+        Verdict::of(name, self.checks.suite.results())
+    }
+}
+
+/// Converts the result of a command to the result of an action.
+fn command_result(answer: CommandResult) -> Result<(), ActionError> {
+    match answer {
+        Ok(_) => Ok(()),
+        Err(SubmitError::Refused { why, .. }) => Err(ActionError::Inconclusive(why)),
+        Err(SubmitError::Ended) => Err(ActionError::Lab(LabFailure::Ended)),
+    }
+}
+
+/// Whether a condition depends on the end of single calls.
+fn concerns_answers(condition: &Condition) -> bool {
+    match condition {
+        Condition::Answered | Condition::Settled => true,
+        Condition::Not(condition) => concerns_answers(condition),
+        Condition::Both(one, other) => concerns_answers(one) || concerns_answers(other),
+        _ => false,
+    }
+}

@@ -1,0 +1,263 @@
+//! A simulated lab that contains the runner of a scenario, lesson or drill.
+//!
+//! ```text
+//!  submit, run_until ─► SimulatedLab ─ events ─┬─► take_events
+//!                            ▲                 ▼
+//!                            └─ commands ── Runner
+//! ```
+//!
+//! The runner is polled at each full millisecond of simulated time, and after each command of the
+//! caller. So the events depend only on the settings, the scenario, and the caller's commands with
+//! their times. The same commands of a person repeat a drill exactly.
+
+mod connection;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use lab_protocol::{Command, CommandId, CommandSource, Event, Numbered, Score, Verdict};
+use lab_runner::{LabFailure, LabTime, LocalBoxFuture, Play, Runner, SubmitError};
+use lab_scenario::Scenario;
+use lab_state::LabState;
+use parking_lot::Mutex;
+
+use crate::lab::{LabSettings, NOT_SIMULATED, SimulatedLab};
+use connection::{Queues, Reply, Request, SimulatedConnection};
+
+/// Simulated time between two polls of the runner. Scenarios have no shorter times.
+const POLL_MICROS: u64 = 1_000;
+
+/// A scenario, and the way in which it is performed.
+#[derive(Clone, Debug)]
+pub struct ScenarioRun {
+    /// Name in the verdict.
+    pub name: String,
+    /// The scenario, with the changes of its variant.
+    pub scenario: Scenario,
+    /// The player.
+    pub player: Player,
+}
+
+/// The player of a scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Player {
+    /// No person takes part. In a drill, this solution is performed.
+    Automatic(Play),
+    /// A person answers the questions of a lesson, and repairs the cluster in a drill.
+    Person,
+}
+
+/// Why a scenario has no verdict.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoVerdict {
+    /// A step needs something that only a lab on real processes has.
+    #[error("{0}")]
+    NotSimulated(String),
+    /// The lab failed.
+    #[error("{0}")]
+    Lab(String),
+}
+
+/// The verdict of a scenario, and the score of a drill.
+type Judged = (Verdict, Option<Score>);
+
+/// A simulated lab with an optional scenario. The lab continues after the end of the scenario.
+pub struct ScenarioLab {
+    lab: SimulatedLab,
+    /// Events that the caller has not taken.
+    events: Vec<Numbered>,
+    /// The runner, until the scenario ends.
+    runner: Option<LocalBoxFuture<'static, Result<Judged, LabFailure>>>,
+    queues: Arc<Mutex<Queues>>,
+    /// The runner's commands in progress.
+    replies: BTreeMap<CommandId, Reply>,
+    /// Number of the current step; `None` before the first one.
+    step: Option<u32>,
+    result: Option<Result<Judged, NoVerdict>>,
+}
+
+impl ScenarioLab {
+    /// Starts a lab and its scenario. [`LabSettings::of_scenario`] returns the settings for a scenario.
+    ///
+    /// # Errors
+    /// A member cannot start.
+    pub fn start(settings: LabSettings, run: Option<ScenarioRun>) -> Result<Self, String> {
+        let (queues, seed) = (Arc::default(), settings.seed);
+        let mut started = Self {
+            lab: SimulatedLab::start(settings)?,
+            events: Vec::new(),
+            runner: run.map(|run| Box::pin(perform_run(run, seed, Arc::clone(&queues))) as _),
+            queues,
+            replies: BTreeMap::new(),
+            step: None,
+            result: None,
+        };
+        started.poll_runner();
+        Ok(started)
+    }
+
+    /// Performs a scenario without a person to its end. `say` receives the lines of progress.
+    ///
+    /// # Errors
+    /// The scenario has no verdict.
+    ///
+    /// # Panics
+    /// The scenario needs a person.
+    pub fn perform(
+        settings: LabSettings,
+        run: ScenarioRun,
+        say: &mut dyn FnMut(&str),
+    ) -> Result<Judged, NoVerdict> {
+        assert_ne!(run.player, Player::Person, "a lesson would wait for ever");
+        let mut lab = Self::start(settings, Some(run)).map_err(NoVerdict::Lab)?;
+        loop {
+            lab.run_until(lab.now_micros() + POLL_MICROS);
+            lab.events.clear();
+            lab.queues.lock().progress.drain(..).for_each(|line| say(&line));
+            if let Some(result) = lab.result.take() {
+                return result;
+            }
+        }
+    }
+
+    /// The result of the scenario, after its end.
+    pub fn result(&self) -> Option<&Result<Judged, NoVerdict>> {
+        self.result.as_ref()
+    }
+
+    /// As [`SimulatedLab::now_micros`].
+    pub fn now_micros(&self) -> u64 {
+        self.lab.now_micros()
+    }
+
+    /// The time of the next event inside the lab, or of the next poll of the runner.
+    pub fn next_at_micros(&self) -> Option<u64> {
+        self.lab.next_at_micros().into_iter().chain(self.next_poll_micros()).min()
+    }
+
+    /// As [`SimulatedLab::next_message_at_micros`].
+    pub fn next_message_at_micros(&self) -> Option<u64> {
+        self.lab.next_message_at_micros()
+    }
+
+    /// As [`SimulatedLab::state`].
+    pub fn state(&self) -> &LabState {
+        self.lab.state()
+    }
+
+    /// As [`SimulatedLab::take_events`].
+    pub fn take_events(&mut self) -> Vec<Numbered> {
+        mem::take(&mut self.events)
+    }
+
+    /// As [`SimulatedLab::submit`].
+    pub fn submit(&mut self, by: CommandSource, command: &Command) -> CommandId {
+        let id = self.lab.submit(by, command);
+        self.poll_runner();
+        id
+    }
+
+    /// As [`SimulatedLab::run_until`].
+    pub fn run_until(&mut self, end_micros: u64) {
+        while let Some(next) = self.next_poll_micros().filter(|next| *next <= end_micros) {
+            self.lab.run_until(next);
+            self.poll_runner();
+        }
+        self.lab.run_until(end_micros);
+        // The runner gets these events at its next poll.
+        self.collect_events();
+    }
+
+    fn next_poll_micros(&self) -> Option<u64> {
+        self.runner.as_ref().map(|_| (self.now_micros() + 1).next_multiple_of(POLL_MICROS))
+    }
+
+    /// Polls the runner and carries out its requests, until it waits for a later time.
+    fn poll_runner(&mut self) {
+        self.collect_events();
+        self.queues.lock().now = LabTime(Duration::from_micros(self.now_micros()));
+        while let Some(runner) = &mut self.runner {
+            let polled = runner.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            let requests = mem::take(&mut self.queues.lock().requests);
+            match polled {
+                Poll::Ready(result) => {
+                    self.end(result.map_err(|error| NoVerdict::Lab(error.to_string())));
+                }
+                Poll::Pending if requests.is_empty() => return,
+                Poll::Pending => {}
+            }
+            for request in requests {
+                match request {
+                    Request::Append(event) => self.lab.append(event),
+                    Request::Submit(command, reply) => {
+                        self.replies.insert(self.lab.submit(CommandSource::Drill, &command), reply);
+                    }
+                }
+            }
+            self.collect_events();
+        }
+    }
+
+    /// Queues the lab's new events for the caller and for the runner.
+    fn collect_events(&mut self) {
+        for numbered in self.lab.take_events() {
+            if self.runner.is_some() {
+                self.queues.lock().events.push_back(Arc::new(numbered.clone()));
+                self.observe(&numbered.event);
+            }
+            self.events.push(numbered);
+        }
+    }
+
+    /// Follows the steps, and answers the runner's commands.
+    fn observe(&mut self, event: &Event) {
+        let (id, result) = match event {
+            Event::Step { number, .. } => return self.step = Some(*number),
+            Event::Done { id } => (id, Ok(*id)),
+            Event::Refused { id, why } => {
+                (id, Err(SubmitError::Refused { id: *id, why: why.clone() }))
+            }
+            _ => return,
+        };
+        let Some(reply) = self.replies.remove(id) else { return };
+        match (reply, result) {
+            // Without a part of the scenario, the results of the checks mean nothing.
+            (_, Err(SubmitError::Refused { why, .. })) if why.contains(NOT_SIMULATED) => {
+                let place = self.step.map_or("the start".into(), |number| format!("step {number}"));
+                self.end(Err(NoVerdict::NotSimulated(format!("{place}: {why}"))));
+            }
+            // The runner may have stopped waiting; the journal has the result.
+            (Reply::Caller(caller), result) => drop(caller.send(result)),
+            (Reply::Background, result) => self.queues.lock().background_results.push_back(result),
+        }
+    }
+
+    fn end(&mut self, result: Result<Judged, NoVerdict>) {
+        self.runner = None;
+        self.result = Some(result);
+    }
+}
+
+/// Performs a scenario on the lab behind these queues.
+async fn perform_run(
+    run: ScenarioRun,
+    seed: u64,
+    queues: Arc<Mutex<Queues>>,
+) -> Result<Judged, LabFailure> {
+    let ScenarioRun { name, scenario, player } = &run;
+    let connection = Box::new(SimulatedConnection(Arc::clone(&queues)));
+    let mut progress = |line: &str| queues.lock().progress.push(line.to_owned());
+    let mut runner = Runner::of(connection, scenario, seed, &mut progress);
+    if let (Player::Person, Some(learn)) = (player, &scenario.learn) {
+        runner = runner.with_lesson(learn.clone());
+    }
+    match (player, &scenario.drill) {
+        (Player::Person, Some(drill)) => runner.perform_with_person(name, scenario, drill).await,
+        (Player::Person, None) => runner.perform(name, scenario, &Play::Nothing).await,
+        (Player::Automatic(play), _) => runner.perform(name, scenario, play).await,
+    }
+}
