@@ -9,7 +9,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::journal::Journal;
 use crate::supervisor::Output;
-use crate::terminal;
 
 /// Capacity of the queue of requests to the lab's loop. When the queue is full, callers wait.
 pub(crate) const REQUESTS_CAPACITY: usize = 64;
@@ -49,7 +48,7 @@ impl LabHandle {
         command: Command,
     ) -> Result<CommandId, SubmitError> {
         let Command::Type { line } = &command else { return self.submit_one(by, command).await };
-        let mut lines = terminal::split(line).into_iter();
+        let mut lines = lab_terminal::split(line).into_iter();
         let mut run_next_line = async || match lines.next() {
             Some(line) => Some(self.submit_one(by, Command::Type { line }).await),
             None => None,

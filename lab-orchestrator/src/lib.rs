@@ -44,7 +44,6 @@ pub mod scenario;
 mod second_client;
 pub mod session;
 pub mod supervisor;
-pub mod terminal;
 pub mod trials;
 pub mod up;
 pub mod workload;

@@ -33,7 +33,6 @@ fn no_import_goes_upward() {
             ("fabric", 1),
             ("journal", 1),
             ("supervisor", 1),
-            ("terminal", 1),
             ("clock", 0),
         ],
     );

@@ -54,10 +54,48 @@ fn why_unknown(file: &str, variant: &str) -> String {
 
 #[test]
 fn a_scenario_that_cannot_be_simulated_is_unknown_with_the_reason() {
-    // The scenario requires that its first terminal line fails. But a line that is not simulated
-    // has not failed, so the verdict is unknown.
-    let why = why_unknown("catalogue/M-10-2015-single-server-bug.toml", "own term first");
-    assert!(why.contains("the terminal: not simulated"), "{why}");
+    let why = why_unknown("catalogue/D-05-bit-rot.toml", "state");
+    assert!(why.contains("a damaged state file: not simulated"), "{why}");
+}
+
+#[test]
+fn a_line_that_is_not_simulated_has_not_failed() {
+    let text = r#"
+title = "A line that must fail"
+about = "The line is not simulated."
+
+[[step]]
+say = "a line fails"
+do = ["type in vain raft-ctl --endpoints $M1 user list"]
+
+[checks]
+election_safety = {}
+
+[[variant]]
+name = "one"
+
+[[variant]]
+name = "two"
+"#;
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("in-vain.toml");
+    std::fs::write(&file, text).expect("the file is written");
+    let why = why_unknown(file.to_str().expect("a path"), "one");
+    assert!(why.contains("`raft-ctl user`: not simulated"), "{why}");
+}
+
+#[test]
+fn drills_are_won_only_with_their_solution() {
+    for (file, ways) in [
+        ("drills/DR-02-two-disks.toml", "--every-way"),
+        ("drills/DR-09-force-new-cluster.toml", "--both-ways"),
+        ("drills/M-04-wrong-url.toml", "--both-ways"),
+    ] {
+        let output = run(&[file], &["--seed", "1", ways]);
+        assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+        let won: Vec<_> = verdicts(&output).iter().map(|(verdict, _)| verdict == "valid").collect();
+        assert_eq!(won[..2], [true, false], "{file}");
+    }
 }
 
 #[cfg(not(feature = "training"))]

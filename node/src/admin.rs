@@ -38,13 +38,13 @@ use http::{
 use tokio::time::{sleep, timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use crate::api::{ApiState, ClientError};
 use crate::telemetry_reader::Reader;
 use node_core::clock;
 use node_core::kv::Store;
 use node_core::metrics::Observed;
 use node_core::telemetry::Telemetry;
 use node_core::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
+use node_service::api::{ApiState, ClientError};
 
 /// Time limit for the linearizable read of a health check. Same as in etcd.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);

@@ -6,19 +6,12 @@
 
 pub mod admin;
 pub mod api;
-pub mod carried;
 pub mod clocks;
-pub mod compactor;
-pub mod config;
 pub mod control;
 pub mod corruption;
 pub mod disk;
-pub mod force_new_cluster;
 pub mod host;
-pub mod image;
-pub mod import;
 pub mod offline;
-mod planted;
 pub mod program;
 pub mod server;
 pub mod telemetry_reader;

@@ -10,13 +10,13 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-use crate::config::{Config, Invocation};
 use crate::disk::FaultDisk;
 use crate::host::Host;
 use crate::offline::{self, Defragmented};
 use crate::server::Server;
 use node_core::causes::with_causes;
 use node_core::training::ActiveBug;
+use node_service::config::{Config, Invocation};
 
 /// Number of threads of the runtime that serves clients: half of the cores, because consensus,
 /// state and disk have their own threads. More threads cost throughput: on two cores, two threads

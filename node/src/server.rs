@@ -8,10 +8,8 @@
 
 mod copies;
 mod error;
-mod force_removed;
-mod open;
+mod peers;
 mod ports;
-mod second_bootstrap;
 mod snapshots;
 
 use std::future::Future;
@@ -27,13 +25,10 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::api::{self, ApiState, Dispatch, LeaseIds, Limits};
-use crate::compactor;
-use crate::config::Config;
+use crate::api::{self, Dispatch};
 use crate::control::{self, Controls};
 use crate::corruption;
 use crate::host::Host;
-use crate::planted;
 use crate::threads;
 use crate::transport::bulk::{Hasher, SnapshotReceiver};
 use crate::transport::handshake::Identity;
@@ -41,23 +36,29 @@ use crate::transport::links::TcpLinks;
 use crate::transport::listener::{ForceRemovedPeers, Inbox, Listener};
 use copies::CopyWriter;
 use error::system_error;
-use force_removed::StopOnContact;
 use node_core::causes::with_causes;
-use node_core::clock::{Clock, sleep};
+use node_core::clock::Clock;
 use node_core::handle::Handle;
 use node_core::inbox::Input;
-use node_core::kv::{HashKv, Op, ReadError};
+use node_core::kv::{HashKv, ReadError};
 use node_core::links::LinkStatus;
 use node_core::member::{MemberParts, Surroundings};
 use node_core::metrics::Metrics;
 use node_core::packet::Packet;
 use node_core::recover::OpenedFiles;
 use node_core::replica::Fatal;
-use node_core::settings::{MemberSettings, Queues};
+use node_core::settings::MemberSettings;
 use node_core::shared::Shared;
 use node_core::storage::wal::Wal;
 use node_core::training::ActiveBug;
-use open::{open, peer_address, proxy};
+use node_files::RealFiles;
+use node_service::api::ApiState;
+use node_service::compactor;
+use node_service::config::Config;
+use node_service::open::{MemberStorage, open};
+use node_service::planted;
+use node_service::publish::publish;
+use peers::{StopOnContact, TcpPeers, peer_address, proxy};
 use ports::Ports;
 use snapshots::{PeerSnapshotReceiver, PeerSnapshotSender};
 
@@ -92,7 +93,8 @@ impl Server {
         let controls = config.lab_control.is_some().then(|| host.controls.clone());
         let clock = control::clock(controls.as_ref());
         let ports = Ports::bind(&config)?;
-        let (opened, removed_members) = open(&config, &*clock, host).await?;
+        let storage = MemberStorage { disk: host.disk, files: &RealFiles, options: host.options };
+        let (opened, removed_members) = open(&config, &*clock, storage, &TcpPeers(&config)).await?;
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
         let member = assemble(&config, planted, opened, clock.clone(), &tasks, &stop)?;
@@ -129,19 +131,7 @@ impl Server {
 
         // Clients, metrics and telemetry.
         let copies = CopyWriter::new(shared.clone(), &config.data_dir, config.snapshot_count);
-        let shared_for_api = shared.clone();
-        let api = Arc::new(ApiState {
-            handle: handle.clone(),
-            flush,
-            limits: Limits::from(&config),
-            token: config.initial_cluster_token.clone(),
-            lease_ids: LeaseIds::new(shared.member, shared.pending.boot(), clock.wall_millis()),
-            stop: stop.clone(),
-            on_unreadable_state: Arc::new(move |error| {
-                // The process stops with this error.
-                shared_for_api.fail(with_causes(error));
-            }),
-        });
+        let api = Arc::new(ApiState::new(handle.clone(), flush, &config, stop.clone()));
         let (quota_api, quota_stop) = (api.clone(), stop.clone());
         tasks.spawn(async move { quota_stop.run_until_cancelled(quota_api.guard_quota()).await });
         if let Some(retention) = config.auto_compaction {
@@ -257,20 +247,7 @@ fn assemble(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> Result<MemberParts, ServerError> {
-    let settings = MemberSettings {
-        name: config.name.clone(),
-        tick_micros: u32::try_from(config.tick.as_micros()).unwrap_or(u32::MAX),
-        election_ticks: config.election_ticks,
-        heartbeat_ticks: config.heartbeat_ticks,
-        pre_vote: config.pre_vote,
-        snapshot_count: config.snapshot_count,
-        catchup_entries: config.snapshot_catchup_entries,
-        strict_reconfig_check: config.strict_reconfig_check,
-        request_timeout: config.request_timeout(),
-        queues: Queues::default(),
-        planted,
-        ..MemberSettings::default()
-    };
+    let settings = MemberSettings { planted, ..config.member_settings() };
     let metrics = Arc::new(Metrics::new(opened.metadata.member_id, opened.metadata.cluster_id));
     let surroundings = |shared: &Arc<Shared>| {
         let inbox = shared.inbox.clone();
@@ -347,29 +324,6 @@ fn start_threads(
         Ok((vec![flush, apply, replica], runtime))
     };
     start().map_err(system_error("start a thread"))
-}
-
-/// Publishes this member's name and client URLs to the cluster; retries until they are replicated.
-async fn publish(handle: Handle, name: String, client_urls: Vec<String>) {
-    let member = handle.shared().member;
-    loop {
-        let is_published = handle.members().iter().any(|known| {
-            known.id == member && known.name == name && known.client_urls == client_urls
-        });
-        if is_published {
-            return;
-        }
-        let (name, client_urls) = (name.clone(), client_urls.clone());
-        let op = Op::Publish { member, name, client_urls, peer_urls: Vec::new() };
-        match handle.publish(op).await {
-            Ok(()) => {
-                tracing::info!("published the member's name and client URLs to the cluster");
-                return;
-            }
-            Err(error) => tracing::debug!(%error, "not published yet"),
-        }
-        sleep(&*handle.shared().clock, Duration::from_millis(100)).await;
-    }
 }
 
 /// Computes hashes for peers that compare their keys with those of this member.

@@ -294,7 +294,7 @@ pub struct Restarted {
     /// Whether the step has begun.
     reached: bool,
     /// The process id of each running member, and whether the process started after the step.
-    processes: BTreeMap<MemberNo, (u32, bool)>,
+    processes: BTreeMap<MemberNo, (Option<u32>, bool)>,
 }
 
 impl Restarted {
@@ -317,9 +317,13 @@ impl Check for Restarted {
             Event::Step { number, .. } => self.reached |= *number == self.since_step,
             // A resumed member has the same process as before.
             Event::Process { member, process: Process::Up { pid } }
-                if self.processes.get(member).is_none_or(|(known, _)| known != pid) =>
+                if self.processes.get(member).is_none_or(|(known, _)| *known != Some(*pid)) =>
             {
-                self.processes.insert(*member, (*pid, self.reached));
+                self.processes.insert(*member, (Some(*pid), self.reached));
+            }
+            // The next process can have the same id. In a simulated lab, all ids are 0.
+            Event::Process { member, process: Process::Down { .. } } => {
+                self.processes.entry(*member).and_modify(|(pid, _)| *pid = None);
             }
             _ => {}
         }

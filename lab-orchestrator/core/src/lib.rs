@@ -2,15 +2,20 @@
 //!
 //! - [`decide()`] turns a command into effects, or into the reason why it cannot be done.
 //! - [`Generator`] lists the puts and reads of a workload, and [`Mix`] its errands, with start
-//!   times.
+//!   times. An [`ErrandClient`] makes the calls of an errand.
+//! - [`ClusterChanges`] finds the writes of other clients.
 //!
 //! Everything here is a pure function of its arguments and a seed: no process, socket, file or
 //! clock. It builds for WebAssembly.
 
+mod changes;
 mod decide;
+mod errand;
 mod generator;
 mod mix;
 
+pub use changes::{ClusterChanges, FIRST_REVISION};
 pub use decide::{Change, Effect, decide};
+pub use errand::{ErrandClient, mix_watch};
 pub use generator::{Generator, PlannedOperation};
 pub use mix::{Errand, Mix, PlannedErrand, WATCHERS};

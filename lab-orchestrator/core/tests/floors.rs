@@ -7,7 +7,7 @@ fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
         "lab_core",
-        &[("decide", 0), ("generator", 0), ("mix", 0)],
+        &[("errand", 1), ("changes", 0), ("decide", 0), ("generator", 0), ("mix", 0)],
     );
 }
 

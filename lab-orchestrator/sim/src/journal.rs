@@ -56,6 +56,11 @@ impl Journal {
         self.last
     }
 
+    /// Number of the last message; 0 if the journal is not recorded.
+    pub(crate) fn last_message(&self) -> u64 {
+        self.recorded.as_ref().map_or(0, |recorded| recorded.messages)
+    }
+
     /// Adds the events of an earlier journal, which [`Self::take`] then returns first.
     pub(crate) fn keep(&mut self, events: Vec<Numbered>) {
         self.events.extend(events);

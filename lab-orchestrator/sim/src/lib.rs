@@ -19,18 +19,22 @@
 //! Invariants: nothing here reads a real clock, and all random numbers come from the seed.
 //! Everything that affects the result is iterated in a defined order.
 
+mod addresses;
 mod branches;
 mod clock;
+mod files;
 mod frames;
 mod journal;
 mod lab;
 mod launch;
+mod machine;
 mod member;
 mod plan;
 mod run;
 mod saved;
 mod scenario;
 mod scripted;
+mod service;
 mod shrink;
 mod tally;
 mod world;

@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use raft::eraftpb::Message;
 
 use crate::clock::MemberClock;
+use crate::service::Service;
 
 /// Length of a tick, as in a node by default.
 pub(crate) const TICK_MICROS: u64 = 10_000;
@@ -45,10 +46,14 @@ pub(crate) struct InTransit {
     pub(crate) connections: VecDeque<(MemberId, MemberId)>,
 }
 
+/// The peers of a member with their URLs, if they have changed since the world last took them.
+type NewPeers = Arc<Mutex<Option<BTreeMap<MemberId, Vec<String>>>>>;
+
 /// A member's connection to the simulated network.
 struct NetworkEnd {
     from: MemberId,
     peers: BTreeSet<MemberId>,
+    new_peers: NewPeers,
     in_transit: Arc<Mutex<InTransit>>,
 }
 
@@ -62,6 +67,7 @@ impl Links for NetworkEnd {
     }
 
     fn set_peers(&mut self, peers: &BTreeMap<MemberId, Vec<String>>) {
+        *self.new_peers.lock() = Some(peers.clone());
         let peers: BTreeSet<_> = peers.keys().copied().filter(|peer| *peer != self.from).collect();
         let connections = peers.difference(&self.peers).map(|peer| (self.from, *peer));
         self.in_transit.lock().connections.extend(connections);
@@ -106,14 +112,14 @@ impl Common {
             .collect()
     }
 
-    fn options(&self) -> Options {
+    pub(crate) fn options(&self) -> Options {
         Options {
             wal: WalOptions::deterministic(self.segment_bytes, self.seed),
             state: StateOptions { cache_bytes: 1 << 20 },
         }
     }
 
-    pub(crate) fn cluster_id(&self) -> ClusterId {
+    fn cluster_id(&self) -> ClusterId {
         cluster_id(self.membership.members().map(|member| member.id))
     }
 
@@ -126,13 +132,7 @@ impl Common {
     ) -> Result<(), RecoverError> {
         let disk: Arc<dyn Disk> = disk.shared();
         let directory = DataDirectory::lock(&*disk, Path::new(DIRECTORY))?;
-        // A member with a wrong cluster token computes other member ids, so it belongs to another
-        // cluster.
-        let cluster_id = match beginning {
-            Beginning::New { members } => cluster_id(members.members().map(|member| member.id)),
-            _ => self.cluster_id(),
-        };
-        let identity = Identity { cluster_id, member_id: id };
+        let identity = Identity { cluster_id: self.cluster_id(), member_id: id };
         recover::create_files(&disk, &directory, identity, beginning, self.options())
     }
 
@@ -148,24 +148,32 @@ impl Common {
     }
 
     /// Starts a member with opened data.
-    pub(crate) fn start(&self, opened: OpenedFiles, clock: Arc<MemberClock>) -> Running {
+    pub(crate) fn start(
+        &self,
+        opened: OpenedFiles,
+        clock: Arc<MemberClock>,
+        settings: &MemberSettings,
+    ) -> Result<Running, String> {
         let settings = MemberSettings {
             name: "m".into(),
             seed: self.seed,
             queues: Queues { inputs: QUEUE_CAPACITY, apply: QUEUE_CAPACITY, flush: QUEUE_CAPACITY },
-            ..self.settings.clone()
+            ..settings.clone()
         };
+        let new_peers = NewPeers::default();
         let surroundings = |shared: &Arc<Shared>| {
             let network_end = || NetworkEnd {
                 from: shared.member,
                 peers: BTreeSet::new(),
+                new_peers: new_peers.clone(),
                 in_transit: self.in_transit.clone(),
             };
             Surroundings { links: Box::new(network_end()), snapshots: Box::new(network_end()) }
         };
         let metrics = self.metrics.clone();
         let member = MemberParts::assemble(opened, &settings, clock, metrics, surroundings);
-        Running { member: member.expect("consensus starts"), last_recorded: 0, subscription: None }
+        let member = member.map_err(|error| format!("failed to start consensus: {error}"))?;
+        Ok(Running { member, last_recorded: 0, subscription: None, service: None, new_peers })
     }
 }
 
@@ -176,6 +184,9 @@ pub(crate) struct Running {
     pub(crate) last_recorded: u64,
     /// While there is one, the member also reports the content of its log.
     pub(crate) subscription: Option<Subscription>,
+    /// Its tasks; only in a simulated lab.
+    pub(crate) service: Option<Box<Service>>,
+    pub(crate) new_peers: NewPeers,
 }
 
 impl Running {
@@ -186,6 +197,7 @@ impl Running {
 
     /// Puts an input into the replica's queue.
     pub(crate) fn send(&self, input: Input) {
-        self.shared().inbox.send(input).expect("the queue has room, and its reader is here");
+        // The queue is full only after a very long pause. Raft sends lost messages again.
+        self.shared().inbox.try_send(input).ok();
     }
 }

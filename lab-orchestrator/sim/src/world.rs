@@ -3,6 +3,7 @@
 mod actions;
 mod clients;
 mod clocks;
+mod connections;
 mod controls;
 mod ending;
 mod failpoints;
@@ -10,6 +11,7 @@ mod links;
 mod members;
 mod network;
 mod processes;
+mod program;
 mod queue;
 mod recording;
 mod requests;
@@ -31,17 +33,22 @@ use node_core::settings::MemberSettings;
 use node_core::storage::MemoryDisk;
 use node_core::training::ActiveBug;
 use node_protocol::{ClusterId, MemberId, Role, Status, TraceEvent};
+use node_service::config::Config;
 use raft::eraftpb::Message;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::addresses::addresses;
 use crate::clock::MemberClock;
+use crate::files::SimulatedFiles;
 use crate::journal::Journal;
+use crate::machine::SimulatedMachine;
 use crate::member::{Common, InTransit, MAX_UNAPPLIED, Running, TICK_MICROS};
 use crate::plan::{Action, LAST_MICROS, Plan};
 use crate::tally::Tally;
 use clients::WatchClientEvent;
 pub(crate) use clients::{Clients, LabWatch};
+use connections::Connection;
 use failpoints::ArmedFailpoint;
 use links::HeldMessage;
 use members::PendingChange;
@@ -61,9 +68,6 @@ const STATUS_INTERVAL_MICROS: u64 = 30_000;
 /// Time at which the final recovery starts. Clients stop a little earlier.
 const QUIET_MICROS: u64 = LAST_MICROS + 1_500_000;
 
-/// Number of newest entries whose content is compared between members.
-const MAX_APPLIED: usize = 100_000;
-
 /// A scheduled event.
 enum ScheduledEvent {
     /// A tick of a member's clock. It is ignored if the member's ticks were scheduled anew.
@@ -78,8 +82,12 @@ enum ScheduledEvent {
     Deliver { from: usize, to: usize, packet: Packet, number: u64 },
     /// A member connects to another.
     Dial { from: usize, to: usize },
+    /// A member of a simulated lab tries to connect to the URLs of a peer.
+    Connect { from: usize, peer: MemberId },
+    /// A member of a simulated lab tries to start again, because its disk was stuck.
+    Launch { member: usize, config: Box<Config> },
     /// A snapshot arrives. On a slow link its `content` was read when its transfer began.
-    Snapshot { message: Box<Message>, content: Option<Vec<Bytes>> },
+    Snapshot { from: usize, message: Box<Message>, content: Option<Vec<Bytes>> },
     /// A client sends its next request.
     SendRequest { client: u32 },
     /// A client's request times out.
@@ -115,8 +123,12 @@ pub(crate) struct Member {
     clock: Arc<MemberClock>,
     /// Changes when its ticks are scheduled anew, so that earlier ones are ignored.
     tick_series: u64,
-    /// Its cluster token, if that differs from the cluster's.
-    token: Option<String>,
+    /// Length of its ticks.
+    tick_micros: u64,
+    /// Its connections to its peers; only in a simulated lab.
+    connections: BTreeMap<MemberId, Connection>,
+    /// Number of the last message before the start of its process.
+    last_message_at_start: u64,
     /// The time at which its disk writes end. Until then it does nothing.
     busy_until: u64,
     /// Whether a tick has not been processed yet.
@@ -160,6 +172,8 @@ impl Member {
 pub(crate) struct World {
     common: Common,
     members: Vec<Member>,
+    /// The machine of the terminal, with all files of a simulated lab.
+    pub(crate) machine: Arc<SimulatedMachine>,
     queue: Queue<ScheduledEvent>,
     random: ChaCha8Rng,
     cut_links: BTreeSet<(usize, usize)>,
@@ -255,7 +269,11 @@ impl World {
             is_lab: false,
         };
         let mut world = Self::empty(settings, clients, random);
-        world.begin(plan.members + plan.joiners, 0..plan.members)?;
+        world.begin(plan.members + plan.joiners);
+        for member_index in 0..plan.members {
+            let members = world.common.membership.clone();
+            world.set_up(member_index, &Beginning::New { members })?;
+        }
         let is_alarm = |(_, action): &(u64, Action)| matches!(action, Action::Alarm(..));
         if plan.joiners > 0 || plan.actions.iter().any(is_alarm) {
             world.check_members()?;
@@ -297,7 +315,9 @@ impl World {
                 starved: false,
                 clock: Arc::new(MemberClock::new(common.clock.clone())),
                 tick_series: 0,
-                token: None,
+                tick_micros: u64::from(common.settings.tick_micros),
+                connections: BTreeMap::new(),
+                last_message_at_start: 0,
                 busy_until: 0,
                 tick_due: false,
                 run_due: false,
@@ -315,7 +335,10 @@ impl World {
                 recorded_status: Arc::new(Status::default_at(0)),
             })
             .collect::<Vec<_>>();
+        let (files, clock) = (SimulatedFiles::default(), common.clock.clone());
+        let ports = members.iter().map(|_| Arc::default()).collect();
         Self {
+            machine: Arc::new(SimulatedMachine { files, clock, ports }),
             common,
             members,
             queue: Queue::new(),
@@ -345,13 +368,8 @@ impl World {
         }
     }
 
-    /// Records the start of a run with the first `listed` members, and starts the members with the
-    /// given indexes.
-    pub(crate) fn begin(
-        &mut self,
-        listed: usize,
-        member_indexes: impl IntoIterator<Item = usize>,
-    ) -> Result<(), Violation> {
+    /// Records the start of a run with the first `listed` members.
+    pub(crate) fn begin(&mut self, listed: usize) {
         let Common { seed, token, .. } = &self.common;
         let started = Event::RunStarted {
             run: format!("sim-{seed}"),
@@ -363,11 +381,6 @@ impl World {
             members: (0..listed).map(member_plan).collect(),
         };
         self.record(started);
-        for member_index in member_indexes {
-            let members = self.common.membership.clone();
-            self.set_up(member_index, &Beginning::New { members })?;
-        }
-        Ok(())
     }
 
     pub(crate) fn now(&self) -> u64 {
@@ -478,8 +491,10 @@ impl World {
                 self.deliver(from, to, packet, number)
             }
             ScheduledEvent::Dial { from, to } => self.dial(from, to),
-            ScheduledEvent::Snapshot { message, content } => {
-                self.transfer_snapshot(*message, content)?
+            ScheduledEvent::Connect { from, peer } => self.connect(from, peer),
+            ScheduledEvent::Launch { member, config } => self.launch(member, config),
+            ScheduledEvent::Snapshot { from, message, content } => {
+                self.transfer_snapshot(from, *message, content)?
             }
             ScheduledEvent::SendRequest { client } => self.send_request(client),
             ScheduledEvent::RequestTimeout { op } => self.time_out(op),
@@ -525,7 +540,10 @@ impl World {
             member.held = std::mem::take(&mut *self.common.in_transit.lock());
         }
         self.schedule_deliveries(member_index, delay);
-        self.check_same_entries(member_index, applied);
+        // A simulated lab can have several clusters. There, only the checks compare the entries.
+        if !self.is_lab {
+            self.check_same_entries(member_index, applied);
+        }
         self.record_trace(member_index);
         match stepped {
             Ok(()) => {}
@@ -533,6 +551,7 @@ impl World {
         }
         if !hangs {
             self.process_answers(member_index);
+            self.poll_service(member_index);
         }
         self.start_planned_fall(member_index);
         let Member { running: Some(running), flush_due, sync_micros, .. } =
@@ -578,6 +597,7 @@ impl World {
             Ok(Some(due)) => self.wake_flush(member_index, due - now),
             Err(why) => return self.process_ended(member_index, &why),
         }
+        self.copy_keys_if_due(member_index);
         if has_inputs {
             self.wake(member_index);
         }
@@ -593,9 +613,6 @@ impl World {
         for (index, term, content) in applied {
             (member_index, index, term, content).hash(&mut self.trace);
             let first = *self.applied.entry(index).or_insert((term, content, member_index));
-            if self.applied.len() > MAX_APPLIED {
-                self.applied.pop_first();
-            }
             if (first.0, first.1) != (term, content) {
                 let why = format!(
                     "state-machine safety: {} applies another entry at {index} (term {term}) than \
@@ -674,13 +691,10 @@ impl World {
     }
 }
 
-/// Returns the number and URLs of a member. Nothing listens at these URLs.
+/// Returns the number and URLs of a member.
 pub(crate) fn member_plan(member_index: usize) -> MemberPlan {
-    MemberPlan {
-        member: member_no(member_index),
-        client_url: String::new(),
-        peer_url: format!("http://m{}.test:2380", member_index + 1),
-    }
+    let all = addresses(member_no(member_index));
+    MemberPlan { member: all.member, client_url: all.client_url, peer_url: all.peer_url }
 }
 
 pub(crate) fn member_no(member_index: usize) -> MemberNo {

@@ -137,7 +137,8 @@ fn a_call_to_an_isolated_leader_ends_only_after_the_links_are_healed() {
 #[test]
 fn commands_that_are_not_simulated_are_refused_with_the_reason() {
     let mut lab = lab(1, 3);
-    let typed = submit(&mut lab, &Command::Type { line: "etcdctl get k".into() });
+    let typed =
+        submit(&mut lab, &Command::Type { line: "etcdctl --endpoints $M1 user list".into() });
     let why = result(&lab.take_events(), typed).expect("refused");
     assert!(why.contains("not simulated") && why.contains("raft-lab up"), "{why}");
     let link = lab_protocol::Link { from: MemberNo(1), to: MemberNo(2) };
@@ -164,4 +165,96 @@ fn a_lab_that_starts_over_has_a_new_cluster_and_no_open_commands() {
     assert!(events.windows(2).all(|two| two[0].at_micros <= two[1].at_micros));
     assert_eq!(result(&events, put).as_deref(), Some("the lab started over meanwhile"));
     assert_eq!((result(&events, start_over), result(&events, again)), (None, None));
+}
+
+/// Types a text, and returns its output, its refusals and the notes about members that ended.
+fn type_text(lab: &mut SimulatedLab, text: &str) -> String {
+    lab.take_events();
+    submit(lab, &Command::Type { line: text.into() });
+    let (mut open, mut output) = (text.split(';').count(), String::new());
+    let limit = lab.now_micros() + 10 * SECOND;
+    while open > 0 {
+        assert!(lab.now_micros() < limit, "no end in ten seconds: {text}");
+        lab.run_until(lab.now_micros() + 10_000);
+        for Numbered { event, .. } in lab.take_events() {
+            open -= usize::from(matches!(event, Event::Done { .. } | Event::Refused { .. }));
+            match event {
+                Event::Said(said) => output.extend([said.out, said.errors]),
+                Event::Refused { why: text, .. } | Event::Note { text } => output.push_str(&text),
+                _ => {}
+            }
+        }
+    }
+    output
+}
+
+/// Types each text. Its output must contain the expected words. `ctl` asks the member m1.
+fn check_lines(lab: &mut SimulatedLab, lines: &[(&str, &str)]) {
+    for (text, expected) in lines {
+        let output = type_text(lab, &text.replace("ctl ", "etcdctl --endpoints $M1 "));
+        assert!(output.contains(expected), "{text}: {output}");
+    }
+}
+
+#[test]
+fn the_terminal_runs_the_commands_of_raft_ctl() {
+    check_lines(
+        &mut lab(1, 3),
+        &[
+            ("ctl put a 1; ctl put a 2; ctl get a", "OK\nOK\na\n2\n"),
+            ("ctl put a", "needs 1 argument and input from stdin"),
+            ("ctl compact 3 --physical; ctl get a --rev 2", "has been compacted"),
+            ("ctl defrag --cluster", "Finished defragmenting etcd member[http://192.0.2.3:2379]"),
+            ("ctl member list", "started, m2, http://m2.test:2380, http://192.0.2.2:2379"),
+            ("ctl endpoint health --cluster", "192.0.2.2:2379 is healthy"),
+            ("ctl endpoint hashkv -w table", "HASH"),
+            ("ctl endpoint status --endpoints $M4 --command-timeout 1s", "deadline exceeded"),
+            ("ctl lease grant 60; ctl lease list", "found 1 leases"),
+            ("ctl help snapshot restore", "--bump-revision"),
+            ("ctl gte a", "unknown command \"gte\""),
+            ("ctl snapshot save x.db; cp x.db y.db; rm x.db; ls", "m3.etcd/\n       "),
+            ("ctl snapshot status y.db -w json", "\"revision\":3"),
+            ("ctl snapshot status x.db", "no such file or directory"),
+            ("ctl snapshot save no/x.db", "could not open no/x.db.part"),
+            ("ctl snapshot restore y.db --data-dir m1.etcd", "not empty"),
+            ("ctl snapshot restore m1.etcd/member/snap/db", "snapshot missing hash"),
+            ("rm -r m1.etcd", "m1 runs on m1.etcd"),
+            ("cat ../x", "only files on the desk"),
+        ],
+    );
+}
+
+#[test]
+fn a_member_that_is_started_by_hand_makes_the_checks_of_raft_node() {
+    let mut lab = lab(1, 3);
+    check_lines(&mut lab, &[("ctl put a 1", "OK")]);
+    lab.run_until(lab.now_micros() + SECOND);
+    submit(&mut lab, &Command::Crash { member: MemberNo(1) });
+    let as_new = "raft-node --name m1 --initial-cluster $CLUSTER --initial-cluster-token $TOKEN";
+    check_lines(
+        &mut lab,
+        &[
+            ("raft-node --name m1 --colour", "flag provided but not defined: -colour"),
+            ("raft-node --name m1 --listen-peer-urls $M2_LISTEN", "not simulated"),
+            ("raft-node --name m1 --data-dir m2.etcd", "another process uses the data directory"),
+            ("raft-node --name m1 --force-new-cluster", "--force-new-cluster is refused"),
+            ("cp -r m1.etcd kept; rm -r m1.etcd; ls kept/member", "state.redb"),
+            (as_new, "has already been bootstrapped"),
+            ("raft-node --name m1 --data-dir kept; ctl get a", "a\n1\n"),
+        ],
+    );
+}
+
+#[test]
+fn backups_are_pruned_and_a_damaged_one_is_set_apart() {
+    let mut lab = lab(1, 3);
+    submit(&mut lab, &Command::SetBackups { every_millis: 1_000, keep: 2, verify: true });
+    lab.run_until(3 * SECOND + SECOND / 2);
+    assert_eq!(type_text(&mut lab, "ls backups").lines().count(), 2);
+    submit(&mut lab, &Command::DamageSnapshot { name: "$BACKUP".into() });
+    lab.run_until(lab.now_micros() + SECOND);
+    check_lines(
+        &mut lab,
+        &[("ls backups", ".db.damaged"), ("ctl snapshot restore $BACKUP", "into default.etcd")],
+    );
 }

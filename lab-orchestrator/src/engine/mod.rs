@@ -15,14 +15,13 @@
 
 pub mod control;
 mod etcd;
-mod files;
 mod raft_node;
 mod restored;
 mod start_settings;
 pub mod strace;
 
 pub use etcd::Etcd;
-pub use files::MemberFiles;
+pub use lab_terminal::MemberFiles;
 pub use raft_node::RaftNode;
 pub use restored::{Restored, read_restored};
 pub use start_settings::{JoinMode, StartSettings, client_url, initial_cluster, peer_url};

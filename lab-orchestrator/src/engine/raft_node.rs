@@ -78,13 +78,7 @@ impl RaftNode {
 
     /// Names of the files in a data directory.
     pub fn files(&self) -> MemberFiles {
-        MemberFiles {
-            log: "member/wal",
-            log_ending: ".wal",
-            state: "member/state.redb",
-            snapshot: "member/snap",
-            snapshot_ending: "/db",
-        }
+        MemberFiles::OF_RAFT_NODE
     }
 
     /// Returns the command that starts a member in a shell.

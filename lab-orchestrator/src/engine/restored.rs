@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use lab_protocol::node_protocol::ClusterId;
+use node_files::RealFiles;
 use node_restore::{RestoredDir, RestoredDirError};
 
 /// The beginning of a restored cluster.
@@ -22,7 +23,8 @@ pub struct Restored {
 /// Reads the beginning of a restored cluster; `None` if the directory is empty or a member has
 /// already used it. This reads the whole database and blocks the thread.
 pub fn read_restored(data_dir: &Path) -> Option<Restored> {
-    let mut restored_dir = RestoredDir::read(data_dir, &data_dir.join("member/wal")).ok()??;
+    let mut restored_dir =
+        RestoredDir::read(&RealFiles, data_dir, &data_dir.join("member/wal")).ok()??;
     let (mut snapshot, mut began_at) = (0, 0);
     let rows = restored_dir.rows(|revision, pair| {
         began_at = revision.main;

@@ -8,7 +8,6 @@ mod members;
 mod snapshots;
 mod typed;
 mod wipe;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -42,7 +41,7 @@ use crate::supervisor::{
     LabDirectory, LabRecord, Order, Output, ProcessEvent, Reservation, Supervisor,
 };
 use crate::workload::Dialler;
-use words::{describe_end, with_causes};
+use lab_terminal::{describe_end, with_causes};
 
 /// Minimum time between two reports of the links' traffic.
 const TRAFFIC_EVERY: Duration = Duration::from_millis(100);

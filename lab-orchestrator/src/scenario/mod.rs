@@ -19,6 +19,7 @@ mod recheck;
 mod report;
 mod run;
 mod simulated;
+mod ways;
 
 pub use file::{FileError, read_scenario};
 pub use history_file::judge_history;

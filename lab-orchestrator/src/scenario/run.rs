@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use lab_protocol::Judgement;
 use lab_scenario::Scenario;
 
 use super::junit::{JUnitFile, JUnitRun};
 use super::performance::{Performance, all_runs, variants};
-use super::{Play, Report, read_scenario, simulated};
+use super::ways::{best_points, describe_test, drill_outcome};
+use super::{Play, read_scenario, simulated};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, wants_json};
 
 /// Perform scenarios on real processes and judge them.
@@ -47,9 +47,7 @@ pub struct RunArgs {
     pub second_client: bool,
     /// Perform the scenarios on simulated members: the same code, with simulated time, network and
     /// disks. A run takes about a second and is not recorded.
-    #[arg(long, conflicts_with_all = [
-        "runs", "junit", "second_client", "every_way", "both_ways",
-    ])]
+    #[arg(long, conflicts_with_all = ["runs", "junit", "second_client"])]
     pub simulated: bool,
     /// Number of seeds with which each scenario is performed, from `--seed` on.
     #[arg(long, value_name = "COUNT", default_value_t = 1, requires = "simulated",
@@ -80,7 +78,8 @@ pub async fn run(args: RunArgs) -> Result<Outcome> {
     let junit = JUnitFile::prepare(args.junit.as_deref())?;
     let performances = all_runs(&args.files, &junit, |file| runs_of(&args, file))?;
     if args.simulated {
-        return simulated::run(performances, args.seeds, json).await;
+        return simulated::run(performances, args.seeds, json, args.every_way || args.both_ways)
+            .await;
     }
     // Name and seed of each run without a verdict, and why it has none.
     let mut failed = Vec::new();
@@ -103,11 +102,7 @@ pub async fn run(args: RunArgs) -> Result<Outcome> {
                     true => drill_outcome(scenario, play, &report, best),
                 };
                 if is_test {
-                    let how = match outcome {
-                        Outcome::Valid => "as it should",
-                        _ => "NOT as it should",
-                    };
-                    tested.push(format!("{name} by {play}: {}, {how}", result_in_words(&report)));
+                    tested.push(describe_test(name, play, &report, outcome));
                 }
                 worst = worst.max(outcome);
                 names.push(performance.label());
@@ -195,56 +190,13 @@ fn plays(args: &RunArgs, name: &str, scenario: &Scenario) -> Result<Vec<Play>> {
     Ok(vec![chosen])
 }
 
-/// Returns whether a drill was won, with its points.
-fn result_in_words(report: &Report) -> String {
-    match &report.score {
-        Some(score) if score.won => format!("won with {} points", score.points),
-        Some(_) | None => "lost".to_owned(),
-    }
-}
-
-/// Returns the points of the best solution after a run. `None` if it got no verdict. `best` is the
-/// value before the run.
-fn best_points(play: &Play, report: Option<&Report>, best: Option<u32>) -> Option<u32> {
-    if *play != Play::Solution {
-        return best;
-    }
-    report.map(|report| report.score.as_ref().map_or(0, |score| score.points))
-}
-
-/// Judges the test of a drill. It must be won by its solution, won by another one with fewer points
-/// than `best`, and lost otherwise; the debrief must explain a wrong solution.
-fn drill_outcome(scenario: &Scenario, play: &Play, report: &Report, best: Option<u32>) -> Outcome {
-    let won = report.verdict.judgement == Judgement::Valid;
-    let explained = |why: &str| {
-        report.score.iter().any(|score| score.debrief.iter().any(|sentence| sentence == why))
-    };
-    let is_as_expected = match play {
-        Play::Solution => won,
-        Play::Nothing => !won,
-        // Without a result of the best solution, there is nothing to compare with.
-        Play::Other(_) => {
-            let is_worse = |points| best.is_none_or(|best| points < best);
-            won && report.score.iter().all(|score| is_worse(score.points))
-        }
-        Play::Wrong(name) => {
-            let wrong = scenario.drill.iter().flat_map(|drill| &drill.wrong);
-            !won && wrong.filter(|wrong| wrong.name == *name).all(|wrong| explained(&wrong.why))
-        }
-    };
-    // A verdict contains steps only if they failed. The scenario's own steps, which damage the
-    // cluster, must have succeeded.
-    let own_steps: Vec<_> = (1..=scenario.steps.len()).map(|step| format!("step {step}")).collect();
-    let succeeded = report.verdict.checks.iter().all(|check| !own_steps.contains(&check.check));
-    if is_as_expected && succeeded { Outcome::Valid } else { Outcome::Invalid }
-}
-
 #[cfg(test)]
 mod tests {
     use clap::{Args as _, Command, FromArgMatches as _};
-    use lab_protocol::{Score, Verdict};
+    use lab_protocol::{Judgement, Score, Verdict};
 
     use super::*;
+    use crate::scenario::Report;
 
     /// Returns the variant and the solution that these arguments select.
     fn selected(file: &str, arguments: [&str; 2]) -> (Option<String>, String) {

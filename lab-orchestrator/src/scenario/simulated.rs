@@ -13,27 +13,39 @@ use lab_sim::{LabSettings, NoVerdict, Player, ScenarioLab, ScenarioRun};
 
 use super::Report;
 use super::performance::{Performance, report_without_run};
+use super::ways::{best_points, describe_test, drill_outcome};
 use crate::cli::{Outcome, Signalled, signalled};
 
 /// Performs each scenario with a number of seeds, and prints the results. With one seed it prints
-/// the whole report.
+/// the whole report. With `tests_drills`, each way to play a drill must end as its file says.
 ///
 /// # Errors
 /// The lab failed, or [`Signalled`]. A scenario that needs something that is not simulated has an
 /// unknown verdict.
-pub(super) async fn run(performances: Vec<Performance>, seeds: u32, json: bool) -> Result<Outcome> {
+pub(super) async fn run(
+    performances: Vec<Performance>,
+    seeds: u32,
+    json: bool,
+    tests_drills: bool,
+) -> Result<Outcome> {
     let stop = Arc::new(AtomicBool::new(false));
     let _stop_at_end = StopAtEnd(stop.clone());
     let all = tokio::task::spawn_blocking(move || {
         let (mut worst, mut reports) = (Outcome::Valid, Vec::new());
+        // For each seed in turn, the points of the best solution of the current drill.
+        let mut best = Vec::new();
         for performance in performances {
+            let earlier = reports.len();
             let summary = perform_seeds(&performance, seeds, &stop, &mut reports)?;
             if !json && seeds > 1 {
                 println!("{summary}");
             } else if let (false, Some(report)) = (json, reports.last()) {
                 report.print();
             }
-            worst = worst.max(summary.worst());
+            worst = worst.max(match tests_drills && performance.scenario.drill.is_some() {
+                true => judge_way(&performance, &reports[earlier..], &mut best),
+                false => summary.worst(),
+            });
         }
         if json {
             println!("{}", serde_json::to_string_pretty(&reports).context("write the reports")?);
@@ -44,6 +56,27 @@ pub(super) async fn run(performances: Vec<Performance>, seeds: u32, json: bool) 
         result = all => result.context("perform the scenarios")?,
         () = signalled() => Err(Signalled.into()),
     }
+}
+
+/// Judges the runs of one way to play a drill, and prints a line for each seed.
+fn judge_way(
+    performance: &Performance,
+    reports: &[Report],
+    best: &mut Vec<Option<u32>>,
+) -> Outcome {
+    let Performance { name, scenario, play, .. } = performance;
+    best.resize(reports.len(), None);
+    let judge = |(report, best): (&Report, &mut Option<u32>)| {
+        *best = best_points(play, Some(report), *best);
+        // A way that is not simulated was not played, so it was not lost.
+        if report.play.is_none() {
+            return Outcome::Unknown;
+        }
+        let outcome = drill_outcome(scenario, play, report, *best);
+        eprintln!("{} (seed {})", describe_test(name, play, report, outcome), report.seed);
+        outcome
+    };
+    reports.iter().zip(best).map(judge).max().unwrap_or(Outcome::Valid)
 }
 
 /// Dropping it ends the runs: the next seed is not performed.

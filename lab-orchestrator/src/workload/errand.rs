@@ -1,33 +1,16 @@
-//! Runs errands: an errand is a short sequence of operations with one purpose. Each operation is in
-//! the history.
-//!
-//! An operation with an unknown outcome is handled like a failed one: it is retried, or the errand
-//! ends. So a lock that may have been taken is not used. A retry is a new operation with its own
-//! value. After a stop, no errand begins another operation.
+//! Runs the errands of a mix with real clients. Their steps are in `lab_core`.
 
-use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
-use lab_core::{Errand, PlannedErrand};
-use lab_protocol::mix::{
-    GUARDED, LEASED, LIST_SEPARATOR, LISTS, LOCKS, REGISTERS, SETS, TRANSACTION_KEYS, set_range,
-};
-use lab_protocol::{
-    Call, Compare, CompareResult, CompareTarget, KeyRange, Outcome, Row, TxnAnswer, TxnOp,
-    TxnResult,
-};
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
+use lab_core::{Errand, ErrandClient, PlannedErrand};
+use lab_protocol::{Call, Outcome};
 use tokio_util::sync::CancellationToken;
 
 use super::Client;
 use super::caller::Caller;
 use super::mix_watches::MixWatches;
-
-/// Pause before a retry.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// State that all errands of a mix share.
 #[derive(Clone)]
@@ -43,297 +26,38 @@ pub(super) struct ErrandContext {
     pub(super) watches: Arc<MixWatches>,
 }
 
-/// One errand, and the client that runs it.
-struct RunningErrand {
-    shared: ErrandContext,
-    client: Arc<Client>,
-    value_prefix: String,
-    /// Number of attempts so far: each writes a value of its own.
-    attempts: u32,
-    rng: ChaCha8Rng,
-}
-
-/// The errand ends early: an operation failed, or the mix was stopped.
-struct EndsEarly;
-
-type ErrandResult<T> = Result<T, EndsEarly>;
-
 impl ErrandContext {
     /// Runs one errand to its end.
     pub(super) async fn run(self, client: Arc<Client>, planned: PlannedErrand) {
-        let PlannedErrand { value_prefix, seed, errand, .. } = planned;
-        if let Errand::Watch { watcher, millis } = errand {
-            let watches = self.watches.clone();
-            return watches.watch(watcher, Duration::from_millis(millis), &self.stop).await;
+        if let Errand::Watch { watcher, millis } = planned.errand {
+            return self.watches.watch(watcher, Duration::from_millis(millis), &self.stop).await;
         }
-        let rng = ChaCha8Rng::seed_from_u64(seed);
-        let running = RunningErrand { shared: self, client, value_prefix, attempts: 0, rng };
-        // If it ends early, the history shows why.
-        running.run(errand).await.ok();
+        let retries = self.retries;
+        planned.run(MixClient { shared: self, client }, retries).await;
     }
 }
 
-impl RunningErrand {
-    async fn run(mut self, errand: Errand) -> ErrandResult<()> {
-        match errand {
-            Errand::Put { register } => {
-                let key = format!("{REGISTERS}{register:04}");
-                self.call_with_retries(|value| Call::Put { key: key.clone(), value })
-                    .await
-                    .map(drop)
-            }
-            Errand::Get { register, serializable } => {
-                let key = format!("{REGISTERS}{register:04}");
-                self.call_with_retries(|_| Call::Get { key: key.clone(), serializable })
-                    .await
-                    .map(drop)
-            }
-            Errand::Delete { register } => {
-                let key = format!("{REGISTERS}{register:04}");
-                self.call_with_retries(|_| Call::Delete { key: key.clone() }).await.map(drop)
-            }
-            Errand::Swap { register } => {
-                let key = format!("{REGISTERS}{register:04}");
-                self.swap(&[key]).await
-            }
-            Errand::SwapMany { first, count } => {
-                let keys: Vec<_> = (first..first + count)
-                    .map(|key| format!("{TRANSACTION_KEYS}{key:04}"))
-                    .collect();
-                self.swap(&keys).await
-            }
-            Errand::Add { set } => {
-                // Each element is unique; a retry adds another one.
-                let put = |value| Call::Put { key: format!("{SETS}{set}/{value}"), value };
-                self.call_with_retries(put).await.map(drop)
-            }
-            Errand::ReadSet { set: name } => self.read(set_range(&name)).await.map(drop),
-            Errand::DropSet { set: name } => self.delete_keys(set_range(&name)).await,
-            Errand::Append { list } => self.append(format!("{LISTS}{list}")).await,
-            Errand::ReadList { list } => {
-                self.read(KeyRange::one(format!("{LISTS}{list}"))).await.map(drop)
-            }
-            Errand::DropList { list } => {
-                self.delete_keys(KeyRange::one(format!("{LISTS}{list}"))).await
-            }
-            Errand::Lease { ttl_seconds } => self.lease(ttl_seconds).await,
-            Errand::Lock { lock, ttl_seconds, writes } => {
-                self.lock(lock, ttl_seconds, writes).await
-            }
-            Errand::Compact { back } => {
-                let revision = self.shared.highest_revision.load(Ordering::Relaxed) - back;
-                if revision > 1 {
-                    self.call_with_retries(|_| Call::Compact { revision }).await?;
-                }
-                Ok(())
-            }
-            // `ErrandContext::run` handles watches.
-            Errand::Watch { .. } => Ok(()),
-        }
-    }
-
-    /// Makes a call, and repeats it until it succeeds or no retries are left. Each attempt has a
-    /// unique value.
-    async fn call_with_retries(&mut self, call: impl Fn(String) -> Call) -> ErrandResult<Outcome> {
-        for retry in 0..=self.shared.retries {
-            if retry > 0 {
-                self.pause(RETRY_PAUSE).await?;
-            }
-            if self.shared.stop.is_cancelled() {
-                return Err(EndsEarly);
-            }
-            self.attempts += 1;
-            let call = call(format!("{}.{}", self.value_prefix, self.attempts));
-            let op_and_member = (self.shared.caller.next_op(), self.client.member());
-            let reported = self.shared.caller.call_and_report(
-                &self.client,
-                op_and_member,
-                &call,
-                self.shared.deadline,
-            );
-            let outcome = reported.await.ok_or(EndsEarly)?;
-            let revision = match &outcome {
-                Outcome::Ok(answer) => answer.revision,
-                Outcome::Txn(answer) => answer.revision,
-                Outcome::Fail { .. } | Outcome::Info { .. } => continue,
-            };
-            self.shared.highest_revision.fetch_max(revision, Ordering::Relaxed);
-            return Ok(outcome);
-        }
-        Err(EndsEarly)
-    }
-
-    /// Makes a transaction with retries, and returns its answer. `call` gets the value of an
-    /// attempt. It returns the comparisons, the operations for the case that all of them hold, and
-    /// the operations for the other case.
-    async fn transact(
-        &mut self,
-        call: impl Fn(String) -> (Vec<Compare>, Vec<TxnOp>, Vec<TxnOp>),
-    ) -> ErrandResult<TxnAnswer> {
-        let outcome = self.call_with_retries(|value| {
-            let (compare, then, otherwise) = call(value);
-            Call::Txn { compare, then, otherwise }
-        });
-        match outcome.await? {
-            Outcome::Txn(answer) => Ok(*answer),
-            Outcome::Ok(_) | Outcome::Fail { .. } | Outcome::Info { .. } => Err(EndsEarly),
-        }
-    }
-
-    /// Reads all keys of a range.
-    async fn read(&mut self, keys: KeyRange) -> ErrandResult<Vec<Row>> {
-        let range = || vec![TxnOp::Range { keys: keys.clone() }];
-        let answer = self.transact(|_| (vec![], range(), vec![])).await?;
-        Ok(rows(answer))
-    }
-
-    async fn delete_keys(&mut self, keys: KeyRange) -> ErrandResult<()> {
-        let delete = || vec![TxnOp::Delete { keys: keys.clone() }];
-        self.transact(|_| (vec![], delete(), vec![])).await.map(drop)
-    }
-
-    /// Reads keys, and writes all of them if none has changed in the meantime.
-    async fn swap(&mut self, keys: &[String]) -> ErrandResult<()> {
-        let ranges = || keys.iter().map(|key| TxnOp::Range { keys: KeyRange::one(key) }).collect();
-        let seen = rows(self.transact(|_| (vec![], ranges(), vec![])).await?);
-        let is_unchanged = |key: &String| {
-            let row = seen.iter().find(|row| row.key == *key);
-            unchanged_since(key, row.map_or(0, |row| row.mod_revision))
-        };
-        let put = |(number, key): (usize, &String), value: &str| TxnOp::Put {
-            key: key.clone(),
-            value: format!("{value}.{number}"),
-            lease: 0,
-        };
-        let swapped = self.transact(|value| {
-            let puts = keys.iter().enumerate().map(|one| put(one, &value)).collect();
-            (keys.iter().map(is_unchanged).collect(), puts, ranges())
-        });
-        swapped.await.map(drop)
-    }
-
-    /// Reads a list, and appends an element if the list has not changed in the meantime.
-    async fn append(&mut self, list: String) -> ErrandResult<()> {
-        let seen = self.read(KeyRange::one(&list)).await?;
-        let (before, revision) = match seen.first() {
-            Some(row) => (format!("{}{LIST_SEPARATOR}", row.value), row.mod_revision),
-            None => (String::new(), 0),
-        };
-        let appended = self.transact(|element| {
-            let value = format!("{before}{element}");
-            let put = TxnOp::Put { key: list.clone(), value, lease: 0 };
-            let range = TxnOp::Range { keys: KeyRange::one(&list) };
-            (vec![unchanged_since(&list, revision)], vec![put], vec![range])
-        });
-        appended.await.map(drop)
-    }
-
-    async fn grant(&mut self, ttl_seconds: u32) -> ErrandResult<i64> {
-        match self.call_with_retries(|_| Call::LeaseGrant { ttl_seconds }).await? {
-            Outcome::Ok(answer) => Ok(answer.number),
-            Outcome::Txn(_) | Outcome::Fail { .. } | Outcome::Info { .. } => Err(EndsEarly),
-        }
-    }
-
-    /// Grants a lease and attaches a key. Renews the lease or reads its remaining time, and then
-    /// revokes it or lets it expire.
-    async fn lease(&mut self, ttl_seconds: u32) -> ErrandResult<()> {
-        let lease = self.grant(ttl_seconds).await?;
-        let key = format!("{LEASED}{}", self.value_prefix);
-        let attach = |value| vec![TxnOp::Put { key: key.clone(), value, lease }];
-        self.transact(|value| (vec![], attach(value), vec![])).await?;
-        for _ in 0..self.rng.random_range(1..=3) {
-            // A single pause is at most 60 % of the lease's time. The lease can still expire, if
-            // several pauses follow each other without a renewal.
-            let max_millis = u64::from(ttl_seconds) * 600;
-            let pause = self.rng.random_range(100..max_millis);
-            self.pause(Duration::from_millis(pause)).await?;
-            match self.rng.random_bool(0.5) {
-                true => self.call_with_retries(|_| Call::LeaseKeepAlive { lease }).await?,
-                false => self.call_with_retries(|_| Call::LeaseTimeToLive { lease }).await?,
-            };
-        }
-        if self.rng.random_bool(0.6) {
-            self.call_with_retries(|_| Call::LeaseRevoke { lease }).await?;
-        }
-        self.call_with_retries(|_| Call::LeaseTimeToLive { lease }).await.map(drop)
-    }
-
-    /// Takes a lock, which is a key with a lease, writes another key several times, and releases
-    /// the lock. Each write is a transaction that requires that this client still holds the lock.
-    ///
-    /// The lease can expire before the client writes, and another client can then take the lock.
-    /// Only this condition prevents the late write.
-    async fn lock(&mut self, lock: u32, ttl_seconds: u32, writes: u32) -> ErrandResult<()> {
-        let lease = self.grant(ttl_seconds).await?;
-        let (key, guarded) = (format!("{LOCKS}{lock}"), format!("{GUARDED}{lock}"));
-        let read_lock = || vec![TxnOp::Range { keys: KeyRange::one(&key) }];
-        let was_created_at = |revision| Compare {
-            key: key.clone(),
-            result: CompareResult::Equal,
-            target: CompareTarget::CreateRevision(revision),
-        };
-        let take = |value| {
-            let put = TxnOp::Put { key: key.clone(), value, lease };
-            // The revision 0 means that the key does not exist.
-            (vec![was_created_at(0)], vec![put], read_lock())
-        };
-        let answer = self.transact(take).await?;
-        if !answer.succeeded {
-            return self.call_with_retries(|_| Call::LeaseRevoke { lease }).await.map(drop);
-        }
-        let lock_revision = answer.revision;
-        for _ in 0..writes {
-            // All pauses together can be up to 20 % longer than the lease's time.
-            let max_millis = u64::from(ttl_seconds) * 1_200 / u64::from(writes);
-            let pause = self.rng.random_range(0..max_millis);
-            self.pause(Duration::from_millis(pause)).await?;
-            let write = |value| {
-                let put = TxnOp::Put { key: guarded.clone(), value, lease: 0 };
-                (vec![was_created_at(lock_revision)], vec![put], read_lock())
-            };
-            if !self.transact(write).await?.succeeded {
-                break;
-            }
-        }
-        // Revoking the lease also deletes the key of the lock.
-        match self.rng.random_range(0..10) {
-            0..7 => self.call_with_retries(|_| Call::LeaseRevoke { lease }).await.map(drop),
-            7 => {
-                let delete = || vec![TxnOp::Delete { keys: KeyRange::one(&key) }];
-                let is_held = || vec![was_created_at(lock_revision)];
-                self.transact(|_| (is_held(), delete(), read_lock())).await?;
-                self.call_with_retries(|_| Call::LeaseRevoke { lease }).await.map(drop)
-            }
-            // Keep the lock until the lease expires.
-            _ => Ok(()),
-        }
-    }
-
-    /// Waits. The errand ends early if the mix is stopped meanwhile.
-    async fn pause(&self, time: Duration) -> ErrandResult<()> {
-        unless_stopped(&self.shared.stop, tokio::time::sleep(time)).await.ok_or(EndsEarly)
-    }
+/// A client of a mix.
+struct MixClient {
+    shared: ErrandContext,
+    client: Arc<Client>,
 }
 
-async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Option<T> {
-    stop.run_until_cancelled(work).await
-}
-
-/// Condition that a key has not changed since this revision; 0 if it did not exist.
-fn unchanged_since(key: &str, revision: i64) -> Compare {
-    Compare {
-        key: key.to_owned(),
-        result: CompareResult::Equal,
-        target: CompareTarget::ModRevision(revision),
+impl ErrandClient for MixClient {
+    async fn call(&self, call: Call) -> Option<Outcome> {
+        let ErrandContext { caller, deadline, stop, .. } = &self.shared;
+        if stop.is_cancelled() {
+            return None;
+        }
+        let op_and_member = (caller.next_op(), self.client.member());
+        caller.call_and_report(&self.client, op_and_member, &call, *deadline).await
     }
-}
 
-/// Returns all rows in a transaction's answer.
-fn rows(answer: TxnAnswer) -> Vec<Row> {
-    let rows_of = |result| match result {
-        TxnResult::Range(rows) => rows,
-        TxnResult::Put | TxnResult::Deleted(_) => Vec::new(),
-    };
-    answer.results.into_iter().flat_map(rows_of).collect()
+    async fn pause(&self, time: Duration) -> Option<()> {
+        self.shared.stop.run_until_cancelled(tokio::time::sleep(time)).await
+    }
+
+    fn highest_revision(&self) -> &AtomicI64 {
+        &self.shared.highest_revision
+    }
 }

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use lab_protocol::mix::{GUARDED, LOCKS, REGISTERS, SETS};
-use lab_protocol::{ClientNo, KeyRange};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -27,25 +25,6 @@ impl MixWatches {
     pub(super) fn new(watchers: impl IntoIterator<Item = Watcher>) -> Self {
         let watch = |watcher| Mutex::new(MixWatch { watcher, resume_point: None, next_member: 0 });
         Self(watchers.into_iter().map(watch).collect())
-    }
-
-    /// Returns the client and the keys of the watch with this index: all keys, or those of one kind
-    /// of errand.
-    pub(super) fn client_and_keys(index: u32) -> (ClientNo, KeyRange) {
-        let with_prefix = |prefix: &str| {
-            let (front, _) = prefix.split_at(prefix.len() - 1);
-            // `0` is the character after `/`.
-            KeyRange { key: prefix.to_owned(), end: Some(format!("{front}0")) }
-        };
-        let keys = match index % 5 {
-            0 => with_prefix(REGISTERS),
-            1 => with_prefix(SETS),
-            2 => with_prefix(LOCKS),
-            3 => with_prefix(GUARDED),
-            // All keys of the workload.
-            _ => with_prefix("w/"),
-        };
-        (ClientNo(ClientNo::FIRST_ERRAND_WATCHES + index), keys)
     }
 
     /// Runs the watch with this index for this time, unless it already runs or the mix is stopped.

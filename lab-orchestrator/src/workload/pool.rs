@@ -413,7 +413,7 @@ impl ClientTask {
         };
         let clients = (0..spec.clients).map(client).collect();
         let watcher = |index: u32| {
-            let (client, keys) = MixWatches::client_and_keys(index);
+            let (client, keys) = lab_core::mix_watch(index);
             let mut members = members.clone();
             let first = index as usize % members.len();
             members.rotate_left(first);

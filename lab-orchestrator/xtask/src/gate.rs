@@ -11,7 +11,8 @@ use rustix::process::Signal;
 use crate::command::{PlainCommand, say};
 use crate::running::{RunningLab, is_running, processor_time, send_signal};
 use crate::{
-    breaks, catalogue, crashes, lab, namespaces, page, places, proofs, second_client, test, verdict,
+    breaks, catalogue, crashes, lab, namespaces, page, places, proofs, second_client, simulated,
+    test, verdict,
 };
 
 /// A gate: its name, what it shows, and the function that runs it.
@@ -95,6 +96,11 @@ const GATES: &[Gate] = &[
         name: "catalogue",
         shows: "every scenario in every variant is valid; with --without-faults none is valid",
         run: catalogue::gate,
+    },
+    Gate {
+        name: "simulated",
+        shows: "every scenario and drill is valid on simulated members, or names what is not simulated",
+        run: simulated::gate,
     },
     Gate {
         name: "etcd",

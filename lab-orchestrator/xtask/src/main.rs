@@ -42,6 +42,7 @@ mod results;
 mod running;
 mod second_client;
 mod selection;
+mod simulated;
 mod site;
 mod slim;
 mod test;

@@ -40,6 +40,7 @@ fn no_import_of_xtask_goes_upward() {
             ("breaks", 3),
             ("catalogue", 4),
             ("second_client", 4),
+            ("simulated", 4),
             ("crashes", 3),
             ("proofs", 3),
             ("drills", 3),

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "program")]
 use jiff::fmt::friendly::{Spacing, SpanPrinter};
 
 /// Units and their length in nanoseconds.
@@ -81,6 +82,7 @@ pub(crate) fn format(duration: Duration) -> String {
 }
 
 /// Formats the time since an event, rounded down to whole seconds: `35 m 10 s`.
+#[cfg(feature = "program")]
 pub(crate) fn format_age(duration: Duration) -> String {
     let printer = SpanPrinter::new().spacing(Spacing::BetweenUnitsAndDesignators);
     printer.unsigned_duration_to_string(&Duration::from_secs(duration.as_secs()))

@@ -1,7 +1,8 @@
 //! The error that ends a command: a text for standard error and etcdctl's exit code. Also the
 //! functions that print to standard output and standard error.
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::cell::RefCell;
+use std::io::{self, IsTerminal, Read as _, Write as _};
 
 use tonic::{Code, Status};
 
@@ -56,7 +57,7 @@ impl Failure {
         if self.text.is_empty() {
             return;
         }
-        let colour = io::stderr().is_terminal()
+        let colour = is_terminal(&io::stderr())
             && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let word = if colour { "\u{1b}[1;31mError:\u{1b}[0m" } else { "Error:" };
         print_error(&format!("{word} {}", self.text));
@@ -69,14 +70,65 @@ impl From<Status> for Failure {
     }
 }
 
+/// The output of a command that runs inside another program.
+#[derive(Debug, Default)]
+pub(crate) struct Captured {
+    pub(crate) out: Vec<u8>,
+    pub(crate) errors: Vec<u8>,
+}
+
+thread_local! {
+    /// The replacement of the standard streams during [`Captured::during`].
+    static CAPTURED: RefCell<Option<Captured>> = const { RefCell::new(None) };
+}
+
+impl Captured {
+    /// Runs `work` and collects its output. Its standard input is empty.
+    pub(crate) fn during<T>(&mut self, work: impl FnOnce() -> T) -> T {
+        CAPTURED.set(Some(std::mem::take(self)));
+        let result = work();
+        *self = CAPTURED.take().unwrap_or_default();
+        result
+    }
+}
+
+/// Calls `write` if the output is captured. Returns whether it is.
+fn capture(write: impl FnOnce(&mut Captured)) -> bool {
+    CAPTURED.with_borrow_mut(|captured| captured.as_mut().map(write).is_some())
+}
+
+fn is_captured() -> bool {
+    CAPTURED.with_borrow(Option::is_some)
+}
+
+/// Whether the output to a standard stream goes to a terminal.
+pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
+    !is_captured() && stream.is_terminal()
+}
+
+/// Reads standard input to its end.
+pub(crate) fn read_input() -> Option<Vec<u8>> {
+    let mut input = Vec::new();
+    if !is_captured() {
+        io::stdin().read_to_end(&mut input).ok()?;
+    }
+    Some(input)
+}
+
 /// Prints a line to standard error.
 pub(crate) fn print_error(line: &str) {
+    if capture(|captured| captured.errors.extend(format!("{line}\n").as_bytes())) {
+        return;
+    }
     // If standard error cannot be written, there is no other place to report that.
     writeln!(io::stderr(), "{line}").ok();
 }
 
 /// Writes to standard output and flushes it.
 pub(crate) fn print(bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
+    if capture(|captured| captured.out.extend(bytes.as_ref())) {
+        return Ok(());
+    }
     let mut out = io::stdout().lock();
     out.write_all(bytes.as_ref()).and_then(|()| out.flush()).map_err(|error| {
         // A closed pipe is no error to report: the reader, such as `head`, has read enough.

@@ -5,10 +5,14 @@
 fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
-        "raft_ctl",
+        "node_ctl",
         // Each module and its layer; 0 is the lowest.
         &[
+            ("program", 4),
+            ("embedded", 4),
             ("commands", 3),
+            ("process", 2),
+            ("machine", 0),
             ("show", 2),
             ("client", 2),
             ("args", 1),

@@ -1,11 +1,11 @@
 //! Opens a snapshot file, checks its hash and reads its rows.
 
-use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use node_bolt::schema::{KEY, RevisionError, RevisionKey};
 use node_bolt::{HashError, Pair, ReadError, Reader, SnapshotParts, verify_hash};
+use node_files::{Files, ReadFile};
 
 /// Size of the read buffer in bytes: a few pages.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -47,8 +47,11 @@ pub enum Integrity {
 }
 
 /// Opens a file and reads it completely to check its hash.
-pub(crate) fn open_and_check_hash(path: &Path) -> io::Result<(BufReader<File>, Integrity)> {
-    let mut file = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
+pub(crate) fn open_and_check_hash(
+    files: &dyn Files,
+    path: &Path,
+) -> io::Result<(BufReader<Box<dyn ReadFile>>, Integrity)> {
+    let mut file = BufReader::with_capacity(BUFFER_BYTES, files.open(path)?);
     let integrity = match verify_hash(&mut file) {
         Ok(SnapshotParts { hash: Some(_), .. }) => Integrity::Verified,
         Ok(SnapshotParts { hash: None, .. }) => Integrity::Missing,
@@ -73,7 +76,7 @@ pub enum RowsError {
 }
 
 /// Reader of an open database file.
-pub(crate) type DatabaseReader = Reader<BufReader<File>>;
+pub(crate) type DatabaseReader = Reader<BufReader<Box<dyn ReadFile>>>;
 
 /// Calls `visit` with each pair of a bucket, in key order; returns false if the bucket does not
 /// exist.

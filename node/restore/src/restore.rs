@@ -1,14 +1,13 @@
 //! `snapshot restore`: creates the data directory of a member of a new cluster from a snapshot.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use node_bolt::format::PageSize;
 use node_bolt::schema::{self, BUCKETS, MetaError, MetaRows, RevisionKey};
 use node_bolt::{Image, Plan, ReadError, Reader, WriteError};
+use node_files::{Files, Readers, WriteFile};
 use node_identity::urls::Url;
 use node_identity::{FirstMember, InitialCluster, InitialClusterError, cluster_id};
 use node_protocol::{ClusterId, MemberId};
@@ -175,14 +174,15 @@ impl Restore {
     /// Any [`RestoreError`]; no file is left then.
     pub fn run(
         &self,
+        files: &dyn Files,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Result<Restored, RestoreError> {
         self.initial_cluster.check_local(&self.name, &self.advertised_peer_urls)?;
         let wal_dir = self.wal_dir.clone().unwrap_or_else(|| directory::wal_dir(&self.data_dir));
-        if !is_empty(&self.data_dir) {
+        if !is_empty(files, &self.data_dir) {
             return Err(RestoreError::DataDir(self.data_dir.clone()));
         }
-        if !is_empty(&wal_dir) {
+        if !is_empty(files, &wal_dir) {
             return Err(RestoreError::WalDir(wal_dir));
         }
         let members = self.initial_cluster.members(&self.token);
@@ -198,7 +198,7 @@ impl Restore {
             }
             source => RestoreError::Snapshot { snapshot: self.snapshot.clone(), source },
         };
-        let (opened, integrity) = file::open_and_check_hash(&self.snapshot)
+        let (opened, integrity) = file::open_and_check_hash(files, &self.snapshot)
             .map_err(FileError::of("open", &self.snapshot))?;
         match integrity {
             _ if self.skip_hash_check => {}
@@ -226,7 +226,7 @@ impl Restore {
         writer.total_bytes = std::mem::take(&mut writer.done_bytes);
         writer.stage = Stage::Write;
 
-        let mut created = CreatedFiles::default();
+        let mut created = CreatedFiles { files, paths: Vec::new() };
         created.create_dir(&directory::snap_dir(&self.data_dir))?;
         created.create_dir(&wal_dir)?;
         let mut file = created.create_file(&database)?;
@@ -235,7 +235,7 @@ impl Restore {
         file.sync_all().map_err(FileError::of("sync", &database))?;
         // The log has one entry per member, so its last index is the number of members.
         let path = directory::snap_dir(&self.data_dir).join(snap::file_name(members.len() as u64));
-        let write = |file: &mut File, path: &Path, bytes: &[u8]| {
+        let write = |file: &mut dyn Write, path: &Path, bytes: &[u8]| {
             file.write_all(bytes).map_err(FileError::of("write", path))
         };
         let mut file = created.create_file(&path)?;
@@ -249,7 +249,7 @@ impl Restore {
         initial_log.write(&mut log).map_err(FileError::of("write", &path))?;
         let mut file = created.create_file(&path)?;
         write(&mut file, &path, &log)?;
-        file.set_len(wal::FILE_BYTES).map_err(FileError::of("lengthen", &path))?;
+        file.reserve(wal::FILE_BYTES).map_err(FileError::of("lengthen", &path))?;
         file.sync_all().map_err(FileError::of("sync", &path))?;
         created.keep()?;
         let PassResult { revision, rows } = result;
@@ -259,9 +259,9 @@ impl Restore {
 }
 
 /// Whether a directory is empty or does not exist.
-fn is_empty(dir: &Path) -> bool {
-    match fs::read_dir(dir) {
-        Ok(mut entries) => entries.next().is_none(),
+fn is_empty(files: &dyn Files, dir: &Path) -> bool {
+    match files.list(dir) {
+        Ok(entries) => entries.is_empty(),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
 }
@@ -395,26 +395,26 @@ impl DatabaseWriter<'_> {
 }
 
 /// Files and directories created so far; removed on drop unless `keep` is called.
-#[derive(Debug, Default)]
-struct CreatedFiles {
+#[derive(Debug)]
+struct CreatedFiles<'a> {
+    files: &'a dyn Files,
     /// Paths in the order of creation, so each comes after its directory.
     paths: Vec<PathBuf>,
 }
 
-impl CreatedFiles {
+impl CreatedFiles<'_> {
     /// Creates a directory and its missing parents, readable only by the owner.
     fn create_dir(&mut self, dir: &Path) -> Result<(), RestoreError> {
-        let missing: Vec<_> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
+        let missing: Vec<_> = dir.ancestors().take_while(|dir| !self.files.exists(dir)).collect();
         for dir in missing.into_iter().rev().filter(|dir| !dir.as_os_str().is_empty()) {
-            DirBuilder::new().mode(0o700).create(dir).map_err(FileError::of("create", dir))?;
+            self.files.create_dir(dir, Readers::Owner).map_err(FileError::of("create", dir))?;
             self.paths.push(dir.to_path_buf());
         }
         Ok(())
     }
 
-    fn create_file(&mut self, path: &Path) -> Result<File, RestoreError> {
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-        let file = file.map_err(FileError::of("create", path))?;
+    fn create_file(&mut self, path: &Path) -> Result<Box<dyn WriteFile>, RestoreError> {
+        let file = self.files.create_new(path).map_err(FileError::of("create", path))?;
         self.paths.push(path.to_path_buf());
         Ok(file)
     }
@@ -430,19 +430,19 @@ impl CreatedFiles {
         folders.sort_unstable();
         folders.dedup();
         for dir in folders {
-            File::open(&dir).and_then(|dir| dir.sync_all()).map_err(FileError::of("sync", &dir))?;
+            self.files.sync_dir(&dir).map_err(FileError::of("sync", &dir))?;
         }
         self.paths.clear();
         Ok(())
     }
 }
 
-impl Drop for CreatedFiles {
+impl Drop for CreatedFiles<'_> {
     fn drop(&mut self) {
         for path in self.paths.iter().rev() {
             // A file that cannot be removed does no harm: without the log, the directory is not
             // complete.
-            fs::remove_file(path).or_else(|_| fs::remove_dir(path)).ok();
+            self.files.remove_file(path).or_else(|_| self.files.remove_dir(path)).ok();
         }
     }
 }

@@ -1,11 +1,11 @@
 //! At the first start of a member, reads the data directory that `snapshot restore` has created.
 
-use std::fs::{self, File};
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use node_bolt::schema::{MetaError, MetaRows, RevisionKey};
 use node_bolt::{Pair, ReadError, Reader, schema};
+use node_files::Files;
 
 use crate::directory;
 use crate::directory::wal::{self, EXTENSION, InitialLog, LogError};
@@ -89,10 +89,14 @@ impl RestoredDir {
     ///
     /// # Errors
     /// A directory of an etcd that has run, and files that are damaged or not from the same restore.
-    pub fn read(data_dir: &Path, wal_dir: &Path) -> Result<Option<Self>, RestoredDirError> {
+    pub fn read(
+        files: &dyn Files,
+        data_dir: &Path,
+        wal_dir: &Path,
+    ) -> Result<Option<Self>, RestoredDirError> {
         let mut logs = Vec::new();
-        for path in files_with_extension(wal_dir, EXTENSION)? {
-            if wal::is_etcd_log(&path).map_err(FileError::of("read", &path))? {
+        for path in files_with_extension(files, wal_dir, EXTENSION)? {
+            if wal::is_etcd_log(files, &path).map_err(FileError::of("read", &path))? {
                 logs.push(path);
             }
         }
@@ -102,13 +106,13 @@ impl RestoredDir {
                 count => Err(RestoredDirError::HasRun { dir: wal_dir.to_path_buf(), count }),
             };
         };
-        let mut opened = BufReader::new(File::open(log).map_err(FileError::of("open", log))?);
+        let mut opened = BufReader::new(files.open(log).map_err(FileError::of("open", log))?);
         let initial_log = InitialLog::read(&mut opened)
             .map_err(|source| RestoredDirError::Log { path: log.clone(), source })?;
 
         let database = directory::database(data_dir);
         let path = || database.clone();
-        let opened = File::open(&database).map_err(FileError::of("open", &database))?;
+        let opened = files.open(&database).map_err(FileError::of("open", &database))?;
         let damaged = |source: RowsError| RestoredDirError::Rows { path: path(), source };
         let mut image = Reader::open(BufReader::new(opened)).map_err(|e| damaged(e.into()))?;
         let mut meta = MetaRows::default();
@@ -188,18 +192,15 @@ impl RestoredDir {
 
 /// Returns the files of a directory with this extension, sorted; none if the directory does not
 /// exist.
-fn files_with_extension(dir: &Path, extension: &str) -> Result<Vec<PathBuf>, RestoredDirError> {
-    let entries = match fs::read_dir(dir) {
+fn files_with_extension(
+    files: &dyn Files,
+    dir: &Path,
+    extension: &str,
+) -> Result<Vec<PathBuf>, RestoredDirError> {
+    let mut found = match files.list(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(FileError::of("list", dir))?,
     };
-    let mut found = Vec::new();
-    for entry in entries {
-        let path = entry.map_err(FileError::of("list", dir))?.path();
-        if path.extension().is_some_and(|own| own == extension) {
-            found.push(path);
-        }
-    }
-    found.sort_unstable();
+    found.retain(|path| path.extension().is_some_and(|own| own == extension));
     Ok(found)
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use node_bolt::Reader;
 use node_bolt::schema::{KEY, RevisionKey};
+use node_files::Files;
 
 use crate::file::{self, Integrity, RowsError};
 
@@ -42,8 +43,8 @@ impl Status {
     ///
     /// # Errors
     /// A file that is not an etcd database, and damaged pages.
-    pub fn read(path: &Path) -> Result<Self, StatusError> {
-        let (opened, integrity) = file::open_and_check_hash(path)?;
+    pub fn read(files: &dyn Files, path: &Path) -> Result<Self, StatusError> {
+        let (opened, integrity) = file::open_and_check_hash(files, path)?;
         let mut image = Reader::open(opened).map_err(RowsError::from)?;
         let total_bytes = image.meta().pages * image.meta().page_size.bytes();
         let (mut hash, mut revision, mut total_keys) = (0, 0, 0);

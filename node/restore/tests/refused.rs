@@ -9,6 +9,7 @@ use etcd_api::mvccpb::KeyValue;
 use node_bolt::format::PageSize;
 use node_bolt::schema::{self, MetaRows, RevisionKey};
 use node_bolt::{Image, Plan, WriteError};
+use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_restore::{Restore, RestoreError, Restored, RestoredDir, directory};
@@ -58,7 +59,7 @@ fn restore(folder: &Path, bytes: &[u8], skip_hash_check: bool) -> Result<Restore
         skip_hash_check,
         bump: None,
     };
-    settings.run(&mut |_| ControlFlow::Continue(()))
+    settings.run(&RealFiles, &mut |_| ControlFlow::Continue(()))
 }
 
 /// Restores the bytes; returns the error text. The data directory must be complete or must not
@@ -73,7 +74,7 @@ fn check(what: &str, bytes: &[u8], skip_hash_check: bool) -> Option<String> {
         }
         Ok(restored) => {
             let wal_dir = directory::wal_dir(&data_dir);
-            let restored_dir = RestoredDir::read(&data_dir, &wal_dir)
+            let restored_dir = RestoredDir::read(&RealFiles, &data_dir, &wal_dir)
                 .expect("the file is complete")
                 .expect("it is there");
             assert_eq!(restored_dir.initial_log.member, restored.member, "{what}");

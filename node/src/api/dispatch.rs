@@ -26,12 +26,11 @@ use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use tonic::{Code, Status, body::Body};
 use tower::Service;
 
-use super::error::{ClientError, grpc_status};
-use super::lease::LeaseService;
-use super::state::ApiState;
+use super::maintenance::MaintenanceService;
 use super::watch::WatchService;
 use node_core::handle::Refusal;
 use node_core::metrics::{Method, MethodKind, Metrics};
+use node_service::api::{ApiState, ClientError, LeaseService, grpc_status};
 
 /// Number of bytes by which a message may exceed `--max-request-bytes`. Larger messages are
 /// rejected without being read. Same as in etcd.
@@ -45,7 +44,7 @@ pub struct Dispatch {
     watch: WatchServer<WatchService>,
     lease: LeaseServer<LeaseService>,
     cluster: ClusterServer<ApiState>,
-    maintenance: MaintenanceServer<ApiState>,
+    maintenance: MaintenanceServer<MaintenanceService>,
     health: HealthServer<ApiState>,
     pages: axum::Router,
 }
@@ -62,7 +61,7 @@ impl Dispatch {
             watch: WatchServer::new(WatchService(api.clone())).max_decoding_message_size(max_bytes),
             lease: LeaseServer::new(LeaseService(api.clone())).max_decoding_message_size(max_bytes),
             cluster: ClusterServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
-            maintenance: MaintenanceServer::from_arc(api.clone())
+            maintenance: MaintenanceServer::new(MaintenanceService(api.clone()))
                 .max_decoding_message_size(max_bytes),
             health: HealthServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
             // Makes cloning the router cheap.

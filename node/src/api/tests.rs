@@ -34,7 +34,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::{Code, Request, Streaming, transport::Channel};
 
-use super::{ApiState, Dispatch, LeaseIds, Limits, bind, serve};
+use super::{Dispatch, bind, serve};
 use crate::admin;
 use crate::clocks::LabClock;
 use node_core::apply::Apply;
@@ -55,6 +55,7 @@ use node_core::shared::Shared;
 use node_core::storage::{DataDirectory, Disk, Identity, MemoryDisk, WalOptions};
 use node_core::telemetry::{MemberIdentity, Telemetry};
 use node_identity::urls::Url;
+use node_service::api::{ApiState, LeaseIds, Limits};
 
 const MEMBER: MemberId = MemberId(0xa1);
 const TIMEOUT: Duration = Duration::from_secs(10);

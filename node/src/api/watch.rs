@@ -11,13 +11,11 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-use super::error::grpc_status;
-use super::lease::until_error;
-use super::state::{ApiState, ResponseStream};
 use node_core::clock::PeriodicTimer;
 use node_core::handle::Refusal;
 use node_core::kv::ReadError;
 use node_core::watch::WatchStream;
+use node_service::api::{ApiState, ResponseStream, grpc_status, until_error};
 
 /// Number of bytes by which a response may exceed `--max-request-bytes` before it is split, as in
 /// etcd.

@@ -5,36 +5,20 @@
 //! `--snapshot-count` applied entries, and at a clean stop. A large state is copied less often: see
 //! [`MIN_INTERVAL_FACTOR`]. The copy has no hash, and lacks the newest changes, which are only in
 //! the log. The member never loads its state from it.
-//!
-//! A new copy is written to a temporary file, synced, and then renamed.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::BufReader;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use node_bolt::Reader;
-use node_bolt::schema::{self, MetaRows};
-use node_restore::{FileError, directory};
+use node_files::RealFiles;
+use node_restore::directory;
 use parking_lot::Mutex;
 
-use crate::image::{ImageError, StateImage};
 use node_core::causes::with_causes;
 use node_core::shared::Shared;
-
-/// Why a copy could not be written. The old copy is kept.
-#[derive(Debug, thiserror::Error)]
-enum CopyError {
-    /// The state cannot be read.
-    #[error(transparent)]
-    Image(#[from] ImageError),
-    /// The file cannot be written.
-    #[error(transparent)]
-    File(#[from] FileError),
-}
+use node_service::copy::{CopyError, last_entry_index, write_copy};
+use node_service::image::ImageError;
 
 /// Writes the copies of the keys.
 #[derive(Clone)]
@@ -55,22 +39,11 @@ pub(super) struct CopyWriter {
 /// copy took. Copying a large state takes long, and must not slow the member down.
 const MIN_INTERVAL_FACTOR: u32 = 20;
 
-/// Returns the index of the last entry in a database file; `None` if there is no valid file.
-fn last_entry_index(path: &Path) -> Option<u64> {
-    let mut image = Reader::open(BufReader::new(File::open(path).ok()?)).ok()?;
-    let mut meta = MetaRows::default();
-    for pair in image.bucket(schema::META).ok()?? {
-        let pair = pair.ok()?;
-        meta.read_row(&pair.key, &pair.value).ok()?;
-    }
-    meta.consistent_index
-}
-
 impl CopyWriter {
     pub(super) fn new(shared: Arc<Shared>, data_dir: &Path, entries_between_copies: u64) -> Self {
         let path = directory::database(data_dir);
         let last_copied_index =
-            Arc::new(AtomicU64::new(last_entry_index(&path).unwrap_or_default()));
+            Arc::new(AtomicU64::new(last_entry_index(&RealFiles, &path).unwrap_or_default()));
         Self { shared, path, entries_between_copies, last_copied_index, writing: Arc::default() }
     }
 
@@ -125,22 +98,7 @@ impl CopyWriter {
         if self.last_copied_index.load(Ordering::Relaxed) == index && self.path.exists() {
             return Ok(());
         }
-        let dir = self.path.parent().expect("it is in a folder of the data directory");
-        if !dir.is_dir() {
-            let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-            made.map_err(FileError::of("create", dir))?;
-        }
-        let image = StateImage::new(pinned)?;
-        let temporary_path = self.path.with_extension("tmp");
-        let mut options = OpenOptions::new();
-        let opened =
-            options.write(true).create(true).truncate(true).mode(0o600).open(&temporary_path);
-        let mut file = opened.map_err(FileError::of("create", &temporary_path))?;
-        image.write(&mut file)?;
-        file.sync_all().map_err(FileError::of("sync", &temporary_path))?;
-        fs::rename(&temporary_path, &self.path)
-            .map_err(FileError::of("rename", &temporary_path))?;
-        File::open(dir).and_then(|dir| dir.sync_all()).map_err(FileError::of("sync", dir))?;
+        write_copy(&RealFiles, pinned, &self.path)?;
         self.last_copied_index.store(index, Ordering::Relaxed);
         Ok(())
     }

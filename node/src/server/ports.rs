@@ -7,7 +7,7 @@ use node_identity::urls::Url;
 
 use super::error::ServerError;
 use crate::api;
-use crate::config::Config;
+use node_service::config::Config;
 
 /// The listening sockets, by purpose.
 pub(super) struct Ports {

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use node_core::cluster::Membership;
 use node_core::packet::{self, CodecError};
 use node_identity::urls::Url;
+use node_service::rejection::{PeerCall, Rejection};
 
 /// Time limit for a handshake, from connecting to the response.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,35 +44,6 @@ pub struct Hello {
     pub cluster: ClusterId,
     /// Purpose of the connection.
     pub purpose: Purpose,
-}
-
-/// Why a connection is rejected. The text is sent to the caller.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Rejection {
-    /// The caller belongs to another cluster: its initial members or its token are different.
-    #[error(
-        "cluster ID mismatch: the caller is of cluster {theirs}, this member of cluster {ours}; \
-         a member can join only with the cluster's own --initial-cluster and \
-         --initial-cluster-token: start it again with these, on an empty data directory"
-    )]
-    Cluster {
-        /// Cluster of the caller.
-        theirs: ClusterId,
-        /// Cluster of this member.
-        ours: ClusterId,
-    },
-    /// The caller was removed from the cluster. The caller recognizes this text, so it must never
-    /// change.
-    #[error("the member has been permanently removed from the cluster")]
-    Removed,
-    /// The caller expected another member at this address.
-    #[error("the call is for member {wanted}, this is member {this}")]
-    WrongMember {
-        /// Expected member.
-        wanted: MemberId,
-        /// This member.
-        this: MemberId,
-    },
 }
 
 /// Why a connection could not be established.
@@ -114,16 +86,8 @@ impl Identity {
         if hello.purpose == Purpose::Members {
             return Ok(());
         }
-        if hello.cluster != self.cluster {
-            return Err(Rejection::Cluster { theirs: hello.cluster, ours: self.cluster });
-        }
-        if header.to != self.member {
-            return Err(Rejection::WrongMember { wanted: header.to, this: self.member });
-        }
-        if self.membership.read().is_removed(header.from) {
-            return Err(Rejection::Removed);
-        }
-        Ok(())
+        let call = PeerCall { cluster: hello.cluster, from: header.from, to: header.to };
+        call.check(self.cluster, self.member, &self.membership.read())
     }
 }
 

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_restore::{Integrity, Restore, RestoreError, Status};
@@ -26,10 +27,12 @@ fn restore(urls: &Urls, copy: &Path, into: &Path) {
         skip_hash_check,
         bump: None,
     };
-    let refused = settings(false).run(&mut |_| ControlFlow::Continue(()));
+    let refused = settings(false).run(&RealFiles, &mut |_| ControlFlow::Continue(()));
     assert!(matches!(refused, Err(RestoreError::HashMissing)), "{refused:?}");
     assert!(!into.exists(), "a refused restore creates no files");
-    settings(true).run(&mut |_| ControlFlow::Continue(())).expect("it is restored without a hash");
+    settings(true)
+        .run(&RealFiles, &mut |_| ControlFlow::Continue(()))
+        .expect("it is restored without a hash");
 }
 
 /// Returns how many of the keys `key0`, `key1`, … a member has. There must be no gap.
@@ -61,15 +64,16 @@ async fn a_copy_lacks_only_entries_that_are_in_the_log() {
         member.put(&format!("key{n}"), "value".into()).await;
     }
     // The member replaces `snap/db` after every ten applied entries, with a short delay.
-    let status = Status::read(&database).expect("the file is complete at any time");
+    let status = Status::read(&RealFiles, &database).expect("the file is complete at any time");
     assert_eq!(status.integrity, Integrity::Missing);
     let copied = folder.path().join("while-it-runs.db");
     fs::copy(&database, &copied).expect("it is copied");
     // Each put is one revision. The first two, 2 and 3, write `key0`.
-    let copied_keys = match Status::read(&copied).expect("the copy is complete").revision {
-        0 => 0,
-        revision => usize::try_from(revision - 2).expect("a revision of a put").max(1),
-    };
+    let copied_keys =
+        match Status::read(&RealFiles, &copied).expect("the copy is complete").revision {
+            0 => 0,
+            revision => usize::try_from(revision - 2).expect("a revision of a put").max(1),
+        };
     let (code, log) = member.stop();
     assert_eq!(code, Some(0), "{log}");
     let clean = folder.path().join("after-a-clean-stop.db");

@@ -46,16 +46,17 @@ impl SimulatedLab {
     }
 
     /// Resets the connections of a link.
-    ///
-    /// # Errors
-    /// It is a link between two members.
-    pub(super) fn reset_link(&mut self, link: Link) -> Result<(), String> {
-        if ![link.from, link.to].contains(&MemberNo::CLIENTS) {
-            return Err(not_simulated("a reset of connections between members"));
-        }
-        let connections = self.reset_connections(member_of(link));
+    pub(super) fn reset_link(&mut self, link: Link) {
+        let connections = match [link.from, link.to].contains(&MemberNo::CLIENTS) {
+            true => self.reset_connections(member_of(link)),
+            false => self.world.reset_peer_link((index_of(link.from), index_of(link.to))),
+        };
         self.append(Event::LinkReset { link, connections });
-        Ok(())
+    }
+
+    /// Drops the request or answer of an operation that has ended, if it waits for its link.
+    pub(super) fn drop_parcels(&mut self, op: OpId) {
+        self.waiting.retain(|parcel| parcel.op != op);
     }
 
     /// Breaks all connections of clients to a member, and returns their number.

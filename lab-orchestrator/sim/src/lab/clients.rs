@@ -6,7 +6,8 @@ use std::iter::Peekable;
 
 use lab_core::Generator;
 use lab_protocol::{
-    Call, ClientNo, CommandId, Event, KeyRange, MemberNo, OpId, Outcome, WatchRequest, WorkloadSpec,
+    Call, ClientNo, CommandId, Endpoints, Event, KeyRange, MemberNo, MixSpec, OpId, Outcome,
+    WorkloadSpec,
 };
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
@@ -32,14 +33,13 @@ pub(super) struct LabClients {
     seed: u64,
     operations: BTreeMap<OpId, Operation>,
     last_op: u64,
-    /// The clients of the workload.
+    /// The clients of the puts and reads.
     clients: Vec<Client>,
+    errand_clients: Vec<Client>,
     last_client: u32,
     workload: Option<Workload>,
     /// Number of workloads so far.
     workloads: u32,
-    /// Whether any operation was answered.
-    was_answered: bool,
 }
 
 struct Client {
@@ -60,13 +60,21 @@ struct Workload {
 
 /// An operation without an outcome.
 struct Operation {
-    /// Index of its client. `None` for a single call, which is never sent to another member.
-    client: Option<usize>,
+    caller: Caller,
     member: usize,
     call: Call,
-    /// The command that waits for it.
-    command: Option<CommandId>,
     request: Option<RequestId>,
+}
+
+/// The origin of an operation.
+#[derive(Clone, Copy)]
+enum Caller {
+    /// The client with this index makes a put or a read.
+    Workload(usize),
+    /// The client with this index runs the errand with this number.
+    Errand(usize, u64),
+    /// A command makes a single call, which is never sent to another member.
+    Command(CommandId),
 }
 
 impl LabClients {
@@ -76,11 +84,34 @@ impl LabClients {
             operations: BTreeMap::new(),
             last_op: 0,
             clients: Vec::new(),
+            errand_clients: Vec::new(),
             last_client: 0,
             workload: None,
             workloads: 0,
-            was_answered: false,
         }
+    }
+
+    fn client_of(&mut self, caller: Caller) -> Option<&mut Client> {
+        match caller {
+            Caller::Workload(index) => self.clients.get_mut(index),
+            Caller::Errand(index, _) => self.errand_clients.get_mut(index),
+            Caller::Command(_) => None,
+        }
+    }
+
+    /// Creates the clients of a mix. Each begins with another member, if there are enough.
+    pub(super) fn make_errand_clients(&mut self, spec: &MixSpec, all: &[usize]) {
+        let known = if spec.endpoints == Endpoints::OneEach { 1 } else { all.len() };
+        let client = |number: u32| {
+            let members = all.iter().copied().cycle().skip(number as usize).take(known).collect();
+            Client {
+                no: ClientNo(ClientNo::FIRST_ERRANDS + number),
+                members,
+                at: 0,
+                was_reset: false,
+            }
+        };
+        self.errand_clients = (0..spec.clients).map(client).collect();
     }
 
     /// Creates clients that connect to these members. Each has its own order of the other members.
@@ -103,18 +134,14 @@ impl LabClients {
 
 impl SimulatedLab {
     /// Replaces the running workload.
-    pub(super) fn set_workload(&mut self, spec: &WorkloadSpec) -> Result<(), String> {
-        if !spec.errands.is_idle() {
-            return Err(
-                "the simulated lab's clients only put and read single keys; run errands on \
-                 real processes"
-                    .into(),
-            );
-        }
+    pub(super) fn set_workload(&mut self, spec: &WorkloadSpec) {
+        self.set_errands(&spec.errands);
         self.clients.workload = None;
         self.append(Event::WorkloadChanged { spec: spec.clone() });
         if !spec.has_puts_or_reads() {
-            return Ok(());
+            // A run ends without a read-back if the cluster has lost its quorum.
+            self.report_changes(&[]);
+            return;
         }
         let is_used = |member: &MemberNo| spec.members.is_empty() || spec.members.contains(member);
         let members: BTreeSet<_> =
@@ -132,24 +159,15 @@ impl SimulatedLab {
         let started_at = self.now_micros();
         self.clients.workload = Some(Workload { plan, started_at, deadline_micros });
         self.wait_for_next_operation();
-        Ok(())
     }
 
     /// Sets the number of clients that watch everything that a workload writes.
     pub(super) fn set_watches(&mut self, count: u32) {
-        let request = |number: u32| WatchRequest {
-            keys: KeyRange { key: "w/".into(), end: Some("w0".into()) },
-            start_revision: 0,
-            filters: Vec::new(),
-            prev_kv: number.is_multiple_of(2),
-            progress_notify: true,
+        let watch = |number: u32| {
+            let keys = KeyRange { key: "w/".into(), end: Some("w0".into()) };
+            LabWatch::new(number, (ClientNo(ClientNo::FIRST_WATCHING + number), keys), false)
         };
-        let watch = |number: u32| LabWatch {
-            client: ClientNo(ClientNo::FIRST_WATCHING + number),
-            request: request(number),
-            home: number as usize,
-        };
-        self.world.set_watch_clients((0..count).map(watch).collect());
+        self.world.set_watch_clients((0..count).map(watch).collect(), false);
         self.collect_events();
     }
 
@@ -171,18 +189,34 @@ impl SimulatedLab {
         let Some(planned) = running.plan.next() else { return };
         let deadline_micros = running.deadline_micros;
         if self.clients.operations.len() < MAX_OPEN {
-            let client = &self.clients.clients[planned.client];
-            let (no, member) = (client.no, client.members[client.at]);
-            let operation = Operation {
-                client: Some(planned.client),
-                member,
-                call: planned.call,
-                command: None,
-                request: None,
-            };
-            self.begin_operation(no, operation, deadline_micros);
+            self.call_by_client(Caller::Workload(planned.client), planned.call, deadline_micros);
         }
         self.wait_for_next_operation();
+    }
+
+    /// Makes a call of an errand.
+    pub(super) fn call_for_errand(
+        &mut self,
+        errand: u64,
+        client: usize,
+        call: Call,
+        deadline_millis: u32,
+    ) {
+        self.call_by_client(
+            Caller::Errand(client, errand),
+            call,
+            u64::from(deadline_millis) * 1_000,
+        );
+    }
+
+    fn call_by_client(&mut self, caller: Caller, call: Call, deadline_micros: u64) {
+        let Some(client) = self.clients.client_of(caller) else { return };
+        let (no, member) = (client.no, client.members[client.at]);
+        self.begin_operation(
+            no,
+            Operation { caller, member, call, request: None },
+            deadline_micros,
+        );
     }
 
     /// Makes a single call through one member, for a command.
@@ -195,8 +229,7 @@ impl SimulatedLab {
     ) {
         let no = ClientNo(ClientNo::FIRST_PINNED + u32::from(member.0));
         let member = index_of(member);
-        let operation =
-            Operation { client: None, member, call, command: Some(command), request: None };
+        let operation = Operation { caller: Caller::Command(command), member, call, request: None };
         self.begin_operation(no, operation, u64::from(deadline_millis) * 1_000);
     }
 
@@ -212,19 +245,18 @@ impl SimulatedLab {
 
     /// Sends an operation to the member of its client.
     pub(super) fn send_operation(&mut self, op: OpId) {
-        let request = self.new_request(Purpose::Operation(op));
-        let LabClients { operations, clients, .. } = &mut self.clients;
-        let Some(operation) = operations.get_mut(&op) else {
-            self.purposes.remove(&request);
+        let Some(&Operation { caller, mut member, .. }) = self.clients.operations.get(&op) else {
             return;
         };
+        let request = self.new_request(Purpose::Operation(op));
         let mut was_reset = false;
-        if let Some(client) = operation.client.and_then(|client| clients.get_mut(client)) {
-            operation.member = client.members[client.at];
+        if let Some(client) = self.clients.client_of(caller) {
+            member = client.members[client.at];
             was_reset = std::mem::take(&mut client.was_reset);
         }
-        operation.request = Some(request);
-        let member = operation.member;
+        if let Some(operation) = self.clients.operations.get_mut(&op) {
+            (operation.member, operation.request) = (member, Some(request));
+        }
         if was_reset || !self.world.accepts_clients(member) {
             self.purposes.remove(&request);
             return self.operation_result(op, request, RequestResult::NotSent);
@@ -249,7 +281,7 @@ impl SimulatedLab {
     /// Operations in progress lose their answers.
     pub(super) fn lose_connections(&mut self, member: usize) -> u32 {
         let mut count = 0;
-        for client in &mut self.clients.clients {
+        for client in self.clients.clients.iter_mut().chain(&mut self.clients.errand_clients) {
             if client.members[client.at] == member {
                 client.was_reset = true;
                 count += 1;
@@ -276,7 +308,8 @@ impl SimulatedLab {
             return;
         }
         operation.request = None;
-        let (is_write, is_single_call) = (operation.call.is_write(), operation.client.is_none());
+        let (is_write, is_single_call) =
+            (operation.call.is_write(), matches!(operation.caller, Caller::Command(_)));
         let outcome = match result {
             RequestResult::Answered(Outcome::Info { error }) if !is_write => match is_single_call {
                 true => Outcome::Fail { error },
@@ -295,18 +328,14 @@ impl SimulatedLab {
             RequestResult::Refused(error) => Outcome::Fail { error },
             RequestResult::Members(_) | RequestResult::Read(_) => return,
         };
-        if !self.clients.was_answered && outcome.is_ok() {
-            self.clients.was_answered = true;
-            self.append(Event::AnsweredBy { op, cluster: self.world.cluster_id() });
-        }
         self.end_operation(op, outcome);
     }
 
     /// Connects an operation's client to the next member that runs, and sends the operation again.
     fn reconnect_and_retry(&mut self, op: OpId) {
         let Some(operation) = self.clients.operations.get(&op) else { return };
-        let tried = operation.member;
-        let Some(client) = operation.client.and_then(|at| self.clients.clients.get_mut(at)) else {
+        let (tried, caller) = (operation.member, operation.caller);
+        let Some(client) = self.clients.client_of(caller) else {
             return;
         };
         let mut pause = RECONNECT_MICROS;
@@ -347,9 +376,17 @@ impl SimulatedLab {
 
     fn end_operation(&mut self, op: OpId, outcome: Outcome) {
         let Some(operation) = self.clients.operations.remove(&op) else { return };
-        self.append(Event::Returned { op, outcome });
-        if let Some(command) = operation.command {
-            self.effect_ended(command, Ok(()));
+        self.drop_parcels(op);
+        if outcome.is_ok()
+            && let Some((_, cluster)) = self.identity(member_no(operation.member))
+        {
+            self.record_answer(op, cluster, &operation.call, &outcome);
+        }
+        self.append(Event::Returned { op, outcome: outcome.clone() });
+        match operation.caller {
+            Caller::Workload(_) => {}
+            Caller::Errand(_, errand) => self.continue_errand(errand, Some(outcome)),
+            Caller::Command(command) => self.effect_ended(command, Ok(())),
         }
     }
 }

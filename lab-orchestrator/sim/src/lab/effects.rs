@@ -5,25 +5,22 @@ use lab_protocol::{ClockMove, CommandId, Ended, Event, LinkCondition, MemberNo, 
 use lab_state::Standing;
 use node_core::cluster::MemberChange as Request;
 use node_core::inbox::Input;
+use node_protocol::MemberId;
 
-use super::{Purpose, SimulatedLab, Timer, index_of, not_simulated};
+use super::{Done, Purpose, SimulatedLab, Timer, index_of, not_simulated};
 use crate::world::RequestResult;
 
 /// Pause before another attempt to advance the clock of a member that is busy.
 const BUSY_MICROS: u64 = 1_000;
 
-/// Whether an effect has happened.
-pub(super) enum Done {
-    /// It has happened.
-    Now,
-    /// `effect_ended` will be called when it has happened.
-    Later,
-}
+/// Time for a removed member to learn of its removal and to end by itself.
+const LEAVE_MICROS: u64 = 10_000_000;
 
 /// A change of the members that was requested.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum MemberChange {
-    Add { member: MemberNo, learner: bool },
+    Add { member: MemberNo, learner: bool, ask: MemberNo },
+    Remove(MemberNo, MemberId),
     Other,
 }
 
@@ -39,12 +36,10 @@ impl SimulatedLab {
                 let killed = Ended::Signal { number: 9 };
                 self.world.end_process(index_of(member), false, killed, true);
             }
-            Effect::Stop(member) => {
-                self.world.end_process(index_of(member), false, Ended::Exit { code: 0 }, true);
-            }
+            Effect::Stop(member) => self.world.shut_down(index_of(member)),
             Effect::Pause(member) => self.world.pause(index_of(member)),
             Effect::Resume(member) => self.world.resume(index_of(member)),
-            Effect::Wipe(member) => self.world.wipe(index_of(member)),
+            Effect::Wipe(member) => self.wipe(member),
             Effect::LosePower(member) => {
                 let killed = Ended::Signal { number: 9 };
                 self.world.end_process(index_of(member), true, killed, true);
@@ -52,14 +47,14 @@ impl SimulatedLab {
             Effect::Set(link, condition) => {
                 if [link.from, link.to].contains(&MemberNo::CLIENTS) {
                     self.set_client_link(link, condition)?;
-                } else if let LinkCondition::Refused | LinkCondition::HalfOpen = condition {
-                    return Err(not_simulated("refused and half-open connections of members"));
+                } else if condition == LinkCondition::HalfOpen {
+                    return Err(not_simulated("half-open connections of members"));
                 } else {
                     self.world.set_link((index_of(link.from), index_of(link.to)), condition);
                 }
             }
             Effect::StartOver => self.start_over(id)?,
-            Effect::SetWorkload(spec) => self.set_workload(&spec)?,
+            Effect::SetWorkload(spec) => self.set_workload(&spec),
             Effect::Invoke { member, call, deadline_millis } => {
                 self.invoke(id, member, call, deadline_millis);
                 return Ok(Done::Later);
@@ -78,7 +73,7 @@ impl SimulatedLab {
                 self.request_change(
                     id,
                     ask,
-                    MemberChange::Add { member, learner },
+                    MemberChange::Add { member, learner, ask },
                     Request::Add(added),
                 );
                 return Ok(Done::Later);
@@ -87,14 +82,15 @@ impl SimulatedLab {
                 match change {
                     Change::Add { member, learner } => {
                         let added = self.world.new_list_entry(index_of(member), learner);
-                        let change = MemberChange::Add { member, learner };
+                        let change = MemberChange::Add { member, learner, ask };
                         self.request_change(id, ask, change, Request::Add(added));
                     }
                     Change::Promote { id: member } => {
                         self.request_change(id, ask, MemberChange::Other, Request::Promote(member));
                     }
-                    Change::Remove { id: member, .. } => {
-                        self.request_change(id, ask, MemberChange::Other, Request::Remove(member));
+                    Change::Remove { member, id: removed } => {
+                        let change = MemberChange::Remove(member, removed);
+                        self.request_change(id, ask, change, Request::Remove(removed));
                     }
                     Change::TransferLeadership { id: to } => {
                         let request = self.new_request(Purpose::Change(id, MemberChange::Other));
@@ -118,21 +114,23 @@ impl SimulatedLab {
             }
             Effect::Campaign(member) => self.world.send_input(index_of(member), Input::Campaign),
             Effect::SetWatches(count) => self.set_watches(count),
-            Effect::Type(_) => return Err(not_simulated("the terminal")),
+            Effect::Type(line) => return self.run_line(id, &line),
             Effect::SetToken { member, token } => {
-                let token = Some(token).filter(|token| !token.is_empty());
-                self.world.set_token(index_of(member), token);
+                self.starts[index_of(member)].token = Some(token).filter(|token| !token.is_empty());
             }
-            Effect::DamageSnapshot(_) | Effect::SetBackups { .. } => {
-                return Err(not_simulated("files of backups"));
+            Effect::DamageSnapshot(name) => self.damage_snapshot(&name)?,
+            Effect::SetBackups { every_millis, keep, verify } => {
+                self.set_backups(every_millis, keep, verify)
             }
-            Effect::ResetLink(link) => self.reset_link(link)?,
+            Effect::ResetLink(link) => self.reset_link(link),
             Effect::Held(_, number, order) => self.world.order_held(number, order),
             Effect::GrantTicks(member, ticks) => {
                 self.grant_ticks(id, (member, ticks), ticks);
                 return Ok(Done::Later);
             }
-            Effect::DamageMember(..) => return Err(not_simulated("damaged files")),
+            Effect::DamageMember(member, file, damage) => {
+                self.damage_member(member, file, damage)?
+            }
             #[cfg(feature = "training")]
             Effect::CrashAt(member, failpoint) => {
                 self.world.crash_at(index_of(member), &failpoint)?;
@@ -167,9 +165,11 @@ impl SimulatedLab {
         self.effect_ended(id, result);
     }
 
-    fn start_member(&mut self, member: MemberNo) -> Result<(), String> {
-        let is_first_member = member.0 <= self.settings.members;
-        self.world.start_member(index_of(member), is_first_member)
+    /// Stops a removed member that has not ended by itself.
+    pub(super) fn stop_removed(&mut self, member: MemberNo, id: MemberId) {
+        if self.identity(member).is_some_and(|(present, _)| present == id) {
+            self.world.shut_down(index_of(member));
+        }
     }
 
     /// The members with a vote. Before a member reports the configuration, these are the first
@@ -211,11 +211,26 @@ impl SimulatedLab {
         result: RequestResult,
     ) {
         let result = match (result, change) {
-            (RequestResult::Members(members), MemberChange::Add { member, learner }) => {
+            (RequestResult::Members(members), MemberChange::Add { member, learner, ask }) => {
                 let (plan, identity) = self.world.new_member_plan(index_of(member));
-                let cluster = self.world.cluster_id();
+                let (_, cluster) = self.identity(ask).expect("a member that answers has started");
                 self.append(Event::MemberAdded { plan, id: identity, cluster, learner });
-                self.world.start_added_member(index_of(member), members)
+                let entry = |listed: &node_core::cluster::Member| {
+                    // A member that has never started has no name.
+                    let name = match &*listed.name {
+                        _ if listed.id == identity => member.to_string(),
+                        "" => listed.id.to_string(),
+                        name => name.to_owned(),
+                    };
+                    format!("{name}={}", listed.peer_urls.join(&format!(",{name}=")))
+                };
+                self.starts[index_of(member)].joins =
+                    Some(members.iter().map(entry).collect::<Vec<_>>().join(","));
+                self.start_member(member)
+            }
+            (RequestResult::Members(_), MemberChange::Remove(member, removed)) => {
+                self.start_timer(self.now_micros() + LEAVE_MICROS, Timer::Leave(member, removed));
+                Ok(())
             }
             (RequestResult::Members(_), MemberChange::Other) => Ok(()),
             (RequestResult::Refused(why), _) => Err(why),
@@ -274,6 +289,11 @@ impl SimulatedLab {
             let mut reads = self.read_backs.remove(&id).unwrap_or_default();
             reads.sort_by_key(|read| read.member);
             self.hash_at_one_revision(&mut reads);
+            let compacted = reads.iter().filter(|read| read.failed.is_empty()).filter_map(|read| {
+                let shared = self.world.shared(index_of(read.member))?;
+                Some((shared.cluster, shared.store.read().compact_revision().0))
+            });
+            self.report_changes(&compacted.collect::<Vec<_>>());
             for read in reads {
                 self.append(Event::ReadBack(Box::new(read)));
             }

@@ -36,9 +36,8 @@ impl SimulatedLab {
             }
             Fault::FrozenClock { member } => self.world.set_clock_speed(index_of(member), 0),
             Fault::FewFiles { .. } => return Err(not_simulated("a limit of open files")),
-            Fault::FullDisk { .. } | Fault::ReadOnlyDisk { .. } => {
-                return Err(not_simulated("a full or read-only disk"));
-            }
+            Fault::FullDisk { member } => self.world.disk(index_of(member)).set_full(true),
+            Fault::ReadOnlyDisk { member } => self.world.disk(index_of(member)).set_read_only(true),
         }
         let until_micros = millis.map(|millis| self.now_micros() + millis * 1_000);
         self.append(Event::FaultBegan { fault, until_micros });
@@ -66,6 +65,14 @@ impl SimulatedLab {
             }
             Fault::DriftingClock { member, .. } | Fault::FrozenClock { member } => {
                 self.world.set_clock_speed(index_of(member), 1_000);
+                Ok(())
+            }
+            Fault::FullDisk { member } => {
+                self.world.disk(index_of(member)).set_full(false);
+                Ok(())
+            }
+            Fault::ReadOnlyDisk { member } => {
+                self.world.disk(index_of(member)).set_read_only(false);
                 Ok(())
             }
             _ if is_active => self.set_active(fault, false),
@@ -111,7 +118,7 @@ impl SimulatedLab {
                 self.world.end_process(index_of(member), false, killed, true);
             }
             Fault::Restarting { member, .. } => {
-                self.world.start_member(index_of(member), member.0 <= self.settings.members)?;
+                self.start_member(member)?;
             }
             _ => {}
         }

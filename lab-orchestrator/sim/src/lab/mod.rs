@@ -11,28 +11,39 @@
 //! processes, sockets and files, also as WebAssembly.
 //!
 //! Time passes only when the caller calls [`SimulatedLab::run_until`]. Some commands need a thing
-//! that is not simulated, such as a terminal. They are refused, with the reason.
+//! that is not simulated, such as a limit of open files. They are refused, with the reason.
 
+mod backups;
 mod client_links;
 mod clients;
 mod compaction;
 mod effects;
+mod errands;
 mod faults;
+mod other_clients;
+mod starts;
+mod terminal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_core::decide;
+use lab_core::{PlannedErrand, decide};
 use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo, Numbered, OpId, ReadBack};
 use lab_state::LabState;
 use node_core::settings::MemberSettings;
 use node_core::training::ActiveBug;
+use node_protocol::{ClusterId, MemberId};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::world::{Clients, RequestId, World, WorldSettings};
+use backups::Backups;
 use client_links::Parcel;
 use clients::LabClients;
+use errands::Errands;
 use faults::Faults;
+use other_clients::OtherClients;
+use starts::MemberStart;
+use terminal::Terminal;
 
 /// Number of members that a lab can have during its life. Numbers are never reused.
 pub const MAX_MEMBERS: u8 = 9;
@@ -44,9 +55,9 @@ pub struct LabSettings {
     pub seed: u64,
     /// Number of members at the start.
     pub members: u8,
-    /// Election timeout in milliseconds; at least 50.
+    /// Election timeout in milliseconds; at least five heartbeats.
     pub election_timeout_millis: u32,
-    /// Time between two heartbeats in milliseconds, at least 1. It is ten ticks.
+    /// Time between two heartbeats in milliseconds, at least 1.
     pub heartbeat_millis: u32,
     /// Members that do not start with the others.
     pub hold_back: BTreeSet<MemberNo>,
@@ -62,6 +73,8 @@ pub struct LabSettings {
     pub catchup_entries: u64,
     /// Whether members refuse a membership change that could cost the quorum.
     pub strict_reconfig_check: bool,
+    /// Further flags of `raft-node` for all members. They override the settings above.
+    pub flags: Vec<String>,
     /// The bug that is planted in all members.
     pub planted: ActiveBug,
 }
@@ -88,6 +101,7 @@ impl Default for LabSettings {
             snapshot_count,
             catchup_entries,
             strict_reconfig_check,
+            flags: Vec::new(),
             planted: ActiveBug::default(),
         }
     }
@@ -118,12 +132,22 @@ pub fn planted_bug(name: &str) -> Result<ActiveBug, String> {
     ))
 }
 
+/// Whether an effect has happened.
+enum Done {
+    /// It has happened.
+    Now,
+    /// `effect_ended` will be called when it has happened.
+    Later,
+}
+
 /// A command in progress.
 struct Pending {
     /// Number of its effects that have not happened yet.
     effects: usize,
     /// The first reason why an effect cannot happen.
     failed: Option<String>,
+    /// The timer that submits the next line of the same text.
+    then: Option<Timer>,
 }
 
 /// The purpose of a request to a member.
@@ -150,6 +174,18 @@ enum Timer {
     Retry(OpId),
     /// These commands are submitted.
     Submit(Vec<Command>),
+    /// These lines of the terminal run, one after the other.
+    Type(CommandSource, Vec<String>),
+    /// An errand begins.
+    BeginErrand(PlannedErrand),
+    /// The pause of the errand with this number ends.
+    ContinueErrand(u64),
+    /// The running tools continue.
+    PollTools,
+    /// The next backup begins.
+    Backup,
+    /// A removed member with this id is stopped.
+    Leave(MemberNo, MemberId),
     /// An intermittent fault switches.
     Switch(lab_protocol::Fault),
     /// A delayed request or answer of a client arrives.
@@ -177,6 +213,12 @@ pub struct SimulatedLab {
     /// Requests and answers of clients that wait for their link, in order.
     waiting: Vec<Parcel>,
     faults: Faults,
+    /// The settings of each member, by its index.
+    starts: [MemberStart; MAX_MEMBERS as usize],
+    errands: Errands,
+    terminal: Terminal,
+    backups: Backups,
+    other_clients: OtherClients,
 }
 
 impl SimulatedLab {
@@ -200,6 +242,11 @@ impl SimulatedLab {
             timers: BTreeMap::new(),
             waiting: Vec::new(),
             faults: Faults::default(),
+            starts: Default::default(),
+            errands: Errands::default(),
+            terminal: Terminal::default(),
+            backups: Backups::default(),
+            other_clients: OtherClients::default(),
         };
         lab.begin()?;
         Ok(lab)
@@ -207,10 +254,12 @@ impl SimulatedLab {
 
     /// Records the start of a run, and starts its members.
     fn begin(&mut self) -> Result<(), String> {
-        let members = 1..=self.settings.members;
-        let starts = |member: &MemberNo| !self.settings.hold_back.contains(member);
-        let first: Vec<_> = members.map(MemberNo).filter(starts).map(index_of).collect();
-        self.world.begin(usize::from(self.settings.members), first)?;
+        self.world.begin(usize::from(self.settings.members));
+        for member in (1..=self.settings.members).map(MemberNo) {
+            if !self.settings.hold_back.contains(&member) {
+                self.start_member(member)?;
+            }
+        }
         self.collect_events();
         self.compact(None);
         Ok(())
@@ -231,6 +280,11 @@ impl SimulatedLab {
         self.world.replace_by(world);
         self.clients = LabClients::new(self.settings.seed);
         self.faults = Faults::default();
+        self.starts = Default::default();
+        self.errands = Errands::default();
+        self.terminal = Terminal::default();
+        self.backups = Backups::default();
+        self.other_clients = OtherClients::default();
         self.waiting.clear();
         self.timers.clear();
         self.purposes.clear();
@@ -265,19 +319,43 @@ impl SimulatedLab {
 
     /// Submits a command. An [`Event::Done`] or [`Event::Refused`] with the returned number
     /// follows, now or later.
+    ///
+    /// The text of a [`Command::Type`] can have several lines, and each line becomes a command.
+    /// They run one after the other, as in a shell. The returned number is that of the first.
     pub fn submit(&mut self, by: CommandSource, command: &Command) -> CommandId {
+        let id = match command {
+            Command::Type { line } => self.begin_lines(by, lab_terminal::split(line)),
+            _ => self.begin_command(by, command, None),
+        };
+        self.process_results();
+        id
+    }
+
+    /// Begins the first line. There must be one.
+    fn begin_lines(&mut self, by: CommandSource, mut lines: Vec<String>) -> CommandId {
+        let first = Command::Type { line: lines.remove(0) };
+        self.begin_command(by, &first, (!lines.is_empty()).then_some(Timer::Type(by, lines)))
+    }
+
+    fn begin_command(
+        &mut self,
+        by: CommandSource,
+        command: &Command,
+        then: Option<Timer>,
+    ) -> CommandId {
+        self.read_changes();
         self.last_command += 1;
         let id = CommandId(self.last_command);
         self.append(Event::Asked { id, by, command: command.clone() });
+        // Begin with 1, so that the command cannot end before the last effect has started.
+        self.pending.insert(id, Pending { effects: 1, failed: None, then });
         match decide(&self.state, command) {
             Ok(effects) => {
-                // Begin with 1, so that the command cannot end before the last effect has started.
-                self.pending.insert(id, Pending { effects: 1, failed: None });
                 for effect in effects {
                     self.expect_effect(id);
                     match self.perform(id, effect) {
-                        Ok(effects::Done::Now) => self.effect_ended(id, Ok(())),
-                        Ok(effects::Done::Later) => {}
+                        Ok(Done::Now) => self.effect_ended(id, Ok(())),
+                        Ok(Done::Later) => {}
                         Err(why) => {
                             self.effect_ended(id, Err(why));
                             break;
@@ -286,9 +364,8 @@ impl SimulatedLab {
                 }
                 self.effect_ended(id, Ok(()));
             }
-            Err(why) => self.append(Event::Refused { id, why }),
+            Err(why) => self.effect_ended(id, Err(why)),
         }
-        self.process_results();
         id
     }
 
@@ -353,6 +430,12 @@ impl SimulatedLab {
                             self.submit(CommandSource::Lab, &command);
                         }
                     }
+                    Some(Timer::Type(by, lines)) => drop(self.begin_lines(by, lines)),
+                    Some(Timer::BeginErrand(planned)) => self.begin_errand(planned),
+                    Some(Timer::ContinueErrand(errand)) => self.continue_errand(errand, None),
+                    Some(Timer::PollTools) => self.poll_tools(),
+                    Some(Timer::Backup) => self.begin_backup(),
+                    Some(Timer::Leave(member, id)) => self.stop_removed(member, id),
                     Some(Timer::Switch(fault)) => self.switch_fault(fault),
                     Some(Timer::Arrival(parcel)) => self.parcel_arrives(parcel),
                     Some(Timer::GrantTicks { id, order, left }) => {
@@ -383,11 +466,19 @@ impl SimulatedLab {
         if pending.effects > 0 {
             return;
         }
+        if let Some(then) = pending.then.take() {
+            self.start_timer(self.now_micros(), then);
+        }
         let event = match self.pending.remove(&id).and_then(|pending| pending.failed) {
             None => Event::Done { id },
             Some(why) => Event::Refused { id, why },
         };
         self.append(event);
+    }
+
+    /// The id and the cluster of a member's newest process.
+    fn identity(&self, member: MemberNo) -> Option<(MemberId, ClusterId)> {
+        self.state.members.get(&member)?.id
     }
 
     fn start_timer(&mut self, at_micros: u64, timer: Timer) -> u64 {
@@ -421,21 +512,14 @@ fn index_of(member: MemberNo) -> usize {
 /// Creates the world of a lab. No member has data yet.
 fn new_world(settings: &LabSettings) -> World {
     let LabSettings { seed, members, .. } = *settings;
-    let tick_micros = settings.heartbeat_millis.max(1) * 100;
-    let election_ticks = settings.election_timeout_millis * 1_000 / tick_micros;
     let settings = WorldSettings {
         seed,
         token: format!("simulated-{seed}"),
         members: usize::from(members),
         joiners: usize::from(MAX_MEMBERS.saturating_sub(members)),
+        // All other settings come from the flags of each start.
         member: MemberSettings {
-            tick_micros,
-            election_ticks: election_ticks.max(20),
-            pre_vote: settings.pre_vote,
             check_quorum: settings.check_quorum,
-            snapshot_count: settings.snapshot_count,
-            catchup_entries: settings.catchup_entries,
-            strict_reconfig_check: settings.strict_reconfig_check,
             planted: settings.planted,
             ..MemberSettings::default()
         },

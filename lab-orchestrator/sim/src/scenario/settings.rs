@@ -26,16 +26,7 @@ impl LabSettings {
                 _ => None,
             })
             .collect();
-        for flag in &cluster.flags {
-            match flag.as_str() {
-                "--pre-vote=false" => settings.pre_vote = false,
-                "--pre-vote=true" | "--pre-vote" => settings.pre_vote = true,
-                _ => match flag.split_once("catchup-entries=").map(|(_, count)| count.parse()) {
-                    Some(Ok(count)) => settings.catchup_entries = count,
-                    _ => return Err(format!("the flag {flag} is not simulated")),
-                },
-            }
-        }
+        settings.flags.clone_from(&cluster.flags);
         if let Some(bug) = &cluster.bug {
             settings.planted = planted_bug(bug)?;
         }

@@ -20,7 +20,7 @@ impl World {
     /// Handles a tick: schedules the next one, and lets the member process this one.
     pub(super) fn tick(&mut self, member_index: usize) -> Result<(), Violation> {
         // Clocks drift a little apart.
-        let tick = u64::from(self.common.settings.tick_micros);
+        let tick = self.members[member_index].tick_micros;
         let next = (tick + self.random.random_range(0..40)).saturating_sub(20);
         self.schedule_tick(member_index, next);
         let (now, is_lab) = (self.now(), self.is_lab);
@@ -44,7 +44,7 @@ impl World {
         member.clock.set_speed(permille);
         member.tick_series += 1;
         if member.running.is_some() {
-            self.schedule_tick(member_index, u64::from(self.common.settings.tick_micros));
+            self.schedule_tick(member_index, self.members[member_index].tick_micros);
             self.send_input(member_index, Input::Wake);
         }
     }
@@ -55,7 +55,7 @@ impl World {
     /// # Errors
     /// The member does not run.
     pub(crate) fn grant_tick(&mut self, member_index: usize) -> Result<bool, Violation> {
-        let tick = u64::from(self.common.settings.tick_micros);
+        let tick = self.members[member_index].tick_micros;
         let now = self.now();
         let member = &mut self.members[member_index];
         if member.running.is_none() {

@@ -1,16 +1,14 @@
 //! Functions with which a `SimulatedLab` changes processes, data, links, disks and clocks.
 
 use lab_protocol::{Ended, MemberPlan, Numbered, Process, TelemetryState};
-use node_core::cluster::{Member as ClusterMember, Membership};
+use node_core::cluster::Member as ClusterMember;
 use node_core::inbox::Input;
-use node_core::recover::Beginning;
+use node_core::shared::Shared;
 use node_core::storage::MemoryDisk;
-use node_core::training::PlantedBug;
-use node_protocol::{ClusterId, MemberId};
+use node_protocol::MemberId;
 
-use super::{NEVER, ScheduledEvent, Violation, World, member_no, member_plan};
+use super::{NEVER, ScheduledEvent, World, member_plan};
 use crate::journal::Journal;
-use crate::member::Common;
 
 impl World {
     /// Whether a member's process runs.
@@ -18,8 +16,15 @@ impl World {
         self.members[member_index].running.is_some()
     }
 
-    pub(crate) fn cluster_id(&self) -> ClusterId {
-        self.common.cluster_id()
+    /// The cluster token of the first members.
+    pub(crate) fn token(&self) -> &str {
+        &self.common.token
+    }
+
+    /// The state of a member that runs and is not paused.
+    pub(crate) fn shared(&self, member_index: usize) -> Option<&Shared> {
+        let member = &self.members[member_index];
+        member.running.as_ref().filter(|_| !member.paused).map(|running| running.shared())
     }
 
     /// Takes the events that were not taken yet.
@@ -43,68 +48,14 @@ impl World {
         std::mem::take(&mut self.ended_timers)
     }
 
-    /// Starts a member's process. A member without data begins as a member of a new cluster if it
-    /// is one of the first members (`is_first_member`), else it joins the present cluster.
-    pub(crate) fn start_member(
-        &mut self,
-        member_index: usize,
-        is_first_member: bool,
-    ) -> Result<(), Violation> {
-        if self.members[member_index].has_data {
-            return self.start(member_index);
-        }
-        if is_first_member {
-            let members = self.first_members(member_index);
-            return self.set_up(member_index, &Beginning::New { members });
-        }
-        let id = self.members[member_index].id;
-        let lists = self
-            .members
-            .iter()
-            .filter_map(|member| Some(member.running.as_ref()?.shared().membership.read().clone()));
-        let members = lists.into_iter().find(|list| list.get(id).is_some());
-        let members = members
-            .ok_or_else(|| format!("no running member knows {}", member_no(member_index)))?;
-        self.set_up(member_index, &Beginning::Join { members })
-    }
-
-    /// Returns the list of the first members, as this member computes it from its cluster token.
-    /// With a wrong token all ids differ, also the id of this member.
-    fn first_members(&mut self, member_index: usize) -> Membership {
-        let Self { common, members, .. } = self;
-        let member = &mut members[member_index];
-        member.id = member.listed.id;
-        let Some(token) = &member.token else { return common.membership.clone() };
-        let list = Common::members(common.membership.members().count(), 0, token);
-        member.id = list[member_index].id;
-        Membership::bootstrap(list)
-    }
-
-    /// Sets the cluster token with which a member starts if it has no data. `None` is the token of
-    /// the cluster.
-    pub(crate) fn set_token(&mut self, member_index: usize, token: Option<String>) {
-        // With this planted bug, `raft-node` ignores all tokens.
-        let is_ignored = self.common.settings.planted.has(PlantedBug::TokenIgnored);
-        self.members[member_index].token = token.filter(|_| !is_ignored);
-    }
-
-    /// Starts a member that was just added.
-    pub(crate) fn start_added_member(
-        &mut self,
-        member_index: usize,
-        members: Vec<ClusterMember>,
-    ) -> Result<(), Violation> {
-        self.set_up(member_index, &Beginning::Join { members: Membership::bootstrap(members) })
-    }
-
     /// Returns the entry of a new member in the member list.
     pub(crate) fn new_list_entry(&self, member_index: usize, learner: bool) -> ClusterMember {
-        ClusterMember { learner, ..self.members[member_index].listed.clone() }
+        ClusterMember { learner, name: String::new(), ..self.members[member_index].listed.clone() }
     }
 
     /// Returns the number, the URLs and the id of a new member.
     pub(crate) fn new_member_plan(&self, member_index: usize) -> (MemberPlan, MemberId) {
-        (member_plan(member_index), self.members[member_index].id)
+        (member_plan(member_index), self.members[member_index].listed.id)
     }
 
     pub(crate) fn pause(&mut self, member_index: usize) {
@@ -120,14 +71,6 @@ impl World {
         self.wake(member_index);
     }
 
-    /// Deletes the data of a member that does not run.
-    pub(crate) fn wipe(&mut self, member_index: usize) {
-        let member = &mut self.members[member_index];
-        (member.disk, member.has_data) = (MemoryDisk::new(), false);
-        let ended = Ended::Signal { number: 9 };
-        self.record_process(member_index, Process::Down { ended, asked: true, wiped: true });
-    }
-
     /// Sets the additional duration of each sync of a member's disk. If the disk is stuck, no sync
     /// returns.
     pub(crate) fn set_sync(&mut self, member_index: usize, micros: u64, is_stuck: bool) {
@@ -139,6 +82,10 @@ impl World {
             self.schedule_deliveries(member_index, 0);
             self.wake(member_index);
         }
+    }
+
+    pub(crate) fn disk(&self, member_index: usize) -> &MemoryDisk {
+        &self.members[member_index].disk
     }
 
     /// Makes each sync of a member's disk fail from now on, or ends this.

@@ -18,6 +18,9 @@ use super::{ScheduledEvent, World, member_no};
 /// Additional delay of a reordered message, in microseconds.
 const LATENESS_MICROS: std::ops::RangeInclusive<u64> = 5_000..=55_000;
 
+/// Maximum number of messages that all links hold together. Further ones are dropped.
+const MAX_HELD: usize = 16_384;
+
 /// A message that a link holds.
 pub(super) struct HeldMessage {
     link: (usize, usize),
@@ -42,6 +45,10 @@ impl World {
             return;
         }
         if self.link_conditions.get(&link) == Some(&LinkCondition::Held) {
+            if self.held_messages.len() >= MAX_HELD {
+                self.record_message(link, leaves, Delivery::Lost(LossReason::Dropped));
+                return;
+            }
             let number = self.record_message(link, leaves, Delivery::Held);
             self.held_messages.insert(number, HeldMessage { link, packet });
             return;
@@ -96,6 +103,7 @@ impl World {
         self.link_changed(link.0, link.1, condition);
         match condition {
             LinkCondition::Held => {}
+            LinkCondition::Refused => drop(self.reset_peer_link(link)),
             LinkCondition::Cut => self.lose_held(|of| of == link, LossReason::Cut),
             _ => {
                 let held = self.held_messages.iter().filter(|(_, held)| held.link == link);
@@ -141,7 +149,7 @@ impl World {
     }
 
     /// Loses the messages that the selected links hold.
-    fn lose_held(&mut self, selects: impl Fn((usize, usize)) -> bool, why: LossReason) {
+    pub(super) fn lose_held(&mut self, selects: impl Fn((usize, usize)) -> bool, why: LossReason) {
         let lost: Vec<_> =
             self.held_messages.extract_if(.., |_, held| selects(held.link)).collect();
         for (number, HeldMessage { link, .. }) in lost {

@@ -5,7 +5,7 @@ use std::hash::Hash as _;
 use std::mem::take;
 
 use bytes::Bytes;
-use lab_protocol::{Event, Link, LinkCondition};
+use lab_protocol::{Event, Link, LinkCondition, LossReason};
 use node_core::inbox::Input;
 use node_core::links::LinkStatus;
 use node_core::packet::{self, Packet};
@@ -24,13 +24,16 @@ impl World {
     /// Schedules the delivery of all packets and snapshots that a member sent, and of its new
     /// connections.
     pub(super) fn schedule_deliveries(&mut self, member_index: usize, delay: u64) {
-        let InTransit { mut packets, mut snapshots, connections } =
+        let InTransit { mut packets, mut snapshots, mut connections } =
             std::mem::take(&mut *self.common.in_transit.lock());
         // raft-rs visits its peers in an order that depends on the size of a pointer. A lab must
         // give the same events in a browser.
         if self.is_lab {
             packets.make_contiguous().sort_by_key(|(_, to, _)| *to);
             snapshots.make_contiguous().sort_by_key(|message| message.to);
+            // The members of a lab connect by URL, not by id.
+            connections.clear();
+            self.update_connections(member_index);
         }
         // A member connects to the others when it starts, before its first step. So after a step of
         // another member, the list can contain these connections.
@@ -61,7 +64,7 @@ impl World {
             return;
         }
         if member.is_stopped() {
-            let later = self.now() + u64::from(self.common.settings.tick_micros);
+            let later = self.now() + self.members[member_index].tick_micros;
             self.schedule(later, ScheduledEvent::Send { member: member_index, life, sent });
             return;
         }
@@ -79,13 +82,16 @@ impl World {
             packet::encode(&packet, from, to, 0, &mut self.bytes);
             (from.0, to.0, crc32c::crc32c(&self.bytes)).hash(&mut self.trace);
             self.tally.messages += 1;
-            let Some(to) = self.members.iter().position(|member| member.id == to) else { continue };
+            let Some(to) = self.receiver(member_index, to) else { continue };
             self.put_on_link((member_index, to), packet, delay);
         }
         for message in snapshots {
             let at = self.arrival_time(delay) + self.random.random_range(0..50_000);
             let message = Box::new(message);
-            self.schedule(at, ScheduledEvent::Snapshot { message, content: None });
+            self.schedule(
+                at,
+                ScheduledEvent::Snapshot { from: member_index, message, content: None },
+            );
         }
     }
 
@@ -132,6 +138,12 @@ impl World {
 
     /// Delivers a packet, unless the link is cut or the sender was removed from the cluster.
     pub(super) fn deliver(&mut self, from: usize, to: usize, packet: Packet, number: u64) {
+        // A connection ends with its process. The next process can belong to another cluster.
+        let is_newer = |index: usize| self.members[index].last_message_at_start >= number;
+        if self.is_lab && (is_newer(from) || is_newer(to)) {
+            let why = if is_newer(to) { LossReason::ReceiverDown } else { LossReason::SenderDown };
+            return self.record_loss((from, to), number, why);
+        }
         self.record_arrival((from, to), number);
         if self.cut_links.contains(&(from, to)) {
             return;
@@ -174,17 +186,25 @@ impl World {
     /// Transfers a snapshot with the same reader and writer as a real node.
     pub(super) fn transfer_snapshot(
         &mut self,
+        from: usize,
         mut message: Message,
         content: Option<Vec<Bytes>>,
     ) -> Result<(), Violation> {
-        let member_index = |id: u64| self.members.iter().position(|member| member.id.0 == id);
-        let (Some(from), Some(to)) = (member_index(message.from), member_index(message.to)) else {
+        // The sender's place can now have a process with another id.
+        if self.members[from].id.0 != message.from {
+            return Ok(());
+        }
+        let Some(to) = self.receiver(from, MemberId(message.to)) else {
+            self.send_input(from, Input::SnapshotSent { to: MemberId(message.to), arrived: false });
             return Ok(());
         };
         if self.link_conditions.get(&(from, to)) == Some(&LinkCondition::Held) {
             // Its connection waits until the link is open.
             let at = self.now() + HELD_SNAPSHOT_MICROS;
-            self.schedule(at, ScheduledEvent::Snapshot { message: Box::new(message), content });
+            self.schedule(
+                at,
+                ScheduledEvent::Snapshot { from, message: Box::new(message), content },
+            );
             return Ok(());
         }
         if let (None, Some(LinkCondition::Throttled { bytes_per_second })) =
@@ -195,7 +215,7 @@ impl World {
             let bytes: usize = chunks.iter().map(Bytes::len).sum();
             let at = self.pass_slowly((from, to), bytes, bytes_per_second);
             let (message, content) = (Box::new(message), Some(chunks));
-            self.schedule(at, ScheduledEvent::Snapshot { message, content });
+            self.schedule(at, ScheduledEvent::Snapshot { from, message, content });
             return Ok(());
         }
         let can_arrive = !self.cut_links.contains(&(from, to))
@@ -227,7 +247,8 @@ impl World {
                 // Then the receiver ends, and the sender learns below that the snapshot did not
                 // arrive.
                 Err(why) => {
-                    if !self.members[to].sync_fails && !self.members[to].power_loss_in_sync {
+                    let Member { sync_fails, power_loss_in_sync, .. } = self.members[to];
+                    if !self.is_lab && !sync_fails && !power_loss_in_sync {
                         return Err(format!("a snapshot cannot be transferred: {why}"));
                     }
                     self.process_ended(to, &why)?;
@@ -249,13 +270,7 @@ impl World {
     /// now open or closed.
     pub(super) fn report_connection(&mut self, of: usize, connected: bool) {
         let peer = self.members[of].id;
-        let cluster_of =
-            |member: &Member| member.running.as_ref().map(|running| running.shared().cluster);
-        let cluster = cluster_of(&self.members[of]);
         for member_index in (0..self.members.len()).filter(|member_index| *member_index != of) {
-            if connected && cluster_of(&self.members[member_index]) != cluster {
-                continue;
-            }
             if let Some(running) = &self.members[member_index].running {
                 let why = String::new();
                 running.send(Input::Link(LinkStatus { peer, connected, removed: false, why }));

@@ -29,17 +29,16 @@ impl World {
         if self.ended_at_failpoint(member_index, why) {
             return self.stop(member_index, false);
         }
+        if self.is_lab {
+            self.exit_with_error(member_index, why);
+            return Ok(());
+        }
         let member = &mut self.members[member_index];
         if std::mem::take(&mut member.power_loss_in_sync) {
             return self.stop(member_index, true);
         }
         if std::mem::take(&mut member.sync_fails) {
-            let (ended, asked) = match self.is_lab {
-                true => (Ended::Exit { code: 1 }, false),
-                false => (Ended::Signal { number: 9 }, true),
-            };
-            self.end_process(member_index, false, ended, asked);
-            return Ok(());
+            return self.stop(member_index, false);
         }
         if why.contains(REMOVED) {
             member.is_removed = true;
@@ -51,11 +50,6 @@ impl World {
         }
         let ended = Ended::Exit { code: 1 };
         let violation = format!("{} ended by itself: {why}", member_no(member_index));
-        if self.is_lab {
-            self.end_process(member_index, false, ended, false);
-            self.record_note(violation);
-            return Ok(());
-        }
         self.record_process(member_index, Process::Down { ended, asked: false, wiped: false });
         Err(violation)
     }
@@ -66,9 +60,6 @@ impl World {
         let Member { running, has_data, is_removed, .. } = &self.members[member_index];
         if running.is_some() || !has_data || *is_removed {
             return Ok(());
-        }
-        if self.members[member_index].is_dying {
-            self.set_dying(member_index, true);
         }
         if self.members[member_index].is_stuck {
             let later = self.now() + 50_000;
@@ -93,26 +84,16 @@ impl World {
                      {votes:?} vote"
                 ));
             }
-            let mut running = self.common.start(opened, self.members[member_index].clock.clone());
-            if self.is_lab {
-                running.subscription = Some(running.shared().telemetry.subscribe());
-            }
-            Ok(running)
+            self.common.start(
+                opened,
+                self.members[member_index].clock.clone(),
+                &self.common.settings,
+            )
         });
         let running = match started {
             Ok(running) => running,
             Err(why) => {
                 let member = &mut self.members[member_index];
-                if member.is_dying {
-                    member.disk.crash();
-                    let process = Process::Down {
-                        ended: Ended::Exit { code: 1 },
-                        asked: false,
-                        wiped: false,
-                    };
-                    self.record_process(member_index, process);
-                    return Ok(());
-                }
                 // The disk failed while the data was opened. Start the member again later.
                 if std::mem::take(&mut member.power_loss_in_sync) {
                     member.disk.power_loss(|| self.random.random_bool(0.5));
@@ -133,9 +114,7 @@ impl World {
         };
         for (other, member) in self.members.iter().enumerate() {
             if other != member_index {
-                let cluster = running.shared().cluster;
-                let is_peer = |other: &Running| other.shared().cluster == cluster;
-                let up = member.running.as_ref().is_some_and(is_peer);
+                let up = member.running.is_some();
                 let peer = member.id;
                 let why = String::new();
                 running.send(Input::Link(LinkStatus { peer, connected: up, removed: false, why }));
@@ -144,7 +123,14 @@ impl World {
                 }
             }
         }
+        self.begin_process(member_index, running);
+        Ok(())
+    }
+
+    /// Reports a new process, and schedules its first steps.
+    pub(super) fn begin_process(&mut self, member_index: usize, running: Running) {
         let cluster = running.shared().cluster;
+        let restored = running.shared().store.read().restored();
         let member = &mut self.members[member_index];
         member.running = Some(running);
         member.life += 1;
@@ -156,14 +142,26 @@ impl World {
             member: member_no(member_index),
             process: Process::Up { pid: 0 },
         });
+        if let Some(restored) = restored {
+            let (revision, began_at) = (restored.snapshot.0, restored.began_at.0);
+            self.record(Event::Restored {
+                member: member_no(member_index),
+                cluster,
+                revision,
+                began_at,
+            });
+        }
         self.record(Event::Identified { member: member_no(member_index), id, cluster });
         self.record_telemetry(member_index, TelemetryState::Live);
-        self.report_connection(member_index, true);
-        let tick = u64::from(self.common.settings.tick_micros);
+        self.machine.ports[member_index].set_open(true);
+        match self.is_lab {
+            true => self.update_connections(member_index),
+            false => self.report_connection(member_index, true),
+        }
+        let tick = self.members[member_index].tick_micros;
         let first = self.random.random_range(0..tick);
         self.schedule_tick(member_index, first);
         self.wake(member_index);
-        Ok(())
     }
 
     /// Kills a process. With `power_loss`, its disk loses unsynced writes.
@@ -207,7 +205,11 @@ impl World {
         let process = Process::Down { ended, asked, wiped: false };
         self.record(Event::Process { member: member_no(member_index), process });
         self.record_telemetry(member_index, TelemetryState::Lost);
-        self.report_connection(member_index, false);
+        self.machine.ports[member_index].set_open(false);
+        match self.is_lab {
+            true => self.close_connections_of(member_index),
+            false => self.report_connection(member_index, false),
+        }
         self.lose_held_of(member_index);
         self.ended_processes.push(member_index);
         self.end_connections(member_index);

@@ -17,6 +17,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use lab_protocol::{Backup, BackupVerdict, Event};
+use lab_terminal::Tool;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -29,7 +30,6 @@ use tokio_util::sync::CancellationToken;
 use super::{Loop, with_causes};
 use crate::clock::{RunClock, wall_millis};
 use crate::supervisor::end_with_lab;
-use crate::terminal::Tool;
 
 /// Capacity of the channel of reports. When it is full, the reader of raft-ctl's output waits, and
 /// raft-ctl with it.

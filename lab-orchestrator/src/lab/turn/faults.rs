@@ -1,12 +1,12 @@
 //! Lasting and intermittent faults: the loop begins, repeats and ends them.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use lab_protocol::{
     ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, LinkCondition, MemberFile,
     MemberNo, Process,
 };
+use node_files::RealFiles;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use tokio::time::{Instant, timeout};
 
@@ -447,13 +447,7 @@ impl Loop {
         let default_dir = self.parts.directory.data_path(member);
         let data_dir = self.data_dirs.get(&member).cloned().unwrap_or(default_dir);
         let files = self.parts.engine.files();
-        let damaged = run_blocking(move || -> Result<PathBuf, String> {
-            let path = files.find(&data_dir, file)?;
-            damage_file(&path, damage)
-                .map_err(|error| format!("{} cannot be damaged: {error}", path.display()))?;
-            Ok(path.strip_prefix(&data_dir).unwrap_or(&path).to_owned())
-        });
-        let path = damaged.await?.display().to_string();
+        let path = run_blocking(move || files.damage(&RealFiles, &data_dir, file, damage)).await?;
         self.append(Event::FileDamaged { member, file, damage, path });
         Ok(())
     }
@@ -476,48 +470,4 @@ fn limit_files(pid: u32, files: Option<u32>) -> std::io::Result<()> {
     let current = files.map(u64::from).or(maximum);
     prlimit(Some(pid), Resource::Nofile, Rlimit { current, maximum })?;
     Ok(())
-}
-
-/// Size of a disk block in bytes: a disk writes or loses it as a whole.
-const BLOCK: usize = 4096;
-
-/// Damages a file, but not the zeros at its end, which only reserve space. [`Damage::BitFlip`]
-/// flips a bit in each block: if only one block were damaged, the member would possibly never read
-/// it.
-fn damage_file(path: &std::path::Path, damage: Damage) -> std::io::Result<()> {
-    let mut bytes = std::fs::read(path)?;
-    let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    if written == 0 {
-        return Err(std::io::Error::other("nothing was written to it yet"));
-    }
-    match damage {
-        Damage::BitFlip => {
-            for block in bytes.chunks_mut(BLOCK) {
-                if let Some(last) = block.iter().rposition(|byte| *byte != 0) {
-                    block[last / 2] ^= 1;
-                }
-            }
-        }
-        Damage::Truncate => bytes.truncate(written - (written / 3).max(1)),
-    }
-    // Overwrite it in place: a process that has it open would not see a new file of that name.
-    std::fs::write(path, bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_written_bytes_are_damaged() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("log");
-        std::fs::write(&path, [7, 7, 7, 7, 7, 7, 0, 0, 0, 0]).expect("written");
-        damage_file(&path, Damage::BitFlip).expect("damaged");
-        assert_eq!(std::fs::read(&path).expect("read"), [7, 7, 6, 7, 7, 7, 0, 0, 0, 0]);
-        damage_file(&path, Damage::Truncate).expect("damaged");
-        assert_eq!(std::fs::read(&path).expect("read"), [7, 7, 6, 7]);
-        std::fs::write(&path, [0; 4]).expect("written");
-        assert!(damage_file(&path, Damage::BitFlip).is_err());
-    }
 }

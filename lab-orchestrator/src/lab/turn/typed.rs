@@ -1,12 +1,14 @@
 //! Runs the commands that are typed into the page's terminal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::Duration;
 
 use lab_protocol::{CommandId, Event, MemberNo, Process, TerminalOutput};
-use lab_state::{LabState, Standing};
+use lab_terminal::{
+    Desk, MAX_LINES, MemberAddresses, NodeLine, OUTPUT_BYTES, TOOL_DEADLINE, Tool, Typed,
+    Variables, added_id, timed_out,
+};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -14,23 +16,9 @@ use tokio::time::timeout;
 use super::{Await, Loop, run_blocking, with_causes};
 use crate::engine::client_url;
 use crate::supervisor::MAX_MEMBERS;
-use crate::terminal::{self, Builtin, Desk, NodeLine, Tool, Typed, Variables};
-
-/// Time limit of a tool. A tool that exceeds it is killed.
-const DEADLINE: Duration = Duration::from_secs(60);
-
-/// Exit code of a tool that exceeded [`DEADLINE`]: the one that the program `timeout` returns.
-const TIMEOUT_CODE: i32 = 124;
 
 /// Exit code if a tool cannot be started: the one that a shell returns.
 const NOT_RUN: i32 = 127;
-
-/// Maximum number of bytes that are kept of a tool's output. If there are more, the first ones are
-/// dropped.
-const OUTPUT_BYTES: usize = 64 << 10;
-
-/// Maximum number of lines in progress; more are refused.
-const MAX_LINES: usize = 8;
 
 impl Loop {
     /// Runs a line. Returns the event that completes the command; `None` if it is already complete.
@@ -42,20 +30,13 @@ impl Loop {
         if self.terminal_lines.len() >= MAX_LINES {
             return Err(format!("{MAX_LINES} lines are in progress already; wait for one"));
         }
-        let desk = Desk::new(self.parts.directory.desk().map_err(|error| with_causes(&error))?);
-        match terminal::read(line, &self.variables(), &desk)? {
+        let desk = Desk::real(self.parts.directory.desk().map_err(|error| with_causes(&error))?);
+        match lab_terminal::read(line, &self.variables(), &desk)? {
             None => Ok(None),
             Some(Typed::Node(node)) => self.start_typed_member(&node).await.map(Some),
             Some(Typed::Builtin(builtin)) => {
-                self.check_not_in_use(&builtin, &desk)?;
-                self.terminal_lines.spawn(async move {
-                    let ended = run_blocking(move || builtin.run(&desk)).await;
-                    let (out, errors, code) = match ended {
-                        Ok(out) => (out, String::new(), 0),
-                        Err(why) => (String::new(), why + "\n", 1),
-                    };
-                    TerminalOutput { id, out, errors, code }
-                });
+                builtin.check_not_in_use(&desk, &self.dirs_in_use(&desk))?;
+                self.terminal_lines.spawn(run_blocking(move || builtin.output(id, &desk)));
                 Ok(Some(Await::LineEnded(id)))
             }
             Some(Typed::Tool { tool, words, variables }) => {
@@ -80,68 +61,20 @@ impl Loop {
     }
 
     /// The variables of the terminal.
-    ///
-    /// | variable | value |
-    /// |---|---|
-    /// | `$M1` | host and port for clients of m1 |
-    /// | `$M1_CLIENT` | the same as a URL |
-    /// | `$M1_PEER` | URL under which other members reach m1 |
-    /// | `$M1_LISTEN` | URL on which m1 listens to other members |
-    /// | `$M1_ID` | id of m1, if it is known |
-    /// | `$ENDPOINTS` | the value of `$M1` of every member, separated by commas |
-    /// | `$ADDED_ID` | id that the last `member add` printed |
-    /// | `$CLUSTER` | the first members, as `--initial-cluster` takes them |
-    /// | `$TOKEN` | the first cluster's `--initial-cluster-token` |
-    /// | `$BACKUP` | file of the last good backup |
     pub(super) fn variables(&self) -> Variables {
-        let mut values = BTreeMap::new();
         let ports = (1..).map(MemberNo).zip(&self.parts.ports.members);
-        for (member, ports) in ports {
-            let name = member.to_string().to_uppercase();
-            values.insert(name.clone(), format!("127.0.0.1:{}", ports.client));
-            values.insert(format!("{name}_CLIENT"), client_url(*ports));
-            values.insert(format!("{name}_PEER"), self.parts.engine.peer_url(member));
-            values.insert(format!("{name}_LISTEN"), format!("http://127.0.0.1:{}", ports.peer));
-        }
-        let all: Vec<_> =
-            self.parts.plans.iter().map(|plan| plan.client_url.replace("http://", "")).collect();
-        values.insert("ENDPOINTS".to_owned(), all.join(","));
-        let identities = self.journal.with_state(|state| {
-            let known = state.members.iter().filter_map(|(no, member)| Some((*no, member.id?.0)));
-            known.collect::<Vec<_>>()
+        let addresses = ports.map(|(member, ports)| MemberAddresses {
+            member,
+            client_url: client_url(*ports),
+            peer_url: self.parts.engine.peer_url(member),
+            listen_peer_url: format!("http://127.0.0.1:{}", ports.peer),
         });
-        for (member, id) in identities {
-            values.insert(format!("{}_ID", member.to_string().to_uppercase()), id.to_string());
-        }
-        values.extend(self.last_added_id.clone().map(|id| ("ADDED_ID".to_owned(), id)));
-        let founders = (1..=self.parts.record.members).map(MemberNo);
-        let engine = &self.parts.engine;
-        let cluster: Vec<_> = founders.map(|no| format!("{no}={}", engine.peer_url(no))).collect();
-        values.insert("CLUSTER".to_owned(), cluster.join(","));
-        values.insert("TOKEN".to_owned(), self.parts.record.token.clone());
-        let last = |state: &LabState| state.backups.last_good().map(|last| last.file.clone());
-        values.extend(self.journal.with_state(last).map(|file| ("BACKUP".to_owned(), file)));
-        Variables { values, endpoints: self.endpoints() }
-    }
-
-    /// Returns the endpoints for lines that name none: all members of the present cluster, running
-    /// or not.
-    ///
-    /// If none of them runs, returns all members of the lab. This happens, for example, after the
-    /// end of a cluster, until the cluster that was restored from it sends its first report.
-    fn endpoints(&self) -> String {
-        let running = self.running_members();
-        let in_cluster: BTreeSet<_> = self.journal.with_state(|state| {
-            let in_cluster = state.members.iter().filter(|(_, member)| match member.standing {
-                Standing::Unknown | Standing::Voter | Standing::Learner => true,
-                Standing::Removed | Standing::Elsewhere => false,
-            });
-            in_cluster.map(|(&no, _)| no).collect()
-        });
-        let none_runs = !running.iter().any(|member| in_cluster.contains(member));
-        let plans = self.parts.plans.iter();
-        let endpoints = plans.filter(|plan| none_runs || in_cluster.contains(&plan.member));
-        endpoints.map(|plan| plan.client_url.replace("http://", "")).collect::<Vec<_>>().join(",")
+        let record = &self.parts.record;
+        let mut variables = Variables::of_addresses(addresses, record.members, &record.token);
+        let (running, added_id) = (self.running_members(), self.last_added_id.as_deref());
+        self.journal
+            .with_state(|state| variables.add_state(state, &self.parts.plans, &running, added_id));
+        variables
     }
 
     /// Returns the path of a tool. `raft-ctl` is taken from the folder of the members' program or
@@ -164,28 +97,13 @@ impl Loop {
         }
     }
 
-    /// Refuses to overwrite or remove the files of a running member. Reading and copying them is
-    /// allowed.
-    pub(super) fn check_not_in_use(&self, builtin: &Builtin, desk: &Desk) -> Result<(), String> {
-        let overwritten: Vec<&String> = match builtin {
-            Builtin::Rm { paths, .. } => paths.iter().collect(),
-            Builtin::Cp { to, .. } => vec![to],
-            Builtin::Ls { .. } | Builtin::Cat { .. } | Builtin::Cmp { .. } => Vec::new(),
+    /// Returns the running members with their data directories.
+    pub(super) fn dirs_in_use(&self, desk: &Desk) -> Vec<(MemberNo, PathBuf)> {
+        let with_dir = |member| {
+            let typed = self.data_dirs.get(&member).cloned();
+            (member, typed.unwrap_or_else(|| desk.root().join(format!("{member}.etcd"))))
         };
-        overwritten.into_iter().try_for_each(|typed| self.path_not_in_use(typed, desk).map(drop))
-    }
-
-    /// Returns the full path of a typed path, if no running member uses it.
-    pub(super) fn path_not_in_use(&self, typed: &str, desk: &Desk) -> Result<PathBuf, String> {
-        let path = desk.resolve(typed)?;
-        for member in self.running_members() {
-            let data_dir = self.data_dirs.get(&member).cloned();
-            let data_dir = data_dir.unwrap_or_else(|| desk.root().join(format!("{member}.etcd")));
-            if path.starts_with(&data_dir) || data_dir.starts_with(&path) {
-                return Err(format!("{member} runs on {typed}; crash or stop it first"));
-            }
-        }
-        Ok(path)
+        self.running_members().into_iter().map(with_dir).collect()
     }
 
     /// Starts a member with the typed flags.
@@ -215,12 +133,6 @@ impl Loop {
         self.start_with(*member, Some(flags.as_slice())).await?;
         Ok(Await::Up(*member))
     }
-}
-
-/// Returns the id in the output of `member add`: `Member 8211f1d0f64f3269 added to cluster …`.
-fn added_id(out: &str) -> Option<&str> {
-    let line = out.lines().find(|line| line.contains(" added to cluster "))?;
-    line.strip_prefix("Member ")?.split_whitespace().next()
 }
 
 /// Runs a tool to its end, or to its deadline.
@@ -258,15 +170,12 @@ async fn run_tool(
     };
     let (out, errors) = (child.stdout.take(), child.stderr.take());
     let all = async { tokio::join!(read_to_end(out), read_to_end(errors), child.wait()) };
-    match timeout(DEADLINE, all).await {
+    match timeout(TOOL_DEADLINE, all).await {
         Ok((out, errors, status)) => {
             let code = status.ok().and_then(|status| status.code()).unwrap_or(-1);
             TerminalOutput { id, out, errors, code }
         }
-        Err(_) => {
-            let errors = format!("took longer than {} s and was ended\n", DEADLINE.as_secs());
-            TerminalOutput { id, out: String::new(), errors, code: TIMEOUT_CODE }
-        }
+        Err(_) => timed_out(id),
     }
 }
 

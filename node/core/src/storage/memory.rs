@@ -20,7 +20,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -38,6 +38,27 @@ pub struct MemoryDisk {
     /// Number of power losses and crashes. File handles that were opened before the last one return
     /// errors.
     crashes: Arc<AtomicU64>,
+    limits: Arc<WriteLimits>,
+}
+
+/// The faults that make writes fail.
+#[derive(Debug, Default)]
+struct WriteLimits {
+    is_full: AtomicBool,
+    is_read_only: AtomicBool,
+}
+
+impl WriteLimits {
+    /// Must be called before every change. `grows` says whether the change needs more space.
+    fn check(&self, grows: bool) -> io::Result<()> {
+        if self.is_read_only.load(Ordering::Relaxed) {
+            return Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "Read-only file system"));
+        }
+        if grows && self.is_full.load(Ordering::Relaxed) {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "No space left on device"));
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug, Default)]
@@ -97,9 +118,13 @@ impl NameChange {
         }
     }
 
-    fn is_in(&self, dir: &Path) -> bool {
+    fn path(&self) -> &Path {
         let (Self::Create(path, _) | Self::Rename(path, _) | Self::Remove(path)) = self;
-        path.parent() == Some(dir)
+        path
+    }
+
+    fn is_in(&self, dir: &Path) -> bool {
+        self.path().parent() == Some(dir)
     }
 }
 
@@ -230,6 +255,16 @@ impl MemoryDisk {
         self.state.lock().syncs_until_error = Some(after);
     }
 
+    /// With `true`, no file can be created or can grow.
+    pub fn set_full(&self, is_full: bool) {
+        self.limits.is_full.store(is_full, Ordering::Relaxed);
+    }
+
+    /// With `true`, no file can be changed.
+    pub fn set_read_only(&self, is_read_only: bool) {
+        self.limits.is_read_only.store(is_read_only, Ordering::Relaxed);
+    }
+
     /// Number of syncs of files and directories requested so far.
     #[must_use]
     pub fn sync_count(&self) -> u64 {
@@ -256,12 +291,60 @@ impl MemoryDisk {
         self.state.lock().names.get(path).map(|file| file.lock().current.clone())
     }
 
+    /// Returns all files with their length in bytes, and all created directories with `None`.
+    #[must_use]
+    pub fn paths(&self) -> Vec<(PathBuf, Option<u64>)> {
+        let state = self.state.lock();
+        let length = |file: &FileRef| Some(file.lock().current.len() as u64);
+        let files = state.names.iter().map(|(path, file)| (path.clone(), length(file)));
+        files.chain(state.dirs.iter().map(|dir| (dir.clone(), None))).collect()
+    }
+
+    /// Creates or replaces a file. It is durable at once, and no sync is counted.
+    pub fn put(&self, path: &Path, bytes: Vec<u8>) {
+        let content = Content { durable: bytes.clone(), current: bytes, unsynced: Vec::new() };
+        self.insert(path.to_path_buf(), Arc::new(Mutex::new(content)));
+    }
+
+    /// Moves a file, or a directory with its content, to the path `to` of the disk `target`. This
+    /// can be the same disk. The new names are durable at once, and no sync is counted.
+    pub fn move_tree(&self, from: &Path, target: &Self, to: &Path) {
+        for (path, _) in self.paths() {
+            let Ok(rest) = path.strip_prefix(from) else { continue };
+            let moved: PathBuf = to.components().chain(rest.components()).collect();
+            let file = {
+                let mut state = self.state.lock();
+                state.dirs.remove(&path);
+                state.names.remove(&path)
+            };
+            self.forget_old_names(&path);
+            match file {
+                Some(file) => target.insert(moved, file),
+                None => drop(target.state.lock().dirs.insert(moved)),
+            }
+        }
+    }
+
+    /// Makes sure that no power loss brings back a file at or below this path.
+    fn forget_old_names(&self, path: &Path) {
+        let mut state = self.state.lock();
+        state.durable_names.retain(|name, _| !name.starts_with(path));
+        state.unsynced_names.retain(|change| !change.path().starts_with(path));
+    }
+
+    fn insert(&self, path: PathBuf, file: FileRef) {
+        let mut state = self.state.lock();
+        state.durable_names.insert(path.clone(), Arc::clone(&file));
+        state.names.insert(path, file);
+    }
+
     /// Returns a new handle of an existing file.
     fn handle(&self, file: &FileRef) -> Arc<dyn DiskFile> {
         Arc::new(MemoryFile {
             file: Arc::clone(file),
             state: Arc::clone(&self.state),
             crashes: Arc::clone(&self.crashes),
+            limits: Arc::clone(&self.limits),
             crashes_at_open: self.crashes.load(Ordering::SeqCst),
         })
     }
@@ -288,6 +371,7 @@ fn not_found(path: &Path) -> io::Error {
 
 impl Disk for MemoryDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        self.limits.check(true)?;
         self.state.lock().dirs.insert(dir.to_path_buf());
         Ok(())
     }
@@ -302,6 +386,7 @@ impl Disk for MemoryDisk {
                 if !path.parent().is_some_and(|dir| state.dirs.contains(dir)) {
                     return Err(not_found(path));
                 }
+                self.limits.check(true)?;
                 let file = FileRef::default();
                 let change = NameChange::Create(path.to_path_buf(), Arc::clone(&file));
                 change.apply(&mut state.names);
@@ -316,6 +401,7 @@ impl Disk for MemoryDisk {
         if !state.names.contains_key(from) {
             return Err(not_found(from));
         }
+        self.limits.check(false)?;
         let change = NameChange::Rename(from.to_path_buf(), to.to_path_buf());
         change.apply(&mut state.names);
         state.unsynced_names.push(change);
@@ -327,6 +413,7 @@ impl Disk for MemoryDisk {
         if !state.names.contains_key(path) {
             return Err(not_found(path));
         }
+        self.limits.check(false)?;
         let change = NameChange::Remove(path.to_path_buf());
         change.apply(&mut state.names);
         state.unsynced_names.push(change);
@@ -363,6 +450,7 @@ struct MemoryFile {
     file: FileRef,
     state: Arc<Mutex<DiskState>>,
     crashes: Arc<AtomicU64>,
+    limits: Arc<WriteLimits>,
     crashes_at_open: u64,
 }
 
@@ -395,6 +483,7 @@ impl DiskFile for MemoryFile {
         self.check_process()?;
         let offset = to_usize(offset)?;
         let mut file = self.file.lock();
+        self.limits.check(offset + bytes.len() > file.current.len())?;
         write(&mut file.current, offset, bytes);
         file.unsynced.push(ContentChange::Write { offset, bytes: bytes.to_vec() });
         Ok(())
@@ -422,6 +511,7 @@ impl DiskFile for MemoryFile {
         self.check_process()?;
         let len = to_usize(len)?;
         let mut file = self.file.lock();
+        self.limits.check(len > file.current.len())?;
         file.current.resize(len, 0);
         file.unsynced.push(ContentChange::SetLen(len));
         Ok(())

@@ -11,7 +11,7 @@ mod backup;
 mod commands;
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal as _};
+use std::io;
 use std::time::Duration;
 
 use clap::builder::styling::{AnsiColor, Styles};
@@ -24,7 +24,7 @@ pub(crate) use backup::*;
 pub(crate) use commands::*;
 
 use crate::duration;
-use crate::failure::{Failure, code, print};
+use crate::failure::{Failure, code, is_terminal, print};
 
 /// First line of the help.
 const ABOUT: &str =
@@ -201,13 +201,16 @@ fn parser() -> Command {
 
 /// Returns the parser for help and completions. They show a switch as `--flag`, without a value.
 pub(crate) fn plain_parser() -> Command {
-    CommandLine::command().infer_subcommands(true).styles(
+    let parser = CommandLine::command().infer_subcommands(true);
+    #[cfg(feature = "program")]
+    let parser = parser.styles(
         Styles::styled()
             .header(AnsiColor::Green.on_default().bold())
             .usage(AnsiColor::Green.on_default().bold())
             .literal(AnsiColor::Cyan.on_default().bold())
             .placeholder(AnsiColor::Cyan.on_default()),
-    )
+    );
+    parser
 }
 
 /// Applies the rules of [`parser`] to a command and its subcommands.
@@ -321,9 +324,13 @@ fn print_help_or_fail(error: &clap::Error) -> Result<(), Failure> {
         return Err(Failure::new(code::ERROR, clap_error_text(error)));
     }
     let text = error.render();
-    let colour = io::stdout().is_terminal()
-        && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    print(if colour { text.ansi().to_string() } else { text.to_string() })
+    #[cfg(feature = "program")]
+    if is_terminal(&io::stdout())
+        && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+    {
+        return print(text.ansi().to_string());
+    }
+    print(text.to_string())
 }
 
 fn is_help(error: &clap::Error) -> bool {

@@ -1,7 +1,7 @@
 //! The health, status and hash of each endpoint.
 
 use etcd_api::etcdserverpb as pb;
-use tokio::time::Instant;
+use futures_util::future::join_all;
 
 use super::Context;
 use crate::args::{Endpoint, EndpointCommand};
@@ -20,16 +20,10 @@ pub(crate) async fn run(context: &Context, args: &Endpoint) -> Result<(), Failur
 
 /// Checks all endpoints at the same time, so that an unreachable one does not delay the others.
 async fn health(context: &Context, endpoints: &[String]) -> Result<(), Failure> {
-    let mut checks = tokio::task::JoinSet::new();
-    for (at, endpoint) in endpoints.iter().enumerate() {
-        let client = context.client.for_endpoint(endpoint);
-        let endpoint = endpoint.clone();
-        checks.spawn(async move { (at, check(&client, endpoint).await) });
-    }
-    // Print the results in the order of the endpoints.
-    let mut found = checks.join_all().await;
-    found.sort_by_key(|(at, _)| *at);
-    let results: Vec<_> = found.into_iter().map(|(_, health)| health).collect();
+    let checks = endpoints.iter().map(|endpoint| async {
+        check(&context.client.for_endpoint(endpoint), endpoint.clone()).await
+    });
+    let results = join_all(checks).await;
     let all_healthy = results.iter().all(|health| health.error.is_empty());
     context.style.print(&HealthOutput(results))?;
     if all_healthy { Ok(()) } else { Err(Failure::error("unhealthy cluster")) }
@@ -37,10 +31,10 @@ async fn health(context: &Context, endpoints: &[String]) -> Result<(), Failure> 
 
 /// Checks that a member answers a linearizable read and that no alarm is active.
 async fn check(client: &Client, endpoint: String) -> Health {
-    let since = Instant::now();
+    let since = client.machine.now();
     let request = pb::RangeRequest { key: "health".into(), ..Default::default() };
     let response = client.range(Timeout::Command, request).await;
-    let took = Some(since.elapsed());
+    let took = Some(client.machine.now().saturating_sub(since));
     // A member checks the permission only after a majority has confirmed the read, so a member that
     // denies it is healthy.
     let is_denied = matches!(

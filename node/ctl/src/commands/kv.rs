@@ -1,15 +1,13 @@
 //! The commands `get`, `put`, `del` and `compaction`. `txn` uses the same functions to build its
 //! requests.
 
-use std::io::Read as _;
-
 use etcd_api::etcdserverpb as pb;
 use pb::range_request::{SortOrder, SortTarget};
 
 use super::Context;
 use crate::args::{Compaction, Del, Get, Put};
 use crate::client::Timeout;
-use crate::failure::{Failure, code, print, print_error};
+use crate::failure::{Failure, code, print, print_error, read_input};
 use crate::quote::{parse_int, prefix_end, quote};
 use crate::show::{DeleteOutput, Format, GetOutput, PutOutput};
 
@@ -167,10 +165,7 @@ pub(crate) async fn get(context: &Context, args: &Get) -> Result<(), Failure> {
 }
 
 pub(crate) async fn put(context: &Context, args: &Put) -> Result<(), Failure> {
-    let request = put_request(args, || {
-        let mut value = Vec::new();
-        std::io::stdin().read_to_end(&mut value).ok().map(|_| value)
-    })?;
+    let request = put_request(args, read_input)?;
     let response = context.client.put(Timeout::Command, request).await?;
     context.style.print(&PutOutput(&response))
 }

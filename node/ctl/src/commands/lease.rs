@@ -4,6 +4,7 @@ use etcd_api::etcdserverpb as pb;
 use tonic::Status;
 
 use super::Context;
+#[cfg(feature = "program")]
 use super::lease_keeper::LeaseKeeper;
 use crate::args::Lease;
 use crate::client::Timeout;
@@ -19,6 +20,9 @@ pub(crate) async fn run(context: &Context, args: &Lease) -> Result<(), Failure> 
         Lease::Revoke(args) => revoke(context, &args.words).await,
         Lease::Timetolive(args) => time_to_live(context, &args.words, args.keys).await,
         Lease::List(_) => list(context).await,
+        #[cfg(not(feature = "program"))]
+        Lease::KeepAlive(_) => unreachable!("this command needs a real process"),
+        #[cfg(feature = "program")]
         Lease::KeepAlive(args) => keep_alive(context, &args.words, args.once).await,
     }
 }
@@ -71,6 +75,7 @@ async fn list(context: &Context) -> Result<(), Failure> {
     context.style.print(&LeaseListOutput(&response))
 }
 
+#[cfg(feature = "program")]
 async fn keep_alive(context: &Context, words: &[String], once: bool) -> Result<(), Failure> {
     let id = parse_lease(words, "lease keep-alive command needs lease ID as argument")?;
     let mut lease_keeper = LeaseKeeper::new(&context.client, id);

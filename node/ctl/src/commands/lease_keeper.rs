@@ -6,7 +6,8 @@ use etcd_api::etcdserverpb as pb;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::Status;
 
-use crate::client::{Client, Timeout, lease_client};
+use crate::client::{Client, Timeout};
+use crate::process::lease_client;
 
 /// Pause after a failed renewal.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -46,7 +47,8 @@ impl<'a> LeaseKeeper<'a> {
         let connection = self.client.connect(Timeout::Command).await?;
         let sent = Instant::now();
         let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id: self.lease });
-        let mut responses = lease_client(connection).lease_keep_alive(request).await?.into_inner();
+        let mut responses =
+            lease_client(&*connection).lease_keep_alive(request).await?.into_inner();
         let response = responses.message().await?;
         let response = response.ok_or_else(|| Status::unavailable("the stream ended"))?;
         // For a lease that does not exist, the TTL is 0.

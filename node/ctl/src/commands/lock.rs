@@ -429,7 +429,8 @@ mod tests {
         let command_line =
             CommandLine::try_parse_from(["raft-ctl", "--endpoints", &address, "version"]);
         let global = command_line.expect("valid arguments").global;
-        let client = Client::new(&global, None).expect("an endpoint");
+        let client = Client::new(&global, crate::process::RealMachine::shared(&global, None))
+            .expect("an endpoint");
         let renewed_after_a_failure = async {
             // The first renewal comes after a third of this time, the second soon after it.
             let (_, renewal) = grant_lease(&client, 6).await.expect("a lease");

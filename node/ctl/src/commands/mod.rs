@@ -1,35 +1,50 @@
 //! The commands. Each checks its arguments, calls the members and prints the responses.
 
+#[cfg(feature = "program")]
 mod access;
+#[cfg(feature = "program")]
 mod auth;
+#[cfg(feature = "program")]
 mod backup;
+#[cfg(feature = "program")]
 mod check;
 mod endpoint;
 mod kv;
 mod lease;
+#[cfg(feature = "program")]
 mod lease_keeper;
+#[cfg(feature = "program")]
 mod lock;
 mod maintenance;
 mod member;
+#[cfg(feature = "program")]
 mod mirror;
+#[cfg(feature = "program")]
 mod password;
 mod restore;
 mod snapshot;
+#[cfg(feature = "program")]
 mod stop_signal;
+#[cfg(feature = "program")]
 mod txn;
+#[cfg(feature = "program")]
 mod watch;
+#[cfg(feature = "program")]
 mod watcher;
 
 use std::io;
 
+#[cfg(feature = "program")]
 use clap_complete::Shell as CompletionShell;
 use etcd_api::etcdserverpb as pb;
 
 use crate::args::{
-    CommandLine, CtlCommand, Endpoint, EndpointCommand, Global, Shell, plain_parser,
+    CommandLine, CtlCommand, Endpoint, EndpointCommand, Global, Lease, Shell, plain_parser,
 };
 use crate::client::{Client, Timeout};
 use crate::failure::{Failure, code, error_text, print};
+#[cfg(feature = "program")]
+use crate::process::RealMachine;
 use crate::show::Style;
 
 /// Prompt for the password of `--user`.
@@ -43,14 +58,12 @@ pub(crate) struct Context {
     pub(crate) global: Global,
 }
 
-/// Runs a command.
+/// Runs a command in a real process.
+#[cfg(feature = "program")]
 pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
     let CommandLine { global, command } = line;
     match &command {
-        CtlCommand::Version => {
-            let version = env!("CARGO_PKG_VERSION");
-            return print(format!("raft-ctl version: {version}\nAPI version: 3.5\n"));
-        }
+        CtlCommand::Version => return print_version(),
         CtlCommand::Completion(completion) => {
             let script = match completion.shell {
                 Shell::Bash => CompletionShell::Bash,
@@ -73,19 +86,8 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
     let client = new_client(&global, PASSWORD_PROMPT, !logs_in_separately).await?;
     let context = Context { client, style, global };
     match command {
-        CtlCommand::Get(args) => kv::get(&context, &args).await,
-        CtlCommand::Put(args) => kv::put(&context, &args).await,
-        CtlCommand::Del(args) => kv::del(&context, &args).await,
-        CtlCommand::Compaction(args) => kv::compact(&context, &args).await,
         CtlCommand::Txn(args) => txn::run(&context, &args).await,
         CtlCommand::Watch(args) => watch::run(context, args).await,
-        CtlCommand::Lease(args) => lease::run(&context, &args).await,
-        CtlCommand::Member(args) => member::run(&context, &args).await,
-        CtlCommand::Endpoint(args) => endpoint::run(&context, &args).await,
-        CtlCommand::Alarm(args) => maintenance::alarm(&context, &args).await,
-        CtlCommand::Defrag(args) => maintenance::defrag(&context, &args).await,
-        CtlCommand::MoveLeader(args) => maintenance::move_leader(&context, &args.words).await,
-        CtlCommand::Snapshot(args) => snapshot::run(&context, &args).await,
         CtlCommand::MakeMirror(args) => mirror::run(&context, &args).await,
         CtlCommand::Backup(args) => backup::run(&context, &args).await,
         CtlCommand::Check(args) => check::run(&context, &args).await,
@@ -94,23 +96,79 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         CtlCommand::User(args) => auth::user(&context, &args).await,
         CtlCommand::Role(args) => access::role(&context, &args).await,
         CtlCommand::Auth(args) => auth::auth(&context, &args).await,
-        // These were run above, without a client.
-        CtlCommand::Version | CtlCommand::Completion(_) => Ok(()),
+        command => run_on_machine(&context, &command).await,
     }
 }
 
 /// Returns a client of the endpoints. If `log_in` is set and a user is given, connects and logs in
 /// first.
+#[cfg(feature = "program")]
 async fn new_client(global: &Global, prompt: &str, log_in: bool) -> Result<Client, Failure> {
     let user = password::credentials(global, prompt)?;
     let log_in = log_in && user.is_some();
-    let client = Client::new(global, user)?;
+    let client = Client::new(global, RealMachine::shared(global, user))?;
     if log_in {
         // Fail now, with etcdctl's exit code, if no member accepts the login.
         let connection = client.connect(Timeout::After(global.dial_timeout)).await;
         connection.map_err(|status| Failure::new(code::BAD_CONNECTION, error_text(&status)))?;
     }
     Ok(client)
+}
+
+/// Runs a command that needs only a [`Machine`](crate::Machine): one for which [`needs_process`]
+/// returns `None`.
+pub(crate) async fn run_on_machine(context: &Context, command: &CtlCommand) -> Result<(), Failure> {
+    match command {
+        CtlCommand::Get(args) => kv::get(context, args).await,
+        CtlCommand::Put(args) => kv::put(context, args).await,
+        CtlCommand::Del(args) => kv::del(context, args).await,
+        CtlCommand::Compaction(args) => kv::compact(context, args).await,
+        CtlCommand::Lease(args) => lease::run(context, args).await,
+        CtlCommand::Member(args) => member::run(context, args).await,
+        CtlCommand::Endpoint(args) => endpoint::run(context, args).await,
+        CtlCommand::Alarm(args) => maintenance::alarm(context, args).await,
+        CtlCommand::Defrag(args) => maintenance::defrag(context, args).await,
+        CtlCommand::MoveLeader(args) => maintenance::move_leader(context, &args.words).await,
+        CtlCommand::Snapshot(args) => snapshot::run(context, args).await,
+        CtlCommand::Version => print_version(),
+        _ => unreachable!("this command needs a real process"),
+    }
+}
+
+/// Returns the name of a command or flag that needs a real process: for streams, standard input,
+/// signals or a login.
+pub(crate) fn needs_process(line: &CommandLine) -> Option<&'static str> {
+    match line.command {
+        CtlCommand::Txn(_) => Some("txn"),
+        CtlCommand::Watch(_) => Some("watch"),
+        CtlCommand::MakeMirror(_) => Some("make-mirror"),
+        CtlCommand::Backup(_) => Some("backup"),
+        CtlCommand::Check(_) => Some("check"),
+        CtlCommand::Lock(_) => Some("lock"),
+        CtlCommand::Elect(_) => Some("elect"),
+        CtlCommand::User(_) => Some("user"),
+        CtlCommand::Role(_) => Some("role"),
+        CtlCommand::Auth(_) => Some("auth"),
+        CtlCommand::Completion(_) => Some("completion"),
+        CtlCommand::Lease(Lease::KeepAlive(_)) => Some("lease keep-alive"),
+        CtlCommand::Get(_)
+        | CtlCommand::Put(_)
+        | CtlCommand::Del(_)
+        | CtlCommand::Compaction(_)
+        | CtlCommand::Lease(_)
+        | CtlCommand::Member(_)
+        | CtlCommand::Endpoint(_)
+        | CtlCommand::Alarm(_)
+        | CtlCommand::Defrag(_)
+        | CtlCommand::MoveLeader(_)
+        | CtlCommand::Snapshot(_)
+        | CtlCommand::Version => (!line.global.user.is_empty()).then_some("--user"),
+    }
+}
+
+fn print_version() -> Result<(), Failure> {
+    let version = env!("CARGO_PKG_VERSION");
+    print(format!("raft-ctl version: {version}\nAPI version: 3.5\n"))
 }
 
 impl Context {

@@ -1,10 +1,11 @@
 //! The commands on saved snapshot files: `snapshot status` and `snapshot restore`.
 
-use std::io::IsTerminal as _;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+#[cfg(feature = "program")]
 use indicatif::{ProgressBar, ProgressStyle};
+use node_files::Files;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_restore::{
@@ -14,7 +15,7 @@ use node_restore::{
 
 use super::Context;
 use crate::args::{Restore as RestoreArgs, Words};
-use crate::failure::{Failure, print_error};
+use crate::failure::{Failure, is_terminal, print_error};
 use crate::quote::human_bytes;
 use crate::show::SnapshotStatusOutput;
 
@@ -23,13 +24,17 @@ pub(crate) fn status(context: &Context, args: &Words) -> Result<(), Failure> {
     let [path] = args.words.as_slice() else {
         return Err(Failure::bad_args("snapshot status requires exactly one argument"));
     };
-    let status = Status::read(Path::new(path)).map_err(|error| match error {
-        StatusError::Io(error) => Failure::error(format!("stat {path}: {}", go_text(&error))),
-        StatusError::Rows(RowsError::Read(error)) => {
-            Failure::error(format!("invalid database: {path}: {}", with_causes(&error)))
-        }
-        StatusError::Rows(error) => Failure::error(format!("invalid database: {path}: {error}")),
-    })?;
+    let status = Status::read(context.client.machine.files(), Path::new(path)).map_err(
+        |error| match error {
+            StatusError::Io(error) => Failure::error(format!("stat {path}: {}", go_text(&error))),
+            StatusError::Rows(RowsError::Read(error)) => {
+                Failure::error(format!("invalid database: {path}: {}", with_causes(&error)))
+            }
+            StatusError::Rows(error) => {
+                Failure::error(format!("invalid database: {path}: {error}"))
+            }
+        },
+    )?;
     context.style.print(&SnapshotStatusOutput(status))?;
     if let Integrity::Wrong { .. } = status.integrity {
         print_error(&format!(
@@ -41,7 +46,7 @@ pub(crate) fn status(context: &Context, args: &Words) -> Result<(), Failure> {
 }
 
 /// Creates a data directory from a snapshot.
-pub(crate) fn restore(args: &RestoreArgs) -> Result<(), Failure> {
+pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
     let [snapshot] = args.words.as_slice() else {
         return Err(Failure::bad_args("snapshot restore requires exactly one argument"));
     };
@@ -70,12 +75,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> Result<(), Failure> {
         skip_hash_check: args.skip_hash_check,
         bump,
     };
-    let bar = ProgressReport::new();
-    let restored = restore.run(&mut |progress| {
-        bar.show(progress);
-        ControlFlow::Continue(())
-    });
-    bar.end();
+    let restored = run_with_progress(&restore, context.client.machine.files());
     let restored = restored.map_err(|error| restore_failure(&error, snapshot))?;
     let Restored { member, cluster, revision, rows, image_bytes, .. } = restored;
     print_error(&format!(
@@ -120,12 +120,30 @@ pub(super) fn with_causes(error: &dyn std::error::Error) -> String {
     text
 }
 
+#[cfg(feature = "program")]
+fn run_with_progress(restore: &Restore, files: &dyn Files) -> Result<Restored, RestoreError> {
+    let bar = ProgressReport::new();
+    let restored = restore.run(files, &mut |progress| {
+        bar.show(progress);
+        ControlFlow::Continue(())
+    });
+    bar.end();
+    restored
+}
+
+#[cfg(not(feature = "program"))]
+fn run_with_progress(restore: &Restore, files: &dyn Files) -> Result<Restored, RestoreError> {
+    restore.run(files, &mut |_| ControlFlow::Continue(()))
+}
+
 /// A progress bar; shown only at a terminal.
+#[cfg(feature = "program")]
 struct ProgressReport(Option<ProgressBar>);
 
+#[cfg(feature = "program")]
 impl ProgressReport {
     fn new() -> Self {
-        Self(std::io::stderr().is_terminal().then(|| {
+        Self(is_terminal(&std::io::stderr()).then(|| {
             let style = ProgressStyle::with_template(
                 "{msg} [{bar:40}] {bytes} of {total_bytes}, {eta} left",
             );

@@ -1,20 +1,18 @@
 //! `snapshot save`: downloads one member's state into a file with the suffix `.part`, checks its
 //! hash, and only then gives the file its final name.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use etcd_api::etcdserverpb as pb;
+use futures_util::TryStreamExt as _;
+use node_files::{Files, Readers};
 use sha2::{Digest as _, Sha256};
-use tokio::time::timeout;
 use tonic::Status;
 
 use super::{Context, restore};
-use crate::args::{Global, Snapshot, Words};
-use crate::client::{Client, Timeout, maintenance_client};
+use crate::args::{Snapshot, Words};
+use crate::client::{Client, Timeout};
 use crate::duration;
 use crate::failure::{Failure, code, error_text, print};
 
@@ -28,7 +26,7 @@ pub(crate) async fn run(context: &Context, args: &Snapshot) -> Result<(), Failur
     match args {
         Snapshot::Save(args) => save_checked(context, args).await,
         Snapshot::Status(args) => restore::status(context, args),
-        Snapshot::Restore(args) => restore::restore(args),
+        Snapshot::Restore(args) => restore::restore(context, args),
     }
 }
 
@@ -44,12 +42,12 @@ async fn save_checked(context: &Context, args: &Words) -> Result<(), Failure> {
     }
     let part = format!("{path}.part");
     let saved =
-        with_command_timeout(&context.global, download_snapshot(&context.client, &part, None))
-            .await;
-    let saved = saved.and_then(|()| rename_and_sync(&part, path));
+        with_command_timeout(context, download_snapshot(&context.client, &part, None)).await;
+    let files = context.client.machine.files();
+    let saved = saved.and_then(|()| rename_and_sync(files, &part, path));
     if saved.is_err() {
         // The file may not exist.
-        fs::remove_file(&part).ok();
+        files.remove_file(Path::new(&part)).ok();
     }
     saved?;
     print(format!("Snapshot saved at {path}\n"))
@@ -68,13 +66,15 @@ fn go_error(operation: &str, path: &str, error: &io::Error) -> String {
 /// Runs a download. It has no time limit unless `--command-timeout` is given, because its size is
 /// not known in advance.
 pub(super) async fn with_command_timeout(
-    global: &Global,
+    context: &Context,
     download: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
-    match global.command_timeout_is_set {
-        true => timeout(global.command_timeout, download)
+    match context.global.command_timeout_is_set {
+        true => context
+            .client
+            .run_within(context.global.command_timeout, download)
             .await
-            .unwrap_or_else(|_| Err(failed("context deadline exceeded"))),
+            .unwrap_or_else(|| Err(failed("context deadline exceeded"))),
         false => download.await,
     }
 }
@@ -89,18 +89,16 @@ pub(super) async fn download_snapshot(
     max_silence: Option<Duration>,
 ) -> Result<(), Failure> {
     let mut file =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(part).map_err(
-            |error| failed(format!("could not open {part} ({})", go_error("open", part, &error))),
-        )?;
+        client.machine.files().create(Path::new(part), Readers::Owner).map_err(|error| {
+            failed(format!("could not open {part} ({})", go_error("open", part, &error)))
+        })?;
     let connection = client.connect(Timeout::Command).await;
     let connection = connection.map_err(|status| failed(error_text(&status)))?;
-    let mut client = maintenance_client(connection);
-    let response = next_message(max_silence, client.snapshot(pb::SnapshotRequest {})).await?;
-    let mut chunks = response.into_inner();
+    let mut pieces = next_message(client, max_silence, connection.snapshot()).await?;
     let mut hash = HashCheck::default();
-    while let Some(response) = next_message(max_silence, chunks.message()).await? {
-        hash.add(&response.blob);
-        file.write_all(&response.blob).map_err(|error| failed(go_error("write", part, &error)))?;
+    while let Some(piece) = next_message(client, max_silence, pieces.try_next()).await? {
+        hash.add(&piece);
+        file.write_all(&piece).map_err(|error| failed(go_error("write", part, &error)))?;
     }
     hash.check().map_err(failed)?;
     file.sync_all().map_err(|error| failed(go_error("sync", part, &error)))
@@ -108,12 +106,13 @@ pub(super) async fn download_snapshot(
 
 /// Waits for the member's next message, at most for the duration `max_silence`.
 async fn next_message<T>(
+    client: &Client,
     max_silence: Option<Duration>,
     message: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Failure> {
     let received = match max_silence {
         None => message.await,
-        Some(max_silence) => timeout(max_silence, message).await.map_err(|_| {
+        Some(max_silence) => client.run_within(max_silence, message).await.ok_or_else(|| {
             failed(format!("the member sent no data for {}", duration::format(max_silence)))
         })?,
     };
@@ -121,13 +120,13 @@ async fn next_message<T>(
 }
 
 /// Renames a finished file and syncs the directory, so that the name survives a power loss.
-pub(super) fn rename_and_sync(part: &str, path: &str) -> Result<(), Failure> {
-    fs::rename(part, path).map_err(|error| {
+pub(super) fn rename_and_sync(files: &dyn Files, part: &str, path: &str) -> Result<(), Failure> {
+    files.rename(Path::new(part), Path::new(path)).map_err(|error| {
         failed(format!("could not rename {part} to {path} ({})", go_error("rename", part, &error)))
     })?;
     let folder = Path::new(path).parent().filter(|folder| !folder.as_os_str().is_empty());
-    File::open(folder.unwrap_or(Path::new(".")))
-        .and_then(|folder| folder.sync_all())
+    files
+        .sync_dir(folder.unwrap_or(Path::new(".")))
         .map_err(|error| failed(go_error("sync", path, &error)))
 }
 

@@ -7,7 +7,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::client::{Client, Timeout, watch_client};
+use crate::client::{Client, Timeout};
+use crate::process::watch_client;
 
 /// Capacity of the request channel: the create request and progress requests. The sender waits when
 /// it is full.
@@ -87,7 +88,7 @@ impl<'a> Watcher<'a> {
         if self.needs_leader {
             request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         }
-        match watch_client(connection).watch(request).await {
+        match watch_client(&*connection).watch(request).await {
             Ok(responses) => Ok(Some(OpenStream { requests, responses: responses.into_inner() })),
             Err(status) => self.reconnect(&status).await.map(|()| None),
         }

@@ -5,6 +5,7 @@
 //! is an error here, too.
 
 mod auth;
+#[cfg(feature = "program")]
 mod backup;
 mod cluster;
 mod fields;
@@ -17,6 +18,7 @@ mod table;
 pub(crate) use auth::{
     AuthStatusOutput, ChangeOutput, RoleListOutput, RoleOutput, UserListOutput, UserOutput,
 };
+#[cfg(feature = "program")]
 pub(crate) use backup::{BackupPeriod, SavedBackup};
 pub(crate) use cluster::{
     AlarmOutput, HashOutput, Health, HealthOutput, MemberAddOutput, MemberChangeOutput,

@@ -15,11 +15,11 @@
 //!
 //! Source: `etcd-io/etcd server/storage/wal/{encoder,decoder,wal}.go`.
 
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
 use node_bolt::schema;
+use node_files::Files;
 use node_identity::FirstMember;
 use node_protocol::{ClusterId, MemberId};
 use prost::Message;
@@ -52,9 +52,9 @@ const FIRST_BYTES: [u8; 3] = [0x08, kind::CRC as u8, 0x10];
 ///
 /// # Errors
 /// I/O errors.
-pub fn is_etcd_log(path: &Path) -> io::Result<bool> {
+pub fn is_etcd_log(files: &dyn Files, path: &Path) -> io::Result<bool> {
     let mut first = [0; 8 + FIRST_BYTES.len()];
-    match File::open(path)?.read_exact(&mut first) {
+    match files.open(path)?.read_exact(&mut first) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
         read => read.map(|()| first[8..] == FIRST_BYTES),
     }

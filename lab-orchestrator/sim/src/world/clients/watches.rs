@@ -40,6 +40,9 @@ const WATCHERS: usize = 2;
 /// Size above which responses are split, if the watch allows it.
 const MAX_RESPONSE_BYTES: usize = 400;
 
+/// Number of responses that can wait for a cut link. With more, the connection breaks.
+const MAX_WAITING: usize = 16_384;
+
 /// The watch id of a response that is for every watch of its stream.
 const EVERY_WATCH: i64 = -1;
 
@@ -71,10 +74,22 @@ pub(super) struct Watcher {
 
 /// The watch of a client that belongs to a `SimulatedLab`.
 pub(crate) struct LabWatch {
-    pub(crate) client: ClientNo,
-    pub(crate) request: WatchRequest,
-    /// The member to which the client connects first.
-    pub(crate) home: usize,
+    client: ClientNo,
+    request: WatchRequest,
+    /// The member to which the client connects next.
+    home: usize,
+    /// Whether it belongs to a mix of errands. Then it connects only in [`World::watch_for`].
+    is_of_mix: bool,
+}
+
+impl LabWatch {
+    /// Returns the watch with this number in its group.
+    pub(crate) fn new(number: u32, (client, keys): (ClientNo, KeyRange), is_of_mix: bool) -> Self {
+        let (filters, prev_kv) = (Vec::new(), number.is_multiple_of(2));
+        let request =
+            WatchRequest { keys, start_revision: 0, filters, prev_kv, progress_notify: true };
+        Self { client, request, home: number as usize, is_of_mix }
+    }
 }
 
 /// An open stream.
@@ -123,6 +138,10 @@ impl Watcher {
         (0..WATCHERS).map(|_| Self::draw(random)).collect()
     }
 
+    fn is_of_mix(&self) -> bool {
+        self.lab_watch.as_ref().is_some_and(|watch| watch.is_of_mix)
+    }
+
     /// Returns the open stream if it has this number.
     fn stream(&mut self, number: u64) -> Option<&mut Stream> {
         self.stream.as_mut().filter(|_| self.last_stream == number)
@@ -155,9 +174,12 @@ fn take_wake_up(wake: &Notify) -> bool {
 }
 
 impl World {
-    /// Replaces the watch clients of the simulated lab.
-    pub(crate) fn set_watch_clients(&mut self, watches: Vec<LabWatch>) {
+    /// Replaces the watch clients of the simulated lab: those of the mix, or the others.
+    pub(crate) fn set_watch_clients(&mut self, watches: Vec<LabWatch>, of_mix: bool) {
         for watcher_index in 0..self.clients.watchers.len() {
+            if self.clients.watchers[watcher_index].is_of_mix() != of_mix {
+                continue;
+            }
             // It stays in the list without a watch, because scheduled events name its index.
             self.clients.watchers[watcher_index].lab_watch = None;
             self.close(watcher_index, "the client was replaced");
@@ -166,8 +188,26 @@ impl World {
             self.clients.watchers.push(Watcher::for_lab(watch));
             let at = self.now();
             let watcher_index = self.clients.watchers.len() - 1;
-            self.schedule_watch_client(at, watcher_index, WatchClientEvent::Open);
+            if !of_mix {
+                self.schedule_watch_client(at, watcher_index, WatchClientEvent::Open);
+            }
         }
+    }
+
+    /// Runs the watch of a mix's client for this time at one of `members`, unless it runs already.
+    pub(crate) fn watch_for(&mut self, client: ClientNo, members: &[usize], micros: u64) {
+        let member = members[self.random.random_range(0..members.len())];
+        let mut idle =
+            self.clients.watchers.iter_mut().enumerate().filter_map(|(index, watcher)| {
+                Some((index, watcher.lab_watch.as_mut().filter(|_| watcher.stream.is_none())?))
+            });
+        let Some((watcher_index, watch)) = idle.find(|(_, watch)| watch.client == client) else {
+            return;
+        };
+        watch.home = member;
+        self.open_stream(watcher_index);
+        let (at, stream) = (self.now() + micros, self.clients.watchers[watcher_index].last_stream);
+        self.schedule_watch_client(at, watcher_index, WatchClientEvent::Break { stream });
     }
 
     pub(super) fn start_watchers(&mut self) {
@@ -181,6 +221,9 @@ impl World {
     }
 
     fn open_later(&mut self, watcher_index: usize, within_micros: u64) {
+        if self.clients.watchers[watcher_index].is_of_mix() {
+            return;
+        }
         let at = self.now() + self.random.random_range(1_000..within_micros);
         self.schedule_watch_client(at, watcher_index, WatchClientEvent::Open);
     }
@@ -213,13 +256,14 @@ impl World {
         if self.clients.was_replaced(watcher_index) {
             return;
         }
-        let earlier_streams = self.clients.watchers[watcher_index].last_stream;
-        let member_index = match &self.clients.watchers[watcher_index].lab_watch {
-            // The client connects to the next member each time. Members that can join later are at
-            // the end of the list and have no data yet, so they are not counted.
+        let member_index = match &mut self.clients.watchers[watcher_index].lab_watch {
+            // The client tries the next member each time. Members that can join later are at the
+            // end of the list and have no data yet, so they are not counted.
             Some(watch) => {
-                let members = self.members.iter().filter(|member| member.has_data).count();
-                (watch.home + usize::try_from(earlier_streams).unwrap_or(0)) % members.max(1)
+                let last = self.members.iter().rposition(|member| member.has_data).unwrap_or(0);
+                let member_index = watch.home % (last + 1);
+                watch.home = member_index + 1;
+                member_index
             }
             None => self.random_member(),
         };
@@ -416,6 +460,9 @@ impl World {
     fn receive(&mut self, watcher_index: usize, stream: u64, responses: Vec<WireResponse>) {
         let Some(open) = self.clients.watchers[watcher_index].stream(stream) else { return };
         open.waiting.extend(responses);
+        if open.waiting.len() > MAX_WAITING {
+            return self.close(watcher_index, "connection lost");
+        }
         let from = member_no(open.member);
         if self.client_link(Link { from, to: MemberNo::CLIENTS }).blocks() {
             return;

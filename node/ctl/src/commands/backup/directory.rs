@@ -7,6 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 
 use jiff::Timestamp;
+use node_files::RealFiles;
 use rustix::fs::statvfs;
 use serde_json::{Map, Value, json};
 
@@ -120,13 +121,14 @@ impl BackupDirectory {
 
     /// Gives a complete file its final name, which makes it a good backup.
     pub(super) fn add(&self, part: &str, name: BackupName) -> Result<(), String> {
-        rename_and_sync(part, &self.path(name).to_string_lossy()).map_err(|failure| failure.text)
+        rename_and_sync(&RealFiles, part, &self.path(name).to_string_lossy())
+            .map_err(|failure| failure.text)
     }
 
     /// Renames a file that cannot be restored to `….damaged`; returns its new path.
     pub(super) fn mark_damaged(&mut self, file: &str, name: BackupName) -> Result<String, String> {
         let damaged = format!("{}{DAMAGED}", self.path(name).display());
-        rename_and_sync(file, &damaged).map_err(|failure| failure.text)?;
+        rename_and_sync(&RealFiles, file, &damaged).map_err(|failure| failure.text)?;
         self.tested.remove(&name);
         Ok(damaged)
     }

@@ -195,7 +195,7 @@ impl Schedule<'_> {
         let path = part.0.to_string_lossy().into_owned();
         let client = self.context.client.for_endpoint(endpoint);
         let fetching = with_command_timeout(
-            &self.context.global,
+            self.context,
             download_snapshot(&client, &path, Some(MAX_SILENCE)),
         );
         let fetched = self.stop.run_until_signal(fetching).await?;

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_restore::{FileError, Integrity, Restore, RestoreError, Status, StatusError, directory};
@@ -40,7 +41,7 @@ impl From<Stopped> for TestError {
 /// Reads the whole file and checks its hash; returns its status.
 pub(super) fn check_file(file: &Path) -> Result<Status, TestError> {
     drop_from_cache(file);
-    let status = Status::read(file).map_err(|error| match &error {
+    let status = Status::read(&RealFiles, file).map_err(|error| match &error {
         StatusError::Io(cause) => test_error(Some(cause), &error),
         StatusError::Rows(_) => test_error(io_cause(&error), &error),
     })?;
@@ -78,13 +79,14 @@ pub(super) fn restore(
         bump: None,
     };
     let restored = restore_settings
-        .run(&mut |_| match stop.load(Ordering::Relaxed) {
+        .run(&RealFiles, &mut |_| match stop.load(Ordering::Relaxed) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         })
         .map_err(|error| restore_error(&error, file))?;
     let database = directory::database(folder);
-    let database_status = Status::read(&database).map_err(|error| inconclusive(&error))?;
+    let database_status =
+        Status::read(&RealFiles, &database).map_err(|error| inconclusive(&error))?;
     let revisions = [restored.revision, database_status.revision];
     if revisions != [status.revision; 2] {
         // The file's hash is correct, so the restore itself must be wrong.

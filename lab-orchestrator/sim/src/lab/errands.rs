@@ -1,0 +1,165 @@
+//! Runs the errands of a mixed workload. Their steps are in `lab_core`.
+//!
+//! An errand is a future. It is polled until it needs a call or a pause, and again after that.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::atomic::AtomicI64;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+use lab_core::{Errand, ErrandClient, Mix, PlannedErrand, WATCHERS, mix_watch};
+use lab_protocol::{Call, Endpoints, MixSpec, Outcome};
+
+use super::{SimulatedLab, Timer, index_of};
+use crate::world::LabWatch;
+
+/// Maximum number of errands in progress. Further errands are skipped.
+const MAX_RUNNING: usize = 16_384;
+
+/// The errands of a lab.
+#[derive(Default)]
+pub(super) struct Errands {
+    mix: Option<RunningMix>,
+    /// Number of mixes so far.
+    mixes: u32,
+    /// Number of errands so far.
+    last_errand: u64,
+    exchange: Rc<Exchange>,
+}
+
+struct RunningMix {
+    spec: MixSpec,
+    plan: Mix,
+    started_at: u64,
+    /// The timer of the next errand.
+    timer: u64,
+    /// The members to which its clients connect.
+    members: Vec<usize>,
+    /// The errands in progress by their number, each with the index of its client.
+    running: BTreeMap<u64, (usize, LocalBoxFuture<'static, ()>)>,
+}
+
+/// The data that passes between the lab and the errand that it polls.
+#[derive(Default)]
+struct Exchange {
+    need: Cell<Option<Need>>,
+    outcome: Cell<Option<Outcome>>,
+    highest_revision: AtomicI64,
+}
+
+enum Need {
+    Call(Call),
+    Pause(Duration),
+}
+
+struct SimulatedClient(Rc<Exchange>);
+
+impl SimulatedClient {
+    /// Hands a need to the lab at the first poll, and is ready at the second.
+    fn wait_for(&self, need: Need) -> impl Future<Output = Option<Outcome>> {
+        let mut need = Some(need);
+        poll_fn(move |_| {
+            if need.is_none() {
+                return Poll::Ready(self.0.outcome.take());
+            }
+            self.0.need.set(need.take());
+            Poll::Pending
+        })
+    }
+}
+
+impl ErrandClient for SimulatedClient {
+    fn call(&self, call: Call) -> impl Future<Output = Option<Outcome>> {
+        self.wait_for(Need::Call(call))
+    }
+
+    fn pause(&self, time: Duration) -> impl Future<Output = Option<()>> {
+        self.wait_for(Need::Pause(time)).map(|_| Some(()))
+    }
+
+    fn highest_revision(&self) -> &AtomicI64 {
+        &self.0.highest_revision
+    }
+}
+
+impl SimulatedLab {
+    /// Replaces the running errands, unless the mix is the same. Their open operations continue.
+    pub(super) fn set_errands(&mut self, spec: &MixSpec) {
+        if self.errands.mix.as_ref().is_some_and(|mix| mix.spec == *spec) {
+            return;
+        }
+        if let Some(old) = self.errands.mix.take() {
+            self.timers.remove(&old.timer);
+            self.world.set_watch_clients(Vec::new(), true);
+        }
+        let members = match &spec.endpoints {
+            Endpoints::These(named) => {
+                self.state.members.keys().copied().filter(|no| named.contains(no)).collect()
+            }
+            Endpoints::All | Endpoints::OneEach => self.voters(),
+        };
+        let members: Vec<_> = members.into_iter().map(index_of).collect();
+        if spec.is_idle() || members.is_empty() {
+            return;
+        }
+        self.clients.make_errand_clients(spec, &members);
+        let watch = |number| LabWatch::new(number, mix_watch(number), true);
+        self.world.set_watch_clients((0..WATCHERS).map(watch).collect(), true);
+        let plan = Mix::new(spec.clone(), self.settings.seed, self.errands.mixes);
+        self.errands.mixes += 1;
+        let (spec, started_at, running) = (spec.clone(), self.now_micros(), BTreeMap::new());
+        self.errands.mix = Some(RunningMix { spec, plan, started_at, timer: 0, members, running });
+        self.wait_for_next_errand();
+    }
+
+    fn wait_for_next_errand(&mut self) {
+        let Some(mut mix) = self.errands.mix.take() else { return };
+        if let Some(next) = mix.plan.next() {
+            mix.timer =
+                self.start_timer(mix.started_at + micros(next.after), Timer::BeginErrand(next));
+        }
+        self.errands.mix = Some(mix);
+    }
+
+    pub(super) fn begin_errand(&mut self, planned: PlannedErrand) {
+        self.wait_for_next_errand();
+        let Errands { mix: Some(mix), last_errand, exchange, .. } = &mut self.errands else {
+            return;
+        };
+        if let Errand::Watch { watcher, millis } = planned.errand {
+            return self.world.watch_for(mix_watch(watcher).0, &mix.members, millis * 1_000);
+        }
+        if mix.running.len() < MAX_RUNNING {
+            *last_errand += 1;
+            let (errand, client) = (*last_errand, planned.client as usize);
+            let steps = planned.run(SimulatedClient(exchange.clone()), mix.spec.retries);
+            mix.running.insert(errand, (client, Box::pin(steps)));
+            self.continue_errand(errand, None);
+        }
+    }
+
+    /// Continues an errand, with the outcome of its call if it has made one.
+    pub(super) fn continue_errand(&mut self, errand: u64, outcome: Option<Outcome>) {
+        let Errands { mix: Some(mix), exchange, .. } = &mut self.errands else { return };
+        let Some((client, steps)) = mix.running.get_mut(&errand) else { return };
+        let (client, deadline_millis) = (*client, mix.spec.deadline_millis);
+        exchange.outcome.set(outcome);
+        steps.now_or_never();
+        match exchange.need.take() {
+            Some(Need::Call(call)) => self.call_for_errand(errand, client, call, deadline_millis),
+            Some(Need::Pause(time)) => {
+                self.start_timer(self.now_micros() + micros(time), Timer::ContinueErrand(errand));
+            }
+            None => drop(mix.running.remove(&errand)),
+        }
+    }
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 2)
+}

@@ -1,0 +1,114 @@
+//! Reports the writes that were typed into the terminal, so that the checks know them.
+//!
+//! A lab on real processes always watches all keys. A simulated lab has no other client than its
+//! terminal. So it begins to read the changes when the first tool runs. It reads them before each
+//! command, because a command can compact or destroy them.
+
+use lab_core::ClusterChanges;
+use lab_protocol::{Call, Event, OpId, Outcome};
+use node_core::shared::Shared;
+use node_core::training::ActiveBug;
+use node_core::watch::WatchStream;
+use node_protocol::ClusterId;
+
+use super::{MAX_MEMBERS, SimulatedLab};
+
+/// Number of operations after which the changes are also read without a command.
+const OPERATIONS_BETWEEN_READS: u64 = 256;
+
+/// The changes of all clusters of a run.
+#[derive(Default)]
+pub(super) struct OtherClients {
+    is_watching: bool,
+    /// The cluster that answered first.
+    first_cluster: Option<ClusterId>,
+    clusters: Vec<(ClusterId, ClusterChanges)>,
+}
+
+impl OtherClients {
+    fn of(&mut self, cluster: ClusterId) -> &mut ClusterChanges {
+        let at = self.clusters.iter().position(|(id, _)| *id == cluster).unwrap_or_else(|| {
+            self.clusters.push((cluster, ClusterChanges::default()));
+            self.clusters.len() - 1
+        });
+        &mut self.clusters[at].1
+    }
+}
+
+impl SimulatedLab {
+    pub(super) fn watch_other_clients(&mut self) {
+        self.other_clients.is_watching = true;
+        self.read_changes();
+    }
+
+    /// Records the answer of a cluster to one of the lab's own clients.
+    pub(super) fn record_answer(
+        &mut self,
+        op: OpId,
+        cluster: ClusterId,
+        call: &Call,
+        outcome: &Outcome,
+    ) {
+        if let Some(revision) = call.made_revision(outcome) {
+            self.other_clients.of(cluster).add_answer(revision);
+        }
+        // An answer without this event came from the first cluster.
+        if self.other_clients.first_cluster != Some(cluster) {
+            self.other_clients.first_cluster.get_or_insert(cluster);
+            self.append(Event::AnsweredBy { op, cluster });
+        }
+        if op.0.is_multiple_of(OPERATIONS_BETWEEN_READS) {
+            self.read_changes();
+            if self.other_clients.of(cluster).is_large() {
+                self.report_changes(&[]);
+            }
+        }
+    }
+
+    /// Reads the new changes from all running members.
+    pub(super) fn read_changes(&mut self) {
+        if self.other_clients.is_watching {
+            for shared in (0..usize::from(MAX_MEMBERS)).filter_map(|index| self.world.shared(index))
+            {
+                read_from(shared, self.other_clients.of(shared.cluster));
+            }
+        }
+    }
+
+    /// Reports the changes since the last report. `compacted` has the cluster and the compact
+    /// revision of each member that was read back.
+    pub(super) fn report_changes(&mut self, compacted: &[(ClusterId, i64)]) {
+        if !self.other_clients.is_watching {
+            return;
+        }
+        self.read_changes();
+        for (cluster, changes) in &mut self.other_clients.clusters {
+            let of_cluster = compacted.iter().filter(|(of, _)| of == cluster);
+            // Before the first compaction a member reports -1.
+            let newest = of_cluster.map(|(_, revision)| (*revision).max(0)).max();
+            for report in changes.report(*cluster, newest) {
+                self.world.record(report);
+            }
+        }
+    }
+}
+
+/// Reads the changes that a member has and that were not read yet.
+fn read_from(shared: &Shared, changes: &mut ClusterChanges) {
+    let store = shared.store.read();
+    while changes.next_revision() <= store.revision().0 {
+        let start = changes.next_revision();
+        let request = lab_wire::watch_request(&ClusterChanges::watch_request(start), start, false);
+        let mut stream = WatchStream::new(shared.hub.clone(), usize::MAX, ActiveBug::default());
+        let mut responses = stream.request(request, &store);
+        // If the state cannot be read, the report ends at an earlier revision.
+        responses.extend(stream.poll(&store).map(|polled| polled.responses).unwrap_or_default());
+        for mut response in responses {
+            let events = std::mem::take(&mut response.events);
+            changes.handle(lab_wire::watch_response(&response, events).content);
+        }
+        if changes.next_revision() == start {
+            return;
+        }
+    }
+}

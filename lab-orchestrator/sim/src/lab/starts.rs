@@ -1,0 +1,155 @@
+//! Chooses the flags with which the lab starts a member, as a lab on real processes does. Also
+//! wipes and damages data directories.
+
+use std::path::{Path, PathBuf};
+
+use lab_protocol::{Damage, Event, MemberFile, MemberNo, Process};
+use lab_terminal::{MemberFiles, NodeLine};
+use node_files::Files as _;
+use node_service::config::{Config, Invocation};
+
+use super::{LabSettings, SimulatedLab, index_of, not_simulated};
+use crate::addresses::addresses;
+use crate::files::DESK;
+use crate::world::member_plan;
+
+/// The settings of a member that differ from those of a first member.
+#[derive(Clone, Default)]
+pub(super) struct MemberStart {
+    /// The directory that was typed at its last start by hand.
+    data_dir: Option<PathBuf>,
+    pub(super) token: Option<String>,
+    /// For an added member: all members at that time, as `--initial-cluster` takes them.
+    pub(super) joins: Option<String>,
+}
+
+impl SimulatedLab {
+    /// Starts a member with the lab's flags.
+    pub(super) fn start_member(&mut self, member: MemberNo) -> Result<(), String> {
+        let MemberStart { token, joins, .. } = self.starts[index_of(member)].clone();
+        let state = if joins.is_some() { "existing" } else { "new" };
+        let cluster = joins.map_or_else(|| self.variables().expand("$CLUSTER"), Ok)?;
+        let flags = [
+            format!("--initial-cluster={cluster}"),
+            format!("--initial-cluster-token={}", token.as_deref().unwrap_or(self.world.token())),
+            format!("--initial-cluster-state={state}"),
+        ];
+        self.start_with(member, &flags)
+    }
+
+    /// Starts a member with typed flags.
+    pub(super) fn start_typed_member(&mut self, node: NodeLine) -> Result<(), String> {
+        let NodeLine { member, data_dir, flags } = node;
+        if self.world.is_up(index_of(member)) {
+            return Err(format!("{member} runs already; crash or stop it first"));
+        }
+        if !self.state.members.contains_key(&member) {
+            let cluster = flags.iter().find_map(|flag| flag.strip_prefix("--initial-cluster="));
+            self.starts[index_of(member)].joins = Some(cluster.unwrap_or_default().to_owned());
+            self.append(Event::Seated { plan: member_plan(index_of(member)) });
+        }
+        self.starts[index_of(member)].data_dir = Some(data_dir);
+        self.start_with(member, &flags)
+    }
+
+    fn start_with(&mut self, member: MemberNo, last_flags: &[String]) -> Result<(), String> {
+        let own = addresses(member);
+        let mut flags = self.settings.member_flags();
+        flags.extend([
+            format!("--name={member}"),
+            format!("--data-dir={}", self.data_dir(member).display()),
+            format!("--listen-client-urls={}", own.client_url),
+            format!("--advertise-client-urls={}", own.client_url),
+            format!("--listen-peer-urls={}", own.listen_peer_url),
+            format!("--initial-advertise-peer-urls={}", own.peer_url),
+        ]);
+        // The last value of a repeated flag counts.
+        flags.extend_from_slice(last_flags);
+        match Config::read(flags, std::iter::empty::<(String, String)>()) {
+            Ok(Invocation::Run(config)) => {
+                check_simulated(member, &config)?;
+                self.world.launch(index_of(member), config);
+            }
+            Ok(Invocation::Print(text)) => self.world.exit_at_start(index_of(member), 0, &text),
+            Ok(Invocation::Defragment(_)) => return Err(not_simulated("`raft-node defrag`")),
+            Err(error) => {
+                let text = format!("raft-node: {error}");
+                self.world.exit_at_start(index_of(member), error.exit_code.into(), &text);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn data_dir(&self, member: MemberNo) -> PathBuf {
+        let typed = self.starts[index_of(member)].data_dir.clone();
+        typed.unwrap_or_else(|| Path::new(DESK).join(format!("{member}.etcd")))
+    }
+
+    /// Deletes the directory that the lab chooses for a member. The next start uses this one.
+    pub(super) fn wipe(&mut self, member: MemberNo) {
+        self.starts[index_of(member)].data_dir = None;
+        // The directory may not exist.
+        self.world.machine.files.remove_dir_all(&self.data_dir(member)).ok();
+        self.collect_events();
+        let process = self.state.members.get(&member).map(|known| known.process.clone());
+        if let Some(Process::Down { ended, asked, wiped: _ }) = process {
+            self.append(Event::Process {
+                member,
+                process: Process::Down { ended, asked, wiped: true },
+            });
+        }
+    }
+
+    /// Damages a file of a member.
+    pub(super) fn damage_member(
+        &mut self,
+        member: MemberNo,
+        file: MemberFile,
+        damage: Damage,
+    ) -> Result<(), String> {
+        // redb can panic on a damaged file. `raft-node` catches this, but WebAssembly cannot.
+        if file == MemberFile::State {
+            return Err(not_simulated("a damaged state file"));
+        }
+        let (files, dir) = (&self.world.machine.files, self.data_dir(member));
+        let path = MemberFiles::OF_RAFT_NODE.damage(files, &dir, file, damage)?;
+        self.append(Event::FileDamaged { member, file, damage, path });
+        Ok(())
+    }
+}
+
+impl LabSettings {
+    /// Returns the flags that all members get.
+    fn member_flags(&self) -> Vec<String> {
+        let mut flags = vec![
+            format!("--heartbeat-interval={}", self.heartbeat_millis),
+            format!("--election-timeout={}", self.election_timeout_millis),
+            format!("--pre-vote={}", self.pre_vote),
+            format!("--snapshot-count={}", self.snapshot_count),
+            format!("--experimental-snapshot-catchup-entries={}", self.catchup_entries),
+            format!("--strict-reconfig-check={}", self.strict_reconfig_check),
+        ];
+        flags.extend_from_slice(&self.flags);
+        flags
+    }
+}
+
+/// Refuses the flags that would have no effect in a simulated lab.
+fn check_simulated(member: MemberNo, config: &Config) -> Result<(), String> {
+    let own = addresses(member);
+    for (flag, urls, expected) in [
+        ("--listen-client-urls", &config.listen_client_urls, own.client_url),
+        ("--listen-peer-urls", &config.listen_peer_urls, own.listen_peer_url),
+    ] {
+        if !matches!(&**urls, [url] if url.as_str() == expected) {
+            return Err(not_simulated(&format!("{flag} other than {expected}")));
+        }
+    }
+    if !config.listen_metrics_urls.is_empty() {
+        return Err(not_simulated("--listen-metrics-urls"));
+    }
+    if config.initial_corrupt_check {
+        return Err(not_simulated("--experimental-initial-corrupt-check"));
+    }
+    Ok(())
+}

@@ -1,0 +1,149 @@
+//! The terminal of a simulated lab.
+//!
+//! ```text
+//!   line ─► lab-terminal ─┬─► built-in ──────────────► SimulatedFiles
+//!                         ├─► raft-ctl (node-ctl) ───► SimulatedMachine ─► a member's Service
+//!                         └─► raft-node ─► flags ────► World::launch
+//! ```
+//!
+//! `raft-ctl` also runs the lines for `etcdctl` and `etcdutl`: it has their commands and output.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use lab_protocol::{CommandId, Event, MemberNo, TerminalOutput};
+use lab_terminal::{
+    Desk, MAX_LINES, OUTPUT_BYTES, SnapshotList, TOOL_DEADLINE, Typed, Variables, added_id,
+    timed_out,
+};
+use node_ctl::{CommandOutput, EmbeddedCommand, Machine as _};
+
+use super::{Done, MAX_MEMBERS, SimulatedLab, Timer, index_of, not_simulated};
+use crate::addresses::addresses;
+use crate::files::DESK;
+
+/// Time between two polls of the running tools.
+const POLL_MICROS: u64 = 2_000;
+
+/// The state of the terminal.
+#[derive(Default)]
+pub(super) struct Terminal {
+    /// The running tools, each with its deadline.
+    tools: Vec<(CommandId, EmbeddedCommand, Duration)>,
+    /// Whether a [`Timer::PollTools`] runs.
+    is_poll_due: bool,
+    /// The id that the last `member add` printed.
+    added_id: Option<String>,
+    snapshots: SnapshotList,
+}
+
+impl SimulatedLab {
+    /// Runs one line.
+    pub(super) fn run_line(&mut self, id: CommandId, line: &str) -> Result<Done, String> {
+        if self.terminal.tools.len() >= MAX_LINES {
+            return Err(format!("{MAX_LINES} lines are in progress already; wait for one"));
+        }
+        let desk = self.desk();
+        match lab_terminal::read(line, &self.variables(), &desk)? {
+            None => {}
+            Some(Typed::Node(node)) => self.start_typed_member(node)?,
+            Some(Typed::Builtin(builtin)) => {
+                builtin.check_not_in_use(&desk, &self.dirs_in_use())?;
+                self.show_output(builtin.output(id, &desk));
+            }
+            Some(Typed::Tool { tool, words, variables }) => {
+                let command = EmbeddedCommand::new(self.world.machine.clone(), &words, &variables)
+                    .map_err(|name| not_simulated(&format!("`{} {name}`", tool.program())))?;
+                self.terminal.tools.push((id, command, self.world.machine.now() + TOOL_DEADLINE));
+                self.watch_other_clients();
+                self.poll_tools_soon();
+                return Ok(Done::Later);
+            }
+        }
+        Ok(Done::Now)
+    }
+
+    pub(super) fn poll_tools_soon(&mut self) {
+        if !std::mem::replace(&mut self.terminal.is_poll_due, true) {
+            self.start_timer(self.now_micros() + POLL_MICROS, Timer::PollTools);
+        }
+    }
+
+    /// Continues the tools of the terminal and the backup.
+    pub(super) fn poll_tools(&mut self) {
+        self.terminal.is_poll_due = false;
+        for (id, mut command, deadline) in std::mem::take(&mut self.terminal.tools) {
+            let output = match (&mut command).now_or_never() {
+                Some(CommandOutput { out, errors, code }) => TerminalOutput {
+                    id,
+                    out: shown(&out),
+                    errors: shown(&errors),
+                    code: code.into(),
+                },
+                None if self.world.machine.now() >= deadline => timed_out(id),
+                None => {
+                    self.terminal.tools.push((id, command, deadline));
+                    self.poll_tools_soon();
+                    continue;
+                }
+            };
+            self.show_output(output);
+            self.effect_ended(id, Ok(()));
+        }
+        self.poll_backup();
+        self.world.serve_tools();
+    }
+
+    fn show_output(&mut self, output: TerminalOutput) {
+        if let Some(added) = added_id(&output.out) {
+            self.terminal.added_id = Some(added.to_owned());
+        }
+        self.append(Event::Said(Box::new(output)));
+        self.scan_desk();
+    }
+
+    /// Reports the database files on the desk, if they have changed.
+    fn scan_desk(&mut self) {
+        let found = self.terminal.snapshots.scan(&self.desk());
+        let files = found.files();
+        if files != std::mem::replace(&mut self.terminal.snapshots, found).files() {
+            self.append(Event::Snapshots(files));
+        }
+    }
+
+    /// Flips one bit of a file on the desk.
+    pub(super) fn damage_snapshot(&mut self, name: &str) -> Result<(), String> {
+        let (name, seed) = (self.variables().expand(name)?, self.settings.seed);
+        self.append(lab_terminal::damage_snapshot(&self.desk(), &name, &self.dirs_in_use(), seed)?);
+        self.scan_desk();
+        Ok(())
+    }
+
+    fn desk(&self) -> Desk {
+        Desk::new(Arc::new(self.world.machine.files.clone()), DESK.into())
+    }
+
+    pub(super) fn variables(&self) -> Variables {
+        let all = (1..=MAX_MEMBERS).map(MemberNo).map(addresses);
+        let mut variables = Variables::of_addresses(all, self.settings.members, self.world.token());
+        let plans: Vec<_> = self.state.members.values().map(|member| member.plan.clone()).collect();
+        let running: Vec<_> = self.running_members().collect();
+        variables.add_state(&self.state, &plans, &running, self.terminal.added_id.as_deref());
+        variables
+    }
+
+    fn running_members(&self) -> impl Iterator<Item = MemberNo> {
+        self.state.members.keys().copied().filter(|member| self.world.is_up(index_of(*member)))
+    }
+
+    fn dirs_in_use(&self) -> Vec<(MemberNo, PathBuf)> {
+        self.running_members().map(|member| (member, self.data_dir(member))).collect()
+    }
+}
+
+/// Returns the last [`OUTPUT_BYTES`] as text.
+fn shown(output: &[u8]) -> String {
+    String::from_utf8_lossy(&output[output.len().saturating_sub(OUTPUT_BYTES)..]).into_owned()
+}

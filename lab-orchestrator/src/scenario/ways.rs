@@ -1,0 +1,62 @@
+//! Judges `--every-way` and `--both-ways`: each way to play a drill must end as its file says.
+
+use lab_protocol::Judgement;
+use lab_scenario::Scenario;
+
+use super::{Play, Report};
+use crate::cli::Outcome;
+
+/// Returns the line that describes one tested way.
+pub(super) fn describe_test(name: &str, play: &Play, report: &Report, outcome: Outcome) -> String {
+    let how = if outcome == Outcome::Valid { "as it should" } else { "NOT as it should" };
+    format!("{name} by {play}: {}, {how}", result_in_words(report))
+}
+
+/// Returns whether a drill was won, with its points.
+fn result_in_words(report: &Report) -> String {
+    match &report.score {
+        Some(score) if score.won => format!("won with {} points", score.points),
+        Some(_) | None => "lost".to_owned(),
+    }
+}
+
+/// Returns the points of the best solution after a run. `None` if it got no verdict. `best` is the
+/// value before the run.
+pub(super) fn best_points(play: &Play, report: Option<&Report>, best: Option<u32>) -> Option<u32> {
+    if *play != Play::Solution {
+        return best;
+    }
+    report.map(|report| report.score.as_ref().map_or(0, |score| score.points))
+}
+
+/// Judges the test of a drill. It must be won by its solution, won by another one with fewer points
+/// than `best`, and lost otherwise; the debrief must explain a wrong solution.
+pub(super) fn drill_outcome(
+    scenario: &Scenario,
+    play: &Play,
+    report: &Report,
+    best: Option<u32>,
+) -> Outcome {
+    let won = report.verdict.judgement == Judgement::Valid;
+    let explained = |why: &str| {
+        report.score.iter().any(|score| score.debrief.iter().any(|sentence| sentence == why))
+    };
+    let is_as_expected = match play {
+        Play::Solution => won,
+        Play::Nothing => !won,
+        // Without a result of the best solution, there is nothing to compare with.
+        Play::Other(_) => {
+            let is_worse = |points| best.is_none_or(|best| points < best);
+            won && report.score.iter().all(|score| is_worse(score.points))
+        }
+        Play::Wrong(name) => {
+            let wrong = scenario.drill.iter().flat_map(|drill| &drill.wrong);
+            !won && wrong.filter(|wrong| wrong.name == *name).all(|wrong| explained(&wrong.why))
+        }
+    };
+    // A verdict contains steps only if they failed. The scenario's own steps, which damage the
+    // cluster, must have succeeded.
+    let own_steps: Vec<_> = (1..=scenario.steps.len()).map(|step| format!("step {step}")).collect();
+    let succeeded = report.verdict.checks.iter().all(|check| !own_steps.contains(&check.check));
+    if is_as_expected && succeeded { Outcome::Valid } else { Outcome::Invalid }
+}

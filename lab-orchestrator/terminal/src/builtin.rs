@@ -1,0 +1,245 @@
+//! The five commands that need no program: `cp ls rm cat cmp`. They work only on the *desk*, the
+//! working directory of the terminal.
+
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use lab_protocol::{CommandId, MemberNo, TerminalOutput};
+use node_files::{Files, PathKind, Readers};
+
+use crate::desk::Desk;
+
+/// Maximum number of bytes of a file that are shown.
+const SHOWN_BYTES: u64 = 64 << 10;
+
+/// A command with its paths as typed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Builtin {
+    /// Copies a file, or with `-r` a folder.
+    Cp {
+        /// Whether folders are copied too.
+        recursive: bool,
+        /// The source.
+        from: String,
+        /// The target; if it is a folder, the copy goes into it.
+        to: String,
+    },
+    /// Lists a folder.
+    Ls {
+        /// The folder; the desk itself if none was typed.
+        path: String,
+    },
+    /// Removes files, or with `-r` folders.
+    Rm {
+        /// Whether folders are removed too.
+        recursive: bool,
+        /// The files and folders.
+        paths: Vec<String>,
+    },
+    /// Shows a file.
+    Cat {
+        /// The file.
+        path: String,
+    },
+    /// Compares two files.
+    Cmp {
+        /// The first file.
+        one: String,
+        /// The second file.
+        other: String,
+    },
+}
+
+impl Builtin {
+    /// Parses the words that follow the name of a command.
+    ///
+    /// # Errors
+    /// A message for the user that says how the command is used.
+    pub fn read(name: &str, words: &[String]) -> Result<Self, String> {
+        let (flags, paths): (Vec<_>, Vec<_>) =
+            words.iter().map(String::as_str).partition(|word| word.starts_with('-'));
+        let mut recursive = false;
+        for flag in flags {
+            match (name, flag) {
+                ("cp" | "rm", "-r" | "-R" | "-rf" | "-fr" | "-a") => recursive = true,
+                ("rm", "-f") | ("ls", "-l" | "-a" | "-la" | "-al" | "-lh") => {}
+                _ => return Err(format!("{name} has no flag {flag} here")),
+            }
+        }
+        match (name, &*paths) {
+            ("cp", [from, to]) => {
+                Ok(Self::Cp { recursive, from: (*from).into(), to: (*to).into() })
+            }
+            ("cp", _) => Err("write `cp FROM TO`, with -r for a folder".into()),
+            ("ls", []) => Ok(Self::Ls { path: ".".into() }),
+            ("ls", [path]) => Ok(Self::Ls { path: (*path).into() }),
+            ("ls", _) => Err("write `ls`, or `ls FOLDER`".into()),
+            ("rm", []) => Err("write `rm FILE`, with -r for a folder".into()),
+            ("rm", paths) => {
+                Ok(Self::Rm { recursive, paths: paths.iter().map(|p| (*p).into()).collect() })
+            }
+            ("cat", [path]) => Ok(Self::Cat { path: (*path).into() }),
+            ("cat", _) => Err("write `cat FILE`".into()),
+            (_, [one, other]) => Ok(Self::Cmp { one: (*one).into(), other: (*other).into() }),
+            _ => Err("write `cmp FILE FILE`".into()),
+        }
+    }
+
+    /// Refuses to overwrite or remove the files of a running member. Reading and copying them is
+    /// allowed. `in_use` has the running members with their data directories.
+    pub fn check_not_in_use(
+        &self,
+        desk: &Desk,
+        in_use: &[(MemberNo, PathBuf)],
+    ) -> Result<(), String> {
+        let overwritten: &[String] = match self {
+            Self::Rm { paths, .. } => paths,
+            Self::Cp { to, .. } => std::slice::from_ref(to),
+            Self::Ls { .. } | Self::Cat { .. } | Self::Cmp { .. } => &[],
+        };
+        overwritten.iter().try_for_each(|typed| desk.resolve_unused(typed, in_use).map(drop))
+    }
+
+    /// Runs the command as the line `id`.
+    pub fn output(&self, id: CommandId, desk: &Desk) -> TerminalOutput {
+        match self.run(desk) {
+            Ok(out) => TerminalOutput { id, out, errors: String::new(), code: 0 },
+            Err(why) => TerminalOutput { id, out: String::new(), errors: why + "\n", code: 1 },
+        }
+    }
+
+    /// Runs the command and returns its output.
+    ///
+    /// # Errors
+    /// A message for the user.
+    fn run(&self, desk: &Desk) -> Result<String, String> {
+        let failed = |typed: &str, error: &io::Error| {
+            // Leave out the error number that Rust adds.
+            let text = error.to_string();
+            let text = text.split(" (os error").next().unwrap_or_default().to_owned();
+            format!("{typed}: {text}")
+        };
+        let files = desk.files();
+        match self {
+            Self::Cp { recursive, from, to } => {
+                let (source, mut target) = (desk.resolve(from)?, desk.resolve(to)?);
+                if files.is_dir(&target) {
+                    target.push(source.file_name().ok_or("the desk cannot be copied into itself")?);
+                }
+                if target.starts_with(&source) {
+                    return Err(format!("{from} cannot be copied into itself"));
+                }
+                match (files.is_dir(&source), recursive) {
+                    (true, false) => Err(format!("{from} is a folder: add -r")),
+                    (true, true) => copy(files, &source, &target).map_err(|e| failed(from, &e)),
+                    (false, _) => files.copy(&source, &target).map_err(|e| failed(from, &e)),
+                }?;
+                Ok(String::new())
+            }
+            Self::Ls { path } => {
+                let path_on_desk = desk.resolve(path)?;
+                if files.is_file(&path_on_desk) {
+                    return Ok(format!("{path}\n"));
+                }
+                let entries = files.list(&path_on_desk).map_err(|e| failed(path, &e))?;
+                let mut lines = Vec::new();
+                for entry in entries {
+                    let found = files.describe_link(&entry).map_err(|e| failed(path, &e))?;
+                    let name = entry.file_name().unwrap_or_default().to_string_lossy();
+                    lines.push(match found.kind == PathKind::Directory {
+                        true => format!("{:>12}  {name}/\n", ""),
+                        false => format!("{:>12}  {name}\n", found.bytes),
+                    });
+                }
+                Ok(lines.concat())
+            }
+            Self::Rm { recursive, paths } => {
+                for path in paths {
+                    let path_on_desk = desk.resolve(path)?;
+                    if path_on_desk == desk.root() {
+                        return Err("the desk itself cannot be removed".into());
+                    }
+                    let removed = match (files.is_dir(&path_on_desk), recursive) {
+                        (true, false) => return Err(format!("{path} is a folder: add -r")),
+                        (true, true) => files.remove_dir_all(&path_on_desk),
+                        (false, _) => files.remove_file(&path_on_desk),
+                    };
+                    removed.map_err(|e| failed(path, &e))?;
+                }
+                Ok(String::new())
+            }
+            Self::Cat { path } => {
+                let file = files.open(&desk.resolve(path)?).map_err(|e| failed(path, &e))?;
+                let mut bytes = Vec::new();
+                file.take(SHOWN_BYTES).read_to_end(&mut bytes).map_err(|e| failed(path, &e))?;
+                Ok(String::from_utf8_lossy(&bytes).into_owned())
+            }
+            Self::Cmp { one, other } => {
+                let read =
+                    |path: &String| files.read(&desk.resolve(path)?).map_err(|e| failed(path, &e));
+                let (first, second) = (read(one)?, read(other)?);
+                // A difference is an error, because `cmp` in a shell fails then.
+                match first.iter().zip(&second).position(|(a, b)| a != b) {
+                    Some(at) => Err(format!("{one} {other} differ: byte {}", at + 1)),
+                    None if first.len() != second.len() => {
+                        let shorter = if first.len() < second.len() { one } else { other };
+                        Err(format!("{shorter} is shorter, and equal up to its end"))
+                    }
+                    None => Ok(String::new()),
+                }
+            }
+        }
+    }
+}
+
+/// Copies a folder without the symbolic links in it.
+fn copy(files: &dyn Files, from: &Path, to: &Path) -> io::Result<()> {
+    files.create_dir(to, Readers::ByUmask)?;
+    for entry in files.list(from)? {
+        let target = to.join(entry.file_name().unwrap_or_default());
+        match files.describe_link(&entry)?.kind {
+            PathKind::Directory => copy(files, &entry, &target)?,
+            PathKind::File => files.copy(&entry, &target)?,
+            PathKind::Link | PathKind::Other => {}
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn files_are_copied_shown_compared_and_removed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let desk = Desk::real(fs::canonicalize(folder.path()).expect("it is there"));
+        let run = |line: &str| {
+            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            Builtin::read(&words[0], &words[1..])?.run(&desk)
+        };
+        fs::create_dir(desk.root().join("m1.etcd")).expect("made");
+        fs::write(desk.root().join("m1.etcd/db"), "keys").expect("written");
+        let check = |line: &str, expected: Result<&str, &str>| {
+            let expected = expected.map(str::to_owned).map_err(str::to_owned);
+            assert_eq!(run(line), expected, "{line}");
+        };
+        check("cp m1.etcd/db x.db", Ok(""));
+        check("cat x.db", Ok("keys"));
+        check("cmp x.db m1.etcd/db", Ok(""));
+        check("cp m1.etcd m2.etcd", Err("m1.etcd is a folder: add -r"));
+        check("cp -r m1.etcd m2.etcd", Ok(""));
+        check("cp -r m1.etcd m1.etcd/in", Err("m1.etcd cannot be copied into itself"));
+        check("ls", Ok("              m1.etcd/\n              m2.etcd/\n           4  x.db\n"));
+        fs::write(desk.root().join("x.db"), "kexs").expect("written");
+        check("cmp x.db m1.etcd/db", Err("x.db m1.etcd/db differ: byte 3"));
+        check("rm m2.etcd", Err("m2.etcd is a folder: add -r"));
+        check("rm -rf m2.etcd x.db", Ok(""));
+        check("rm -r .", Err("the desk itself cannot be removed"));
+        check("cat x.db", Err("x.db: No such file or directory"));
+        check("cp /etc/passwd x", Err("/etc/passwd: only files on the desk can be used here"));
+        check("ls -z", Err("ls has no flag -z here"));
+    }
+}

@@ -1,0 +1,39 @@
+//! The terminal of the page: it runs a few programs and five built-in commands in one folder,
+//! without a shell.
+//!
+//! ```text
+//!  line ─► words, with values ─► checks ─┬─► tool      raft-ctl snapshot restore x.db --name m1
+//!                                        ├─► built-in  cp m1.etcd/member/snap/db x.db
+//!                                        └─► member    raft-node --name m1
+//! ```
+//!
+//! A text is split into commands and words as in a shell, and each `$NAME` is replaced by the lab's
+//! value for it. There are no pipes, no redirection and no other programs. A client without
+//! `--endpoints` gets those of the lab's members, so it never connects to port 2379 of this
+//! machine. All files are on the *desk*, a folder of the lab; paths that lead out of it are
+//! refused. The lab treats a member that is started here like any other member.
+//!
+//! Commands of tools that would run further programs or wait for ever are refused by name.
+//!
+//! The lab on real processes and the simulated lab both use this package. It starts no program, and
+//! builds for WebAssembly.
+
+mod builtin;
+mod desk;
+mod line;
+mod member_files;
+mod names;
+mod output;
+mod snapshots;
+mod words;
+
+pub use builtin::Builtin;
+pub use desk::Desk;
+pub use line::{NodeLine, Tool, Typed, read};
+pub use member_files::MemberFiles;
+pub use names::{MemberAddresses, Variables};
+pub use output::{
+    MAX_LINES, OUTPUT_BYTES, TOOL_DEADLINE, added_id, describe_end, timed_out, with_causes,
+};
+pub use snapshots::{SnapshotList, damage_snapshot};
+pub use words::split;

@@ -1,0 +1,447 @@
+//! Parses a line of the terminal into a program, its arguments and its files. It runs nothing, and
+//! reads from the disk only to check paths for symbolic links.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use lab_protocol::MemberNo;
+
+use crate::builtin::Builtin;
+use crate::desk::Desk;
+use crate::names::Variables;
+use crate::words::words;
+
+/// A program that the terminal runs to its end, unlike a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tool {
+    /// Our own client. It has the commands of both etcdctl and etcdutl.
+    RaftCtl,
+    /// etcd's client.
+    Etcdctl,
+    /// etcd's tool for files, from version 3.5 on.
+    Etcdutl,
+}
+
+impl Tool {
+    /// The name of the program.
+    pub fn program(self) -> &'static str {
+        match self {
+            Self::RaftCtl => "raft-ctl",
+            Self::Etcdctl => "etcdctl",
+            Self::Etcdutl => "etcdutl",
+        }
+    }
+}
+
+/// A member to be started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeLine {
+    /// The member that `--name` names.
+    pub member: MemberNo,
+    /// Its directory on the desk.
+    pub data_dir: PathBuf,
+    /// Its flags as typed, without `--name` and `--data-dir`. Each begins with `--`, and a value
+    /// follows after `=`.
+    pub flags: Vec<String>,
+}
+
+/// The action of a line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Typed {
+    /// Run a program and show its output.
+    Tool {
+        /// The program.
+        tool: Tool,
+        /// Its arguments. Those of a client begin with `--endpoints=…`, which is never empty.
+        words: Vec<String>,
+        /// Variables typed before it.
+        variables: BTreeMap<String, String>,
+    },
+    /// Run a built-in command for files.
+    Builtin(Builtin),
+    /// Start a member.
+    Node(NodeLine),
+}
+
+/// Commands that are refused, each with the reason. Most of them run other programs or never end.
+const REFUSED: [(&str, &str); 6] = [
+    ("lock", "it runs a program; use leases and transactions"),
+    ("elect", "it waits for ever"),
+    ("watch", "it waits for ever; the page shows what is written"),
+    ("make-mirror", "it runs for ever"),
+    ("backup", "it runs for ever; the lab takes backups itself"),
+    ("completion", "it is for shells"),
+];
+
+/// Flags of the tools whose value is a path.
+const PATH_FLAGS: [&str; 6] = ["--data-dir", "--wal-dir", "--dir", "--cacert", "--cert", "--key"];
+
+/// Flags of a member that only the lab may set, and flags that could override them.
+const LAB_FLAGS: [&str; 7] = [
+    "--listen-telemetry-urls",
+    "--peer-proxy",
+    "--exit-on-stdin-eof",
+    "--lab-control",
+    "--config-file",
+    "--logger",
+    "--log-outputs",
+];
+
+/// Longest line that is read, in bytes.
+const MAX_LINE_BYTES: usize = 4096;
+
+/// The flag and the variable that say to which members a client connects.
+const ENDPOINTS: (&str, &str) = ("--endpoints", "ETCDCTL_ENDPOINTS");
+
+/// Flags of a client that may stand before its command and take no value.
+const SWITCHES: [&str; 7] = [
+    "--debug",
+    "--hex",
+    "--insecure-discovery",
+    "--insecure-skip-tls-verify",
+    "--insecure-transport",
+    "--help",
+    "--version",
+];
+
+/// Parses one command, as [`super::split`] returned it. Returns `None` if it is empty.
+///
+/// # Errors
+/// A message for the user: what cannot be done here, and what can.
+pub fn read(line: &str, lab_variables: &Variables, desk: &Desk) -> Result<Option<Typed>, String> {
+    if line.len() > MAX_LINE_BYTES {
+        return Err(format!("a line has at most {MAX_LINE_BYTES} bytes"));
+    }
+    let mut words = words(line, lab_variables)?;
+    let mut variables = BTreeMap::new();
+    while let Some((name, value)) = words.first().and_then(|word| variable(word)) {
+        variables.insert(name, value);
+        words.remove(0);
+    }
+    let Some((program, words)) = words.split_first() else {
+        return Ok(None);
+    };
+    let tool = match program.as_str() {
+        "raft-ctl" => Tool::RaftCtl,
+        "etcdctl" => Tool::Etcdctl,
+        "etcdutl" => Tool::Etcdutl,
+        "raft-node" | "etcd" => return Ok(Some(Typed::Node(parse_node(words, desk)?))),
+        "cp" | "ls" | "rm" | "cat" | "cmp" => {
+            return Ok(Some(Typed::Builtin(Builtin::read(program, words)?)));
+        }
+        other => {
+            return Err(format!(
+                "there is no `{other}` here, only raft-ctl, etcdctl, etcdutl, raft-node, cp, ls, \
+                 rm, cat and cmp"
+            ));
+        }
+    };
+    let mut words = tool_words(words, desk)?;
+    if matches!(tool, Tool::RaftCtl | Tool::Etcdctl) {
+        words = with_endpoints(words, &mut variables, lab_variables)?;
+    }
+    Ok(Some(Typed::Tool { tool, words, variables }))
+}
+
+/// Puts `--endpoints` first: the endpoints that the line names, or else the lab's members.
+///
+/// Without endpoints both clients connect to `127.0.0.1:2379`, where another cluster may listen.
+/// The flag is the first argument, so that it cannot be read as the value of another flag.
+fn with_endpoints(
+    words: Vec<String>,
+    variables: &mut BTreeMap<String, String>,
+    lab_variables: &Variables,
+) -> Result<Vec<String>, String> {
+    let (flag, variable) = ENDPOINTS;
+    let (mut named, mut others) = (Vec::new(), Vec::new());
+    let mut rest = words.into_iter();
+    while let Some(word) = rest.next() {
+        if word == "--" {
+            others.push(word);
+            break;
+        }
+        let value = match word.strip_prefix(flag) {
+            Some("") => rest.next().ok_or_else(|| format!("{flag} needs a value"))?,
+            Some(value) if value.starts_with('=') => value[1..].to_owned(),
+            Some(_) | None => {
+                others.push(word);
+                continue;
+            }
+        };
+        named.push(value);
+    }
+    others.extend(rest);
+    let has_endpoint = |list: &String| list.split(',').any(|endpoint| !endpoint.trim().is_empty());
+    named.retain(has_endpoint);
+    if named.is_empty() {
+        let typed = variables.remove(variable).filter(has_endpoint);
+        named.push(typed.unwrap_or_else(|| lab_variables.endpoints.clone()));
+    }
+    if !named.iter().all(has_endpoint) {
+        return Err(format!("the lab has no member to ask; name one with {flag}"));
+    }
+    Ok(named.into_iter().map(|list| format!("{flag}={list}")).chain(others).collect())
+}
+
+/// Parses a variable of etcd's programs, such as `ETCDCTL_API=3`.
+fn variable(word: &str) -> Option<(String, String)> {
+    let (name, value) = word.split_once('=')?;
+    let is_etcds = name.starts_with("ETCDCTL_") || name.starts_with("ETCD_");
+    is_etcds.then(|| (name.to_owned(), value.to_owned()))
+}
+
+/// Returns the arguments of a tool, after a check that their paths are on the desk.
+fn tool_words(words: &[String], desk: &Desk) -> Result<Vec<String>, String> {
+    let command = command_position(words);
+    // Both clients also accept the first letters of a command's name.
+    let is_command = |name: &str| {
+        command.is_some_and(|at| !words[at].is_empty() && name.starts_with(words[at].as_str()))
+    };
+    if let Some((name, why)) = REFUSED.iter().find(|(name, _)| is_command(name)) {
+        return Err(format!("`{name}` is not run here: {why}"));
+    }
+    let mut out = Vec::new();
+    // Words after the command that are not flags.
+    let mut plain = Vec::new();
+    let mut rest = words.iter().enumerate();
+    let mut flags_end = false;
+    while let Some((at, word)) = rest.next() {
+        let (flag, value) = match word.split_once('=') {
+            Some((flag, value)) => (flag, Some(value)),
+            None => (word.as_str(), None),
+        };
+        if !flags_end && PATH_FLAGS.contains(&flag) {
+            let value = value.or_else(|| rest.next().map(|(_, word)| word.as_str()));
+            let value = value.ok_or_else(|| format!("{flag} needs a path"))?;
+            desk.resolve(value)?;
+            out.push(format!("{flag}={value}"));
+            continue;
+        }
+        if command.is_some_and(|command| at > command) && (flags_end || !word.starts_with('-')) {
+            plain.push(word.as_str());
+        }
+        flags_end |= word == "--";
+        out.push(word.clone());
+    }
+    if is_command("snapshot") {
+        // The first word is the subcommand, such as `save`.
+        for path in plain.iter().skip(1) {
+            desk.resolve(path)?;
+        }
+    }
+    Ok(out)
+}
+
+/// Returns the position of the command in the arguments of a tool: the first word that is neither a
+/// flag nor the value of one.
+///
+/// Source: `stripFlags` in spf13/cobra `command.go`, by which etcdctl finds the command. raft-ctl
+/// refuses a command line with an unknown flag, so it needs no check here.
+fn command_position(words: &[String]) -> Option<usize> {
+    let mut at = 0;
+    while let Some(word) = words.get(at) {
+        let has_value = match word.strip_prefix("--") {
+            Some("") => return None,
+            Some(_) => !word.contains('=') && !SWITCHES.contains(&word.as_str()),
+            // The value of a short flag is the next word (`-w json`) or follows at once (`-wjson`).
+            None if word.starts_with('-') => word.len() == 2 && word != "-h",
+            None if word.is_empty() => false,
+            None => return Some(at),
+        };
+        at += if has_value { 2 } else { 1 };
+    }
+    None
+}
+
+/// Parses the flags of a member.
+fn parse_node(words: &[String], desk: &Desk) -> Result<NodeLine, String> {
+    let mut flags_of_member = Vec::new();
+    let (mut name, mut data_dir) = (None, None);
+    let mut rest = words.iter().peekable();
+    while let Some(word) = rest.next() {
+        let text = word.strip_prefix("--").or_else(|| word.strip_prefix('-'));
+        let text = text.ok_or_else(|| format!("`{word}` is not a flag of raft-node"))?;
+        let (flag, value) = match text.split_once('=') {
+            Some((flag, value)) => (flag, Some(value.to_owned())),
+            // A switch is followed by another flag, or by nothing.
+            None => (text, rest.next_if(|next| !next.starts_with('-')).cloned()),
+        };
+        let flag = format!("--{flag}");
+        if LAB_FLAGS.contains(&flag.as_str()) {
+            return Err(format!("{flag} is set by the lab; omit it"));
+        }
+        match (flag.as_str(), value) {
+            ("--name", value) => name = value,
+            ("--data-dir", value) => data_dir = value,
+            ("--wal-dir", _) => return Err("raft-node does not support --wal-dir".into()),
+            (_, Some(value)) => flags_of_member.push(format!("{flag}={value}")),
+            (_, None) => flags_of_member.push(flag),
+        }
+    }
+    let name = name.ok_or("say which member it is: --name m1")?;
+    let number = name.strip_prefix('m').and_then(|number| number.parse::<u8>().ok());
+    let member = number
+        .filter(|number| (1..=9).contains(number))
+        .map(MemberNo)
+        .ok_or_else(|| format!("members are called m1 to m9 here, not {name}"))?;
+    let data_dir = data_dir.unwrap_or_else(|| format!("{name}.etcd"));
+    Ok(NodeLine { member, data_dir: desk.resolve(&data_dir)?, flags: flags_of_member })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn desk() -> Desk {
+        Desk::real(PathBuf::from("/nowhere/desk"))
+    }
+
+    fn lab_variables() -> Variables {
+        let values = [("M1", "127.0.0.1:2379"), ("ENDPOINT", "127.0.0.1:2379")];
+        Variables {
+            values: values.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            endpoints: "lab:1,lab:2".to_owned(),
+        }
+    }
+
+    fn typed(line: &str) -> Typed {
+        read(line, &lab_variables(), &desk()).expect(line).expect("there is something in it")
+    }
+
+    fn words(line: &str) -> String {
+        match typed(line) {
+            Typed::Tool { words, .. } => words.join(" "),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn examples_of_the_guide_can_be_pasted_unchanged() {
+        let Typed::Tool { tool, words, variables } =
+            typed("$ ETCDCTL_API=3 etcdctl --endpoints $ENDPOINT snapshot save snapshot.db")
+        else {
+            panic!("a tool")
+        };
+        assert_eq!(tool, Tool::Etcdctl);
+        assert_eq!(words.join(" "), "--endpoints=127.0.0.1:2379 snapshot save snapshot.db");
+        assert_eq!(variables.get("ETCDCTL_API").map(String::as_str), Some("3"));
+
+        let restore = "ETCDCTL_API=3 etcdctl snapshot restore snapshot.db \\\n  --name m1 \\\n  \
+                       --initial-cluster-token etcd-cluster-1";
+        let Typed::Tool { words, .. } = typed(restore) else { panic!("a tool") };
+        assert_eq!(words[1..4].join(" "), "snapshot restore snapshot.db");
+
+        let start = "etcd \\\n  --name m1 \\\n  --listen-client-urls http://$M1 \\\n  \
+                     --listen-peer-urls http://127.0.0.1:2380 &";
+        let Typed::Node(node) = typed(start) else { panic!("a member") };
+        assert_eq!(node.member, MemberNo(1));
+        assert_eq!(node.data_dir, PathBuf::from("/nowhere/desk/m1.etcd"));
+        assert_eq!(node.flags[0], "--listen-client-urls=http://127.0.0.1:2379");
+
+        let forced = typed("raft-node --force-new-cluster --name=m2 --data-dir old.etcd");
+        let Typed::Node(node) = forced else { panic!("a member") };
+        assert_eq!(
+            (node.member, node.flags.join(" ")),
+            (MemberNo(2), "--force-new-cluster".into())
+        );
+    }
+
+    #[test]
+    fn keys_can_look_like_paths() {
+        for (line, expected) in [
+            ("raft-ctl put /registry/x 'a b'", "put /registry/x a b"),
+            ("raft-ctl get ${M1}x", "get 127.0.0.1:2379x"),
+            ("raft-ctl put -- --dir /x", "put -- --dir /x"),
+        ] {
+            assert_eq!(words(line), format!("--endpoints=lab:1,lab:2 {expected}"), "{line}");
+        }
+        assert!(read("", &lab_variables(), &desk()).expect("nothing").is_none());
+    }
+
+    #[test]
+    fn a_client_always_gets_endpoints() {
+        let lab = "--endpoints=lab:1,lab:2";
+        for (line, expected) in [
+            ("get a", format!("{lab} get a")),
+            ("", lab.to_owned()),
+            ("endpoint status --cluster", format!("{lab} endpoint status --cluster")),
+            ("--endpoints=h:1 get a", "--endpoints=h:1 get a".to_owned()),
+            ("get a --endpoints h:1,h:2", "--endpoints=h:1,h:2 get a".to_owned()),
+            (
+                "--endpoints=h:1 get --endpoints=h:2 a",
+                "--endpoints=h:1 --endpoints=h:2 get a".into(),
+            ),
+            // An empty flag would lead to port 2379 of this machine, or to no member.
+            ("--endpoints= get a", format!("{lab} get a")),
+            ("get a --endpoints ' , '", format!("{lab} get a")),
+            // Not the flag, but a key.
+            ("put -- --endpoints=h:1 x", format!("{lab} put -- --endpoints=h:1 x")),
+            ("put a --endpoints-are-here", format!("{lab} put a --endpoints-are-here")),
+        ] {
+            for client in ["etcdctl", "raft-ctl", "ETCDCTL_ENDPOINTS= etcdctl"] {
+                assert_eq!(words(&format!("{client} {line}")), expected, "{client} {line}");
+            }
+        }
+        assert_eq!(words("ETCDCTL_ENDPOINTS=h:1 etcdctl get a"), "--endpoints=h:1 get a");
+        // etcdctl refuses both together, and says why.
+        let both = typed("ETCDCTL_ENDPOINTS=h:1 etcdctl --endpoints=h:2 get a");
+        let Typed::Tool { variables, .. } = both else { panic!("a tool") };
+        assert_eq!(variables.len(), 1);
+        // This tool connects to no member.
+        assert_eq!(words("etcdutl snapshot status x.db"), "snapshot status x.db");
+        let no_members = Variables::default();
+        let error = read("etcdctl get a", &no_members, &desk()).expect_err("there is no lab");
+        assert!(error.contains("no member to ask"), "{error}");
+        assert!(read("etcdctl --endpoints=h:1 get a", &no_members, &desk()).is_ok());
+    }
+
+    #[test]
+    fn keys_can_have_the_names_of_commands() {
+        let refused = REFUSED.map(|(name, _)| name);
+        for key in refused.iter().chain(&["snapshot", "member", "get", "help"]) {
+            for line in [
+                format!("raft-ctl put {key} held"),
+                format!("raft-ctl get {key}"),
+                format!("raft-ctl get {key} /tmp/x"),
+                format!("raft-ctl --endpoints=$M1 get {key}"),
+                format!("raft-ctl --endpoints $M1 get {key}"),
+                format!("etcdctl --hex -w json get {key}"),
+                format!("etcdctl -w=json --command-timeout=5s get {key} --prefix"),
+                format!("etcdctl --command-timeout 5s del {key} /tmp/{key}"),
+                format!("etcdctl --user {key} get {key}"),
+            ] {
+                assert!(words(&line).contains(key), "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn refused_lines_get_a_reason() {
+        for (line, expected) in [
+            ("bash -c ls", "there is no `bash` here"),
+            ("raft-ctl get a | cat", "`|` is shell syntax"),
+            ("raft-ctl put 'a", "a quote or a backslash has no end"),
+            ("raft-ctl lock l sh", "`lock` is not run here"),
+            ("raft-ctl --hex watch a", "`watch` is not run here"),
+            ("etcdctl --endpoints=$M1 lock l sh", "`lock` is not run here"),
+            ("etcdctl --endpoints $M1 -w json --debug lock l sh", "`lock` is not run here"),
+            ("etcdctl --user get lock l sh", "`lock` is not run here"),
+            ("etcdctl loc l sh", "`lock` is not run here"),
+            ("etcdctl snap save /tmp/x", "only files on the desk"),
+            ("raft-ctl snapshot save -- /tmp/x", "only files on the desk"),
+            ("raft-ctl --command-timeout 5s snapshot --hex save ../x", "only files on the desk"),
+            ("raft-ctl get a --endpoints", "--endpoints needs a value"),
+            ("raft-ctl --endpoints $M7 get a", "there is no `$M7`; there are $ENDPOINT $M1"),
+            ("raft-ctl snapshot save /tmp/x", "only files on the desk"),
+            ("etcdutl snapshot restore x.db --data-dir ../y", "only files on the desk"),
+            ("etcdutl snapshot restore x.db --data-dir=/y", "only files on the desk"),
+            ("raft-node --data-dir x", "say which member it is"),
+            ("raft-node --name other", "members are called m1 to m9 here"),
+            ("raft-node --name m1 --peer-proxy socks5://x:1", "--peer-proxy is set by the lab"),
+            ("raft-node --name m1 --data-dir /x", "only files on the desk"),
+        ] {
+            let error = read(line, &lab_variables(), &desk()).expect_err(line);
+            assert!(error.contains(expected), "{line}: {error}");
+        }
+    }
+}

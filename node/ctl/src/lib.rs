@@ -1,0 +1,35 @@
+//! `raft-ctl`: a command line client of the etcd v3 API, for a machine without etcdctl.
+//!
+//! Commands, flags, environment variables, exit codes and output are those of etcdctl 3.5, so that
+//! existing knowledge and scripts apply; `tests/same_as_etcdctl.rs` compares the two programs.
+//! `args` parses the command line, a module of `commands` performs the command through `client`,
+//! and `show` prints the response. `backup` is an addition: etcdctl has no such command.
+//!
+//! Left out: TLS, discovery by DNS, protobuf output, `check datascale`, and the file commands of
+//! etcdutl except `snapshot status` and `snapshot restore`.
+//!
+//! The simulated lab runs the same commands as an [`EmbeddedCommand`], on a [`Machine`] of its own.
+
+#![cfg_attr(
+    not(feature = "program"),
+    expect(dead_code, unused_imports, reason = "some flags and outputs are only for the program")
+)]
+
+mod args;
+mod client;
+mod commands;
+mod duration;
+mod embedded;
+mod failure;
+mod machine;
+#[cfg(feature = "program")]
+mod process;
+#[cfg(feature = "program")]
+mod program;
+mod quote;
+mod show;
+
+pub use embedded::{CommandOutput, EmbeddedCommand};
+pub use machine::{Machine, MemberConnection, Rpc, RpcAnswer, SnapshotPieces};
+#[cfg(feature = "program")]
+pub use program::main;

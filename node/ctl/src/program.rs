@@ -1,0 +1,31 @@
+//! Runs `raft-ctl` as a process.
+
+use std::process::ExitCode;
+
+use crate::failure::Failure;
+use crate::{args, commands};
+
+/// Runs the command line of this process, and returns its exit code.
+pub fn main() -> ExitCode {
+    let result = args::parse(std::env::args_os().collect(), |name| std::env::var(name).ok())
+        .and_then(|line| line.map_or(Ok(()), run));
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            failure.print();
+            ExitCode::from(failure.code)
+        }
+    }
+}
+
+fn run(line: args::CommandLine) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::error(format!("could not start: {error}")))?;
+    let result = runtime.block_on(Box::pin(commands::run(line)));
+    // A thread can be blocked while it reads standard input. Exit without waiting for this thread.
+    runtime.shutdown_background();
+    result
+}

@@ -1,0 +1,155 @@
+//! The Lease service. Grants and revokes go through the log; keep-alives and remaining times come
+//! from the leader.
+
+use std::sync::Arc;
+
+use etcd_api::etcdserverpb::{
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_server::Lease,
+};
+use futures_util::{StreamExt, stream};
+use tonic::{Request, Response, Status, Streaming, async_trait};
+
+use super::error::{ClientError, grpc_status};
+use super::kv::expect_answer;
+use super::state::{ApiState, ResponseStream};
+use node_core::handle::{LeaseRequest, LeaseResponse, Refusal};
+use node_core::kv::{self, KvError, Op};
+
+/// Maximum number of random ids tried for one grant. Nearly always, the first id is free.
+const ID_TRIES: usize = 3;
+
+/// The Lease service. It has an `Arc`, because a stream still needs the shared state after the call
+/// that opened the stream has returned.
+#[derive(Clone, Debug)]
+pub struct LeaseService(pub Arc<ApiState>);
+
+#[async_trait]
+impl Lease for LeaseService {
+    async fn lease_grant(
+        &self,
+        request: Request<LeaseGrantRequest>,
+    ) -> Result<Response<LeaseGrantResponse>, Status> {
+        let api = &self.0;
+        let LeaseGrantRequest { ttl, id } = request.into_inner();
+        kv::check_lease_ttl(ttl).map_err(ClientError::from)?;
+        let ttl_seconds = ttl.max(api.limits.min_lease_ttl_seconds);
+        let mut tries = ID_TRIES;
+        let answer = loop {
+            let chosen = if id == 0 { api.lease_ids.next() } else { id };
+            tries -= 1;
+            match api.propose(Op::LeaseGrant { id: chosen, ttl_seconds }).await {
+                Err(ClientError::Refused(Refusal::Kv(KvError::LeaseExists)))
+                    if id == 0 && tries > 0 => {}
+                answer => break answer?,
+            }
+        };
+        let mut answer = expect_answer!(answer, LeaseGrant);
+        api.complete_header(&mut answer.header);
+        Ok(Response::new(answer))
+    }
+
+    async fn lease_revoke(
+        &self,
+        request: Request<LeaseRevokeRequest>,
+    ) -> Result<Response<LeaseRevokeResponse>, Status> {
+        let api = &self.0;
+        let LeaseRevokeRequest { id } = request.into_inner();
+        let answer = api.propose(Op::LeaseRevoke { id }).await?;
+        let mut answer = expect_answer!(answer, LeaseRevoke);
+        api.complete_header(&mut answer.header);
+        Ok(Response::new(answer))
+    }
+
+    type LeaseKeepAliveStream = ResponseStream<LeaseKeepAliveResponse>;
+
+    async fn lease_keep_alive(
+        &self,
+        request: Request<Streaming<LeaseKeepAliveRequest>>,
+    ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
+        let api = self.0.clone();
+        let requires_leader = ApiState::requires_leader(request.metadata());
+        let error = {
+            let api = api.clone();
+            async move {
+                tokio::select! {
+                    () = api.stop.cancelled() => grpc_status(Refusal::Stopped),
+                    () = api.leader_lost(), if requires_leader => grpc_status(Refusal::NoLeader),
+                }
+            }
+        };
+        // Requests are answered one by one, in order. An error ends the stream.
+        let answers = stream::unfold(Some((request.into_inner(), api)), |open| async move {
+            let (mut requests, api) = open?;
+            let answer = match requests.next().await? {
+                Ok(LeaseKeepAliveRequest { id }) => api.keep_alive(id).await,
+                Err(status) => Err(status),
+            };
+            let open = answer.is_ok().then_some((requests, api));
+            Some((answer, open))
+        });
+        Ok(Response::new(until_error(answers.boxed(), error)))
+    }
+
+    async fn lease_time_to_live(
+        &self,
+        request: Request<LeaseTimeToLiveRequest>,
+    ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
+        let api = &self.0;
+        let LeaseTimeToLiveRequest { id, keys: wants_keys } = request.into_inner();
+        let response = api.handle.lease_request(LeaseRequest::TimeToLive { lease: id }).await;
+        let (ttl, granted_ttl) = match response.map_err(ClientError::from)? {
+            LeaseResponse::Known { ttl_seconds, granted_seconds } => (ttl_seconds, granted_seconds),
+            LeaseResponse::Unknown => (-1, 0),
+        };
+        let mut keys = Vec::new();
+        if wants_keys && ttl >= 0 {
+            // The keys are part of the replicated state, so the local store must be up to date
+            // first.
+            api.read_barrier().await?;
+            if let Some(lease) = api.handle.store().lease(id) {
+                keys.extend(lease.keys.iter().cloned());
+            }
+        }
+        let header = Some(api.current_header());
+        Ok(Response::new(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys }))
+    }
+
+    async fn lease_leases(
+        &self,
+        _request: Request<LeaseLeasesRequest>,
+    ) -> Result<Response<LeaseLeasesResponse>, Status> {
+        let api = &self.0;
+        let leases = api.handle.store().leases().keys().map(|&id| LeaseStatus { id }).collect();
+        let header = Some(api.current_header());
+        Ok(Response::new(LeaseLeasesResponse { header, leases }))
+    }
+}
+
+impl ApiState {
+    async fn keep_alive(&self, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
+        let response = self.handle.lease_request(LeaseRequest::KeepAlive { lease: id }).await;
+        let ttl = match response.map_err(ClientError::from)? {
+            LeaseResponse::Known { ttl_seconds, .. } => ttl_seconds,
+            LeaseResponse::Unknown => 0,
+        };
+        Ok(LeaseKeepAliveResponse { header: Some(self.current_header()), id, ttl })
+    }
+}
+
+/// Returns the stream `answers`. If the future `error` completes before the end of the stream, the
+/// stream ends with this error.
+pub fn until_error<T: Send + 'static>(
+    answers: ResponseStream<T>,
+    error: impl Future<Output = Status> + Send + 'static,
+) -> ResponseStream<T> {
+    stream::unfold(Some((answers, Box::pin(error))), |open| async move {
+        let (mut answers, mut error) = open?;
+        tokio::select! {
+            answer = answers.next() => Some((answer?, Some((answers, error)))),
+            status = &mut error => Some((Err(status), None)),
+        }
+    })
+    .boxed()
+}

@@ -1,0 +1,139 @@
+//! The answers of the Maintenance service. Most requests affect only the member that receives them.
+
+use std::sync::Arc;
+
+use etcd_api::etcdserverpb::{
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentResponse, HashKvRequest,
+    HashKvResponse, MoveLeaderRequest, MoveLeaderResponse, StatusResponse,
+};
+use node_protocol::{MemberId, Revision};
+use tokio::sync::oneshot;
+use tonic::Status;
+
+use super::error::ClientError;
+use super::kv::expect_answer;
+use super::state::ApiState;
+use node_core::causes::with_causes;
+use node_core::flush::FlushItem;
+use node_core::handle::Refusal;
+use node_core::kv::{self, Op};
+use node_core::storage::{State, StateError};
+use node_core::version::ETCD_VERSION;
+
+impl ApiState {
+    /// Lists, raises or clears alarms.
+    pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse, Status> {
+        // As in etcd, listing alarms also goes through the log, so it fails without a quorum.
+        let answer = self.propose(Op::Alarm(request)).await?;
+        let mut answer = expect_answer!(answer, Alarm);
+        self.complete_header(&mut answer.header);
+        Ok(answer)
+    }
+
+    /// Returns the status of this member.
+    pub fn status(&self) -> StatusResponse {
+        let status = self.handle.status();
+        let leader = status.leader();
+        let bytes = |size: u64| i64::try_from(size).unwrap_or(i64::MAX);
+        let mut errors = Vec::new();
+        if leader.is_none() {
+            errors.push("etcdserver: no leader".to_owned());
+        }
+        errors.extend(self.handle.store().alarms().map(|active| alarm_text(&active)));
+        StatusResponse {
+            header: Some(self.current_header()),
+            version: ETCD_VERSION.to_owned(),
+            db_size: bytes(status.state_bytes()),
+            leader: leader.map_or(0, |leader| leader.0),
+            raft_index: status.commit().0,
+            raft_term: status.term().0,
+            raft_applied_index: status.applied().0,
+            errors,
+            db_size_in_use: bytes(status.state_bytes_in_use()),
+            is_learner: status.is_learner(),
+            // These fields exist since etcd 3.6, but this server reports version 3.5.
+            storage_version: String::new(),
+            db_size_quota: 0,
+            downgrade_info: None,
+        }
+    }
+
+    /// Defragments the state. `run` must call [`State::defragment`], and can choose the thread.
+    pub async fn defragment<F>(
+        &self,
+        run: impl FnOnce(Arc<State>) -> F,
+    ) -> Result<DefragmentResponse, Status>
+    where
+        F: Future<Output = Result<Result<(), StateError>, Status>>,
+    {
+        self.sync_compaction().await?;
+        let before = self.shared().state.bytes_on_disk().unwrap_or(0);
+        self.shared().metrics.defragments.inc();
+        let done = run(self.shared().state.clone()).await;
+        self.shared().metrics.defragments.dec();
+        let status = self.handle.status();
+        status.measure(&self.shared().state);
+        done?.map_err(|error| Status::unknown(with_causes(&error)))?;
+        tracing::info!(before, after = status.state_bytes(), "the state was defragmented");
+        // As in etcd, without a header.
+        Ok(DefragmentResponse { header: None })
+    }
+
+    /// Hashes all rows. This can block the thread for a long time.
+    pub fn hash_kv(&self, request: HashKvRequest) -> Result<HashKvResponse, Status> {
+        let hashed = self.read(|store| store.hash_kv(Revision(request.revision)))?;
+        Ok(HashKvResponse {
+            header: Some(self.current_header()),
+            hash: hashed.hash,
+            compact_revision: hashed.compact_revision.0,
+            hash_revision: hashed.hash_revision.0,
+        })
+    }
+
+    /// Transfers the leadership.
+    pub async fn move_leader(
+        &self,
+        request: MoveLeaderRequest,
+    ) -> Result<MoveLeaderResponse, Status> {
+        self.handle.move_leader(MemberId(request.target_id)).await.map_err(ClientError::from)?;
+        // As in etcd, without a header.
+        Ok(MoveLeaderResponse { header: None })
+    }
+
+    /// Waits until the state on disk contains everything that is applied now.
+    pub async fn sync_state(&self) -> Result<(), ClientError> {
+        let (done, synced) = oneshot::channel();
+        let flush = self.flush.upgrade().ok_or(Refusal::Stopped)?;
+        flush.send_async(FlushItem::Sync { done }).await.map_err(|_| Refusal::Stopped)?;
+        drop(flush);
+        Ok(synced.await.map_err(|_| Refusal::Stopped)?)
+    }
+
+    /// Waits until the rows removed by compactions are also removed from disk. Only then can a
+    /// defragmentation free their space, and only then is a compaction with the option `physical`
+    /// complete.
+    pub(super) async fn sync_compaction(&self) -> Result<(), ClientError> {
+        loop {
+            // The size is measured after each flush. Create this future before the check, so that
+            // no flush is missed.
+            let measured = self.handle.status().size_measured().notified();
+            let compacting = self.handle.status().is_compacting();
+            self.sync_state().await?;
+            if !compacting {
+                return Ok(());
+            }
+            measured.await;
+        }
+    }
+}
+
+/// Formats an alarm as in etcd's status response: Go's text format of the message, including the
+/// space at its end.
+fn alarm_text(active: &AlarmMember) -> String {
+    let AlarmMember { member_id, alarm } = active;
+    match active.alarm() {
+        AlarmType::None if *alarm != 0 => format!("memberID:{member_id} alarm:{alarm} "),
+        AlarmType::None => format!("memberID:{member_id} "),
+        kind => format!("memberID:{member_id} alarm:{} ", kind.as_str_name()),
+    }
+}

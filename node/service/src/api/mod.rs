@@ -1,0 +1,17 @@
+//! The answers to etcd's gRPC calls, with one file for each service.
+//!
+//! A service checks the request, calls the [`Handle`](node_core::handle::Handle), and completes the
+//! response. It has no state of its own. Only [`error`] defines which errors clients see.
+
+mod cluster;
+pub mod error;
+mod health;
+mod kv;
+mod lease;
+mod maintenance;
+mod quota;
+mod state;
+
+pub use error::{ClientError, grpc_status};
+pub use lease::{LeaseService, until_error};
+pub use state::{ApiState, LeaseIds, Limits, ResponseStream};

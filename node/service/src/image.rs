@@ -1,0 +1,216 @@
+//! Writes the state as an etcd database file, for `etcdctl snapshot save` and `member/snap/db`.
+//!
+//! ```text
+//!   table     bucket
+//!   Rows   ─► key       revision, followed by `t` for a deletion → KeyValue
+//!   Leases ─► lease     unchanged
+//!   Members ► members, members_removed, cluster
+//!   Meta   ─► meta      index and term of the last entry, compact revision
+//!             alarm     active alarms
+//!             auth…     users and roles from a restored snapshot
+//! ```
+//!
+//! The record of applied commands ([`Table::Sessions`]) is not included: a restore creates a new
+//! cluster, in which no command of the old one is proposed again.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node_bolt::schema::{self, MetaRows, RevisionKey};
+use node_bolt::{HASH_BYTES, Image, Plan, WriteError, format::PageSize};
+use prost::Message;
+use tokio::sync::mpsc;
+
+use crate::carried::{PRESERVED_BUCKETS, preserved_key};
+use node_core::cluster::{Membership, RecordError};
+use node_core::kv::{LoadError, Loader, MemoryRows, RowKey, RowKind, Store, Table};
+use node_core::storage::{PinnedState, StateError};
+use node_core::version::ETCD_CLUSTER_VERSION;
+
+/// Length of one part of the file as sent to the client, in bytes. Same as in etcd.
+const PIECE_BYTES: usize = 32 * 1024;
+
+/// Length of the hash at the end, in bytes.
+const HASH_LEN: usize = HASH_BYTES as usize;
+
+/// Why the file cannot be written.
+#[derive(Debug, thiserror::Error)]
+pub enum ImageError {
+    /// The state cannot be read.
+    #[error(transparent)]
+    State(#[from] StateError),
+    /// A row of the state cannot be decoded.
+    #[error(transparent)]
+    Row(#[from] LoadError),
+    /// The row of a member cannot be decoded.
+    #[error(transparent)]
+    Member(#[from] RecordError),
+    /// Writing the file failed.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+/// The state at one moment, with the computed layout of its file.
+pub struct StateImage {
+    pinned: PinnedState,
+    members: Membership,
+    /// Only the rows of [`Table::Meta`] are loaded.
+    metadata: Store,
+    plan: Plan,
+}
+
+impl StateImage {
+    /// Reads all rows once to compute the layout.
+    pub fn new(pinned: PinnedState) -> Result<Self, ImageError> {
+        let mut rows = Vec::new();
+        pinned.rows(Table::Members, |key, value| {
+            rows.push((key.to_vec(), value.to_vec()));
+            Ok::<_, ImageError>(())
+        })?;
+        let rows = rows.iter().map(|(key, value)| (key.as_slice(), value.as_slice()));
+        let members = Membership::load(rows)?;
+        let mut loader = Loader::new(Arc::new(MemoryRows::default()));
+        pinned.rows(Table::Meta, |key, value| {
+            Ok::<_, ImageError>(loader.push(Table::Meta, key, value)?)
+        })?;
+        let metadata = loader.finish();
+        let fill = |image: &mut Image<'_>| fill(image, &pinned, &members, &metadata);
+        let plan = Plan::measure(PageSize::default(), fill)?;
+        Ok(Self { pinned, members, metadata, plan })
+    }
+
+    /// Length of the file without the hash at its end, in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.plan.image_bytes()
+    }
+
+    /// Reads all rows again and writes the file, without a hash.
+    pub fn write(&self, out: &mut dyn Write) -> Result<(), ImageError> {
+        let fill = |image: &mut Image<'_>| fill(image, &self.pinned, &self.members, &self.metadata);
+        self.plan.write(out, fill)
+    }
+
+    /// Reads all rows again and writes the file, followed by its SHA-256 (32 bytes).
+    pub fn write_with_hash(&self, out: &mut dyn Write) -> Result<(), ImageError> {
+        let fill = |image: &mut Image<'_>| fill(image, &self.pinned, &self.members, &self.metadata);
+        self.plan.write_with_hash(out, fill)
+    }
+
+    /// Reads all rows again and sends the file in parts of 32 KiB, followed by its SHA-256 (32
+    /// bytes). Returns without an error if the receiver is gone.
+    pub fn send(&self, to: &mpsc::Sender<Bytes>) -> Result<(), ImageError> {
+        let mut pieces = PieceSender { to, piece: Vec::with_capacity(PIECE_BYTES) };
+        match self.write_with_hash(&mut pieces) {
+            // `PieceSender` fails only if the receiver is gone.
+            Err(ImageError::Write(WriteError::Io(_))) => return Ok(()),
+            written => written?,
+        }
+        // The hash is sent separately. The receiver may be gone.
+        let hash = pieces.piece.split_off(pieces.piece.len() - HASH_LEN);
+        for piece in [pieces.piece, hash].into_iter().filter(|piece| !piece.is_empty()) {
+            if to.blocking_send(piece.into()).is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Writes all buckets to `image`. Called twice with the same data: first to compute the layout,
+/// then to write the file.
+fn fill(
+    image: &mut Image<'_>,
+    pinned: &PinnedState,
+    members: &Membership,
+    metadata: &Store,
+) -> Result<(), ImageError> {
+    image.bucket(schema::KEY)?;
+    let damaged = |key: &[u8], reason| LoadError { table: Table::Rows, key: key.to_vec(), reason };
+    pinned.rows(Table::Rows, |key, value| {
+        let row = RowKey::decode(key).ok_or_else(|| damaged(key, "its key is not a revision"))?;
+        let (kind, pair) = RowKind::split(value).ok_or_else(|| damaged(key, "it has no kind"))?;
+        let tombstone = kind == RowKind::Tombstone;
+        let key = RevisionKey { main: row.main, sub: row.sub, tombstone };
+        Ok::<_, ImageError>(image.pair(&key.to_bytes(), pair)?)
+    })?;
+    image.bucket(schema::LEASE)?;
+    pinned.rows(Table::Leases, |id, lease| Ok::<_, ImageError>(image.pair(id, lease)?))?;
+    fill_members(image, members)?;
+
+    image.bucket(schema::META)?;
+    let compacted = Some(metadata.compact_revision().0).filter(|revision| *revision > 0);
+    // The restored member compacts again, because the compaction may not be finished here.
+    let rows = MetaRows {
+        consistent_index: Some(pinned.applied().index.0),
+        term: Some(pinned.applied().term.0),
+        scheduled_compact: compacted,
+        finished_compact: None,
+    };
+    rows.rows().try_for_each(|(name, value)| image.pair(name, &value))?;
+    image.bucket(schema::ALARM)?;
+    let mut alarms: Vec<_> = metadata.alarms().map(|alarm| alarm.encode_to_vec()).collect();
+    alarms.sort_unstable();
+    alarms.iter().try_for_each(|alarm| image.pair(alarm, &[]))?;
+    // These buckets are empty unless a restored snapshot had users and roles. etcd's tools expect
+    // that all of them exist.
+    for bucket in PRESERVED_BUCKETS {
+        image.bucket(bucket)?;
+        let prefix = preserved_key(bucket, b"");
+        pinned.rows(Table::Meta, |key, value| match key.strip_prefix(&*prefix) {
+            Some(key) => Ok::<_, ImageError>(image.pair(key, value)?),
+            None => Ok(()),
+        })?;
+    }
+    Ok(())
+}
+
+/// Writes the buckets with the members, the ids of removed members, and the cluster version.
+fn fill_members(image: &mut Image<'_>, members: &Membership) -> Result<(), ImageError> {
+    let mut listed: Vec<_> = members
+        .members()
+        .map(|member| {
+            let listed = schema::Member {
+                id: member.id.0,
+                peer_urls: member.peer_urls.clone(),
+                is_learner: member.learner,
+                name: member.name.clone(),
+                client_urls: member.client_urls.clone(),
+            };
+            (schema::member_key(member.id.0), listed.value())
+        })
+        .collect();
+    listed.sort_unstable();
+    image.bucket(schema::MEMBERS)?;
+    listed.iter().try_for_each(|(key, value)| image.pair(key, value))?;
+    let mut removed: Vec<_> =
+        members.removed_ids().map(|member| schema::member_key(member.0)).collect();
+    removed.sort_unstable();
+    image.bucket(schema::MEMBERS_REMOVED)?;
+    removed.iter().try_for_each(|key| image.pair(key, schema::REMOVED))?;
+    image.bucket(schema::CLUSTER)?;
+    Ok(image.pair(schema::CLUSTER_VERSION, ETCD_CLUSTER_VERSION.as_bytes())?)
+}
+
+/// Splits the written bytes into parts and sends them.
+struct PieceSender<'a> {
+    to: &'a mpsc::Sender<Bytes>,
+    piece: Vec<u8>,
+}
+
+impl Write for PieceSender<'_> {
+    /// Keeps the last 32 bytes, because they can be the hash.
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.piece.extend_from_slice(bytes);
+        while self.piece.len() >= PIECE_BYTES + HASH_LEN {
+            let rest = self.piece.split_off(PIECE_BYTES);
+            let piece = std::mem::replace(&mut self.piece, rest);
+            self.to.blocking_send(piece.into()).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

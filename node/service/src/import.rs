@@ -1,0 +1,259 @@
+//! At the first start of a member, imports the data directory that `snapshot restore` has created.
+//!
+//! ```text
+//!   member/wal/0…0-0…0.wal ──renamed──► member/wal.etcd/…      identity and peers
+//!   member/snap/db ──rows, leases, alarms, users──► member/state.redb, next to a new log
+//!                                       member/wal.etcd, member/snap/*.snap: deleted
+//! ```
+//!
+//! The directory has etcd's format and was created by `etcdctl`, `etcdutl` or `raft-ctl`. It is
+//! imported once; after that the member has its own state, and etcd's files are not read again. If
+//! the import is interrupted, the next start repeats it. The database file stays as a copy of the
+//! keys.
+//!
+//! etcd's users and roles are preserved unchanged, see [`carried`](crate::carried).
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use etcd_api::etcdserverpb::AlarmMember;
+use etcd_api::mvccpb::KeyValue;
+use node_bolt::Pair;
+use node_bolt::schema::{self, Lease, LeaseError, RevisionKey};
+use node_files::{Files, Readers};
+use node_protocol::{Index, Term};
+use node_restore::directory;
+use node_restore::{FileError, RestoredDir, RestoredDirError};
+use prost::Message as _;
+use raft::eraftpb::ConfState;
+
+use crate::carried::{PRESERVED_BUCKETS, preserved_key};
+use node_core::cluster::{Member, Membership};
+use node_core::kv::{self, Change, RowKey, RowKind, Table};
+use node_core::recover::{self, Options, RecoverError};
+use node_core::storage::{Applied, DataDirectory, Disk, Identity, Put, State, StateError};
+
+/// Temporary name of etcd's log directory until the state is complete.
+const MOVED_WAL_DIR: &str = "wal.etcd";
+
+/// Number of rows written at a time.
+const BATCH_ROWS: usize = 1_000;
+
+/// Why a directory cannot be imported. Files may have been renamed, but none is changed.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    /// etcd's files cannot be used.
+    #[error(transparent)]
+    RestoredDir(#[from] RestoredDirError),
+    /// The new log or state cannot be created.
+    #[error(transparent)]
+    Recover(#[from] RecoverError),
+    /// There is a database but no log. So it is unknown to which member the database belongs.
+    #[error(
+        "{} is etcd's database, and there is neither a log nor a state next to it: was it restored \
+         with --wal-dir? Restore it without this flag, or copy it and restore the copy into a new \
+         directory with `raft-ctl snapshot restore --skip-hash-check`",
+        path.display()
+    )]
+    NoLog {
+        /// Database file.
+        path: PathBuf,
+    },
+    /// A row of the key space is damaged.
+    #[error("in {}: row {}_{} is damaged: {reason}", path.display(), revision.main, revision.sub)]
+    Row {
+        /// Database file.
+        path: PathBuf,
+        /// Revision of the row.
+        revision: RevisionKey,
+        /// Cause.
+        reason: String,
+    },
+    /// A lease is damaged.
+    #[error("in {}: {source}", path.display())]
+    Lease {
+        /// Database file.
+        path: PathBuf,
+        /// Cause.
+        #[source]
+        source: LeaseError,
+    },
+    /// A file cannot be read or written.
+    #[error(transparent)]
+    File(#[from] FileError),
+}
+
+impl From<StateError> for ImportError {
+    fn from(error: StateError) -> Self {
+        Self::Recover(error.into())
+    }
+}
+
+/// Creates a state from etcd's files, if they exist and there is no state yet.
+///
+/// # Errors
+///
+/// Fails if the files are damaged or belong to an etcd member that was already started.
+pub fn import_restored_snapshot(
+    disk: &Arc<dyn Disk>,
+    files: &dyn Files,
+    data_dir: &Path,
+    directory: &DataDirectory,
+    options: Options,
+) -> Result<(), ImportError> {
+    let moved_wal_dir = directory.member_dir().join(MOVED_WAL_DIR);
+    let database = directory::database(data_dir);
+    if State::exists(&**disk, directory.member_dir())? {
+        return remove_etcd_files(files, data_dir, &moved_wal_dir);
+    }
+    let was_moved = files.is_dir(&moved_wal_dir);
+    let wal_dir = if was_moved { &moved_wal_dir } else { directory.wal_dir() };
+    let Some(mut restored_dir) = RestoredDir::read(files, data_dir, wal_dir)? else {
+        if files.exists(&database) && !recover::has_log(disk, directory)? {
+            return Err(ImportError::NoLog { path: database });
+        }
+        return Ok(());
+    };
+    if !was_moved {
+        let moved = files.rename(directory.wal_dir(), &moved_wal_dir);
+        moved.map_err(FileError::of("move", directory.wal_dir()))?;
+        sync_dir(files, directory.member_dir())?;
+        files
+            .create_dir(directory.wal_dir(), Readers::ByUmask)
+            .map_err(FileError::of("create", directory.wal_dir()))?;
+        sync_dir(files, directory.member_dir())?;
+    }
+    // Deletes the log of an interrupted first start.
+    recover::check_used_and_clean_up(disk, directory, options)?;
+
+    let identity = Identity {
+        cluster_id: restored_dir.initial_log.cluster,
+        member_id: restored_dir.initial_log.member,
+    };
+    tracing::info!(member = %identity.member_id, cluster = %identity.cluster_id,
+        database = %database.display(), "importing a restored snapshot");
+    let members =
+        Membership::bootstrap(restored_dir.initial_log.members.iter().cloned().map(Member::from));
+    let mut conf_state = ConfState::default();
+    conf_state.set_voters(members.voters().iter().map(|id| id.0).collect());
+    let index = Index(restored_dir.initial_log.members.len() as u64);
+    let applied = Applied { index, term: Term(1), conf_state };
+    let mut summary = Summary::default();
+    recover::create_files_from(disk, directory, identity, &applied, options, |put| {
+        put(&members.rows())?;
+        summary = copy_rows(&mut restored_dir, &database, put)?;
+        Ok::<_, ImportError>(())
+    })?;
+    let Summary { rows, leases, revision, snapshot, compacted } = summary;
+    tracing::info!(rows, leases, revision, snapshot, compacted, "imported the restored snapshot");
+    remove_etcd_files(files, data_dir, &moved_wal_dir)
+}
+
+/// Summary of an import.
+#[derive(Clone, Copy, Debug, Default)]
+struct Summary {
+    rows: u64,
+    leases: u64,
+    revision: i64,
+    /// Newest revision in the snapshot. With `--bump-revision`, `revision` is higher.
+    snapshot: i64,
+    compacted: Option<i64>,
+}
+
+/// Reads the rows of etcd's database at `path`, and writes them to the new state with `put`.
+fn copy_rows(
+    restored_dir: &mut RestoredDir,
+    path: &Path,
+    put: Put<'_>,
+) -> Result<Summary, ImportError> {
+    let mut batch = Vec::with_capacity(BATCH_ROWS);
+    let mut summary = Summary::default();
+    restored_dir.rows(|revision, Pair { key: _, value }| {
+        summary.revision = revision.main;
+        // `snapshot restore --bump-revision` adds an empty row. It only raises the revision.
+        if value.is_empty() {
+            return Ok(());
+        }
+        summary.snapshot = revision.main;
+        summary.rows += 1;
+        batch.push(converted_row(revision, value, path)?);
+        if batch.len() == BATCH_ROWS {
+            put(&batch)?;
+            batch.clear();
+        }
+        Ok::<_, ImportError>(())
+    })?;
+    restored_dir.pairs(schema::LEASE, |Pair { key, value }| {
+        let lease = Lease::from_row(&key, &value)
+            .map_err(|source| ImportError::Lease { path: path.to_path_buf(), source })?;
+        // Drop the remaining time: the first leader gives every lease its full time to live again.
+        let lease = Lease { remaining_ttl_seconds: 0, ..lease };
+        summary.leases += 1;
+        batch.push(Change::set(Table::Leases, key, lease.value()));
+        Ok::<_, ImportError>(())
+    })?;
+    for bucket in PRESERVED_BUCKETS {
+        restored_dir.pairs(bucket, |Pair { key, value }| {
+            batch.push(Change::set(Table::Meta, preserved_key(bucket, &key), value));
+            Ok::<_, ImportError>(())
+        })?;
+    }
+    let mut alarms = Vec::new();
+    restored_dir.pairs(schema::ALARM, |Pair { key, value: _ }| {
+        alarms.extend(AlarmMember::decode(&*key));
+        Ok::<_, ImportError>(())
+    })?;
+    // A requested compaction is valid even if it was not finished.
+    summary.compacted = restored_dir.meta.scheduled_compact.max(restored_dir.meta.finished_compact);
+    batch.extend(kv::changes_after_import(
+        summary.revision,
+        summary.snapshot,
+        summary.compacted,
+        alarms,
+    ));
+    put(&batch)?;
+    Ok(summary)
+}
+
+/// Converts a row of etcd's key space to a row of the state.
+fn converted_row(
+    revision: RevisionKey,
+    value: Vec<u8>,
+    path: &Path,
+) -> Result<Change, ImportError> {
+    let damaged = |reason: String| ImportError::Row { path: path.to_path_buf(), revision, reason };
+    let mut stored = BytesMut::with_capacity(1 + value.len());
+    let kind = if revision.tombstone { RowKind::Tombstone } else { RowKind::Put };
+    stored.put_u8(kind.number());
+    stored.put_slice(&value);
+    let pair = KeyValue::decode(Bytes::from(value)).map_err(|error| damaged(error.to_string()))?;
+    if pair.key.is_empty() {
+        return Err(damaged("it has no key".to_owned()));
+    }
+    let key = RowKey { main: revision.main, sub: revision.sub };
+    Ok(Change::set(Table::Rows, Bytes::copy_from_slice(&key.encode()), stored.freeze()))
+}
+
+/// Deletes etcd's log and its snapshot files with the member list.
+fn remove_etcd_files(
+    files: &dyn Files,
+    data_dir: &Path,
+    moved_wal_dir: &Path,
+) -> Result<(), ImportError> {
+    if !files.is_dir(moved_wal_dir) {
+        return Ok(());
+    }
+    let snap_dir = directory::snap_dir(data_dir);
+    for path in files.list(&snap_dir).map_err(FileError::of("list", &snap_dir))? {
+        if path.extension().is_some_and(|extension| extension == "snap") {
+            files.remove_file(&path).map_err(FileError::of("remove", &path))?;
+        }
+    }
+    files.remove_dir_all(moved_wal_dir).map_err(FileError::of("remove", moved_wal_dir))?;
+    sync_dir(files, moved_wal_dir.parent().unwrap_or(data_dir))
+}
+
+fn sync_dir(files: &dyn Files, dir: &Path) -> Result<(), ImportError> {
+    Ok(files.sync_dir(dir).map_err(FileError::of("sync", dir))?)
+}

@@ -1,0 +1,23 @@
+//! The parts of `raft-node` around the core that need no thread and no socket.
+//!
+//! ```text
+//!   flags ─► config ─► open ─► (node-core runs the member) ─► api: answers to clients
+//!                       ├─ import: a restored snapshot         publish, compactor, copy: tasks
+//!                       └─ force_new_cluster
+//! ```
+//!
+//! `raft-node` and the simulated lab both start their members with this package, so both accept
+//! the same flags and give the same errors. It builds for WebAssembly.
+
+pub mod api;
+pub mod carried;
+pub mod compactor;
+pub mod config;
+pub mod copy;
+pub mod force_new_cluster;
+pub mod image;
+pub mod import;
+pub mod open;
+pub mod planted;
+pub mod publish;
+pub mod rejection;

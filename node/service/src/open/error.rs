@@ -1,0 +1,81 @@
+//! Errors that prevent a member from opening its data directory.
+
+use node_protocol::MemberId;
+
+use crate::force_new_cluster::ForceNewClusterError;
+use crate::import::ImportError;
+use node_core::cluster::{InitialClusterError, Member};
+use node_core::recover::RecoverError;
+
+/// Why a member cannot open or fill its data directory.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    Recover(#[from] RecoverError),
+    /// The result of `snapshot restore` cannot be imported.
+    #[error(transparent)]
+    Import(#[from] ImportError),
+    /// `--force-new-cluster` failed.
+    #[error(transparent)]
+    ForceNewCluster(#[from] ForceNewClusterError),
+    /// `--force-new-cluster` was refused, because another member is running.
+    #[error(
+        "--force-new-cluster is refused: member {} {} of this cluster answers at {url}. If it keeps \
+         running, there are two clusters with one id. Stop it and move its data directory \
+         elsewhere, or start without this flag and restore a snapshot, which creates a new cluster",
+        member.id, member.name
+    )]
+    OtherMemberRuns {
+        /// The member that answered.
+        member: Box<Member>,
+        /// Its URL.
+        url: String,
+    },
+    /// The list of initial members is invalid.
+    #[error(transparent)]
+    InitialCluster(#[from] InitialClusterError),
+    /// No member of the running cluster answered. Up to the parenthesis, the text is etcd's.
+    #[error(
+        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the \
+         given URLs ({why}); is a member of --initial-cluster running?"
+    )]
+    NoCluster {
+        /// The last error.
+        why: String,
+    },
+    /// The running cluster does not know this member.
+    #[error(
+        "unmatched member while checking PeerURLs: no member of the running cluster has the peer \
+         URLs {urls:?}; add it first with `etcdctl member add`"
+    )]
+    NotAdded {
+        /// This member's peer URLs.
+        urls: Vec<String>,
+    },
+    /// The member has run before, but its data directory is empty.
+    #[error(
+        "member {id} has already been bootstrapped: {} of this cluster knows it, and the data \
+         directory is empty. Its votes and log entries are lost with its disk, so it cannot \
+         continue as the same member: remove it with `etcdctl member remove {id}`, add it again \
+         with `etcdctl member add`, and start it with --initial-cluster-state existing",
+        peer.name
+    )]
+    AlreadyBootstrapped {
+        /// The member.
+        id: MemberId,
+        /// A peer that knows it.
+        peer: Box<Member>,
+    },
+    /// `--initial-cluster` names more or fewer members than the running cluster has.
+    #[error(
+        "member count is unequal: --initial-cluster names {named} members, the running cluster has \
+         {running}"
+    )]
+    UnequalCount {
+        /// Number of members in `--initial-cluster`.
+        named: usize,
+        /// Number of members of the running cluster.
+        running: usize,
+    },
+}
