@@ -50,8 +50,10 @@ pub struct Flight {
     pub term: u64,
     /// Number of log entries in it.
     pub entries: u32,
-    /// Departure, microseconds of the run.
+    /// Departure, or the release of a held message; microseconds of the run.
     pub start_micros: u64,
+    /// Position on the link at `start_micros`, in percent. Above 0 only after the message was held.
+    start_percent: u8,
     /// How it ends on the page.
     pub landing: Landing,
 }
@@ -213,6 +215,7 @@ impl Flights {
             term,
             entries,
             start_micros,
+            start_percent: 0,
             landing,
         });
     }
@@ -232,7 +235,7 @@ impl Flights {
     pub fn release(&mut self, number: u64, lands_micros: u64, at_micros: u64) {
         let half = self.flight_micros() / 2;
         if let Some(flight) = self.visible.iter_mut().rev().find(|flight| flight.number == number) {
-            flight.landing = Landing::At { micros: lands_micros.max(at_micros + half) };
+            flight.release(at_micros, lands_micros.max(at_micros + half));
         }
     }
 
@@ -241,7 +244,7 @@ impl Flights {
         let half = self.flight_micros() / 2;
         let held = |flight: &&mut Flight| flight.link == link && flight.landing == Landing::Held;
         for flight in self.visible.iter_mut().filter(held) {
-            flight.landing = Landing::At { micros: at_micros + half };
+            flight.release(at_micros, at_micros + half);
         }
     }
 
@@ -268,6 +271,13 @@ impl Flights {
 }
 
 impl Flight {
+    /// Lets a held message continue from the place where it waits.
+    fn release(&mut self, at_micros: u64, lands_micros: u64) {
+        self.start_percent = (self.progress(at_micros).unwrap_or(0.0) * 100.0) as u8;
+        self.start_micros = at_micros;
+        self.landing = Landing::At { micros: lands_micros };
+    }
+
     /// Returns when the message disappears from the page.
     pub fn gone_micros(&self) -> u64 {
         match self.landing {
@@ -287,10 +297,16 @@ impl Flight {
     /// Returns the message's position on the link at this time, from 0 to 1; `None` if the message
     /// is not visible.
     pub fn progress(&self, shown_micros: u64) -> Option<f32> {
-        let since = shown_micros.checked_sub(self.start_micros)? as f32;
+        let start = f32::from(self.start_percent) / 100.0;
+        let Some(since) = shown_micros.checked_sub(self.start_micros) else {
+            return (self.start_percent > 0).then_some(start);
+        };
+        let since = since as f32;
         let part = |until: u64| since / (until.saturating_sub(self.start_micros).max(1)) as f32;
         match self.landing {
-            Landing::At { micros } => (shown_micros < micros).then(|| part(micros)),
+            Landing::At { micros } => {
+                (shown_micros < micros).then(|| start + part(micros) * (1.0 - start))
+            }
             // It moves to the middle of the link and waits there.
             Landing::Held => Some(part(self.start_micros + FLIGHT_MICROS).min(1.0) * 0.5),
             Landing::Lost { why, micros, .. } => {
@@ -303,7 +319,8 @@ impl Flight {
                     LossReason::ReceiverDown => 0.86,
                     LossReason::SenderDown => 0.35,
                 };
-                (shown_micros < self.gone_micros()).then(|| part(micros).min(1.0) * end)
+                (shown_micros < self.gone_micros())
+                    .then(|| start + part(micros).min(1.0) * (end - start))
             }
         }
     }
@@ -414,6 +431,17 @@ mod tests {
         assert_eq!(progress(&flights, 1_000_500)[1], Some(0.5));
         flights.drop_invisible(300_000);
         assert_eq!(flights.visible.len(), 1);
+    }
+
+    /// The time of the wait counted as time on the way, so the message jumped to its receiver.
+    #[test]
+    fn a_released_message_continues_from_the_middle_of_its_link() {
+        let mut flights = Flights::default();
+        flights.add(&message(1, FrameKind::Append, Delivery::Held), 0);
+        flights.release(1, 9_000_000, 9_000_000);
+        let progress =
+            [8_950_000, 9_000_000, 9_065_000, 9_130_000].map(|at| flights.visible[0].progress(at));
+        assert_eq!(progress, [Some(0.5), Some(0.5), Some(0.75), None]);
     }
 
     #[test]

@@ -93,10 +93,9 @@ fn is_up(state: &LabState, no: MemberNo) -> bool {
 fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
     let open = |from, to| {
         from == to
-            || state
-                .links
-                .get(&Link { from, to })
-                .is_none_or(|link| link.condition != LinkCondition::Cut)
+            || state.links.get(&Link { from, to }).is_none_or(|link| {
+                !matches!(link.condition, LinkCondition::Cut | LinkCondition::Refused)
+            })
     };
     let connected = |leader| up.iter().filter(|&&no| open(leader, no) && open(no, leader)).count();
     up.iter().map(|&leader| connected(leader)).max().unwrap_or(0)
@@ -112,6 +111,15 @@ mod tests {
     /// Returns the quorum of a cluster in which the members in `down` do not run, and all links to
     /// the members in `unreachable` are cut.
     fn quorum_with(members: u8, down: &[u8], unreachable: &[u8]) -> Quorum {
+        quorum_with_links(members, down, unreachable, LinkCondition::Cut)
+    }
+
+    fn quorum_with_links(
+        members: u8,
+        down: &[u8],
+        unreachable: &[u8],
+        condition: LinkCondition,
+    ) -> Quorum {
         let mut state = LabState::default();
         let plans = (1..=members)
             .map(|n| MemberPlan {
@@ -136,7 +144,7 @@ mod tests {
         for &n in unreachable {
             for m in (1..=members).filter(|&m| m != n) {
                 let link = Link { from: MemberNo(m), to: MemberNo(n) };
-                events.push(Event::LinkChanged { link, condition: LinkCondition::Cut });
+                events.push(Event::LinkChanged { link, condition });
             }
         }
         for (seq, event) in (1..).zip(events) {
@@ -205,6 +213,13 @@ mod tests {
         ] {
             assert_eq!(quorum.words, words);
         }
+    }
+
+    /// The meter counted a voter as connected although its links refused all connections.
+    #[test]
+    fn a_voter_with_refused_links_is_apart() {
+        let quorum = quorum_with_links(3, &[], &[1], LinkCondition::Refused);
+        assert_eq!(quorum.cells, [Cell::Together, Cell::Together, Cell::Apart]);
     }
 
     #[test]
