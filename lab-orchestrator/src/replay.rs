@@ -1,7 +1,8 @@
 //! Replays a recording: appends its events to a journal at the times at which they happened.
 //!
 //! A reader of that journal gets the same events as a reader of the running lab. The journal ends
-//! with the recording, and the page then still shows the last state.
+//! with the recording. It serves the programs that read `/api/state`, `/api/events` or the
+//! websocket. The page gets the whole recording instead, and plays it itself.
 
 use lab_protocol::Numbered;
 use tokio::task::JoinSet;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use lab_protocol::recording::JOURNAL_FILE;
 use lab_protocol::{Command, CommandSource, Event, Process, WorkloadSpec};
 use lab_scenario::Scenario;
 use lab_state::LabState;
@@ -68,6 +69,8 @@ pub struct StartActivities {
     pub drill: Option<Box<LoadedScenario>>,
     /// A lesson that a person takes.
     pub lesson: Option<Box<LoadedScenario>>,
+    /// Folder for the recording. Without it, only a lab with its own directory is recorded.
+    pub runs: Option<PathBuf>,
 }
 
 /// Number of backups that `--backups` keeps: the default of `raft-ctl backup`.
@@ -153,14 +156,14 @@ async fn serve_until_signal(
     let address = listening.address();
     let token = Token::new();
     let secret = directory.write_secret("token", token.reveal()).context("write the token")?;
-    let recorder = if directory.is_temporary() {
-        None
-    } else {
+    let own_runs = (!directory.is_temporary()).then(|| directory.root().join("runs"));
+    let recorder = activities.runs.clone().or(own_runs).map(|runs| {
         let run = handle.journal().with_state(|state| state.run.clone());
-        let dir = directory.root().join("runs").join(run);
-        Some(Recorder::start(handle.journal(), &dir, RECORDING_BYTES).context("record the run")?)
-    };
-    let served = ServedRun { journal: handle.journal().clone(), lab: Some(handle.clone()) };
+        Recorder::start(handle.journal(), &runs.join(run), RECORDING_BYTES)
+    });
+    let recorder = recorder.transpose().context("record the run")?;
+    let served =
+        ServedRun { journal: handle.journal().clone(), lab: Some(handle.clone()), recording: None };
     let mut serving = JoinSet::new();
     serving.spawn(listening.serve(served, token.clone(), interrupted.clone()));
 
@@ -313,7 +316,9 @@ pub async fn replay(run: PathBuf, page: PageOptions) -> Result<()> {
     let address = listening.address();
     let token = Token::new();
     let replay = Replay::start(recording.events);
-    let served = ServedRun { journal: replay.journal().clone(), lab: None };
+    let file = std::fs::read(run.join(JOURNAL_FILE)).context("read the recording")?;
+    let served =
+        ServedRun { journal: replay.journal().clone(), lab: None, recording: Some(file.into()) };
     say(&format!("\n  the recording   {}\n  end             Ctrl-C\n", url(address, &token)));
     listening.serve(served, token, interrupted).await;
     Ok(())

@@ -51,7 +51,7 @@ impl Web {
         let address = listening.address();
         let token = Token::new();
         let ended = CancellationToken::new();
-        let served = ServedRun { journal: journal.clone(), lab: None };
+        let served = ServedRun { journal: journal.clone(), lab: None, recording: None };
         let mut serving = JoinSet::new();
         serving.spawn(listening.serve(served, token.clone(), ended.clone()));
         Self { address, token, journal, writer, ended, serving }
@@ -212,6 +212,8 @@ async fn the_api_requires_a_token_an_allowed_origin_and_a_content_type() {
         ("GET /api/session", vec![&cookie], "", 204),
         ("GET /api/members/m1/output", vec![&bearer], "", 404),
         ("GET /api/members/..%2f..%2fetc/output", vec![&bearer], "", 404),
+        ("GET /api/recording", vec![none], "", 401),
+        ("GET /api/recording", vec![&bearer], "", 404),
         ("GET /api/nothing", vec![&bearer], "", 404),
         ("GET /api/nothing", vec![none], "", 401),
         // Requests that change something. There is no lab, so accepted requests end with 409.

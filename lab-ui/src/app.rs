@@ -1,6 +1,8 @@
 //! The root component. It owns the store (the lab's data) and the state of the view, and passes a
 //! summary of the data to the panels.
 
+mod keys;
+mod runs;
 mod time;
 
 use std::cell::RefCell;
@@ -8,13 +10,14 @@ use std::rc::Rc;
 
 use lab_protocol::{Command, Link, LinkCondition, MemberNo};
 use lab_state::{
-    ClientFrame,
+    ClientFrame, OpenedRun,
     terminal::{LineResult, TerminalLine},
 };
 use wasm_bindgen::{JsCast as _, closure::Closure};
-use web_sys::{Element, KeyboardEvent, Window};
+use web_sys::{KeyboardEvent, Window};
 use yew::prelude::*;
 
+use self::runs::{AfterAddress, RunSource};
 use crate::{
     feed::{Feed, page_millis},
     model::{Connection, Store, Summary, headline::headline},
@@ -29,6 +32,7 @@ use crate::{
         keys::Keys,
         lesson::Lesson,
         marks::highlighted,
+        recording,
         right::Right,
         share,
         stage::Stage,
@@ -36,6 +40,7 @@ use crate::{
         step::Step,
         tape_bar::TapeBar,
         top::Top,
+        twins,
     },
 };
 
@@ -79,6 +84,11 @@ pub struct App {
     keys: bool,
     /// The panel that shares the run is open.
     sharing: bool,
+    /// The file or recording that is shown.
+    source: Option<RunSource>,
+    /// The file or recording that is being read.
+    opening: Option<RunSource>,
+    after_address: Option<AfterAddress>,
     tape_times: TapeTimes,
     /// When the description of the newest log entry changed last, in the page's time.
     newest_changed_millis: f64,
@@ -103,6 +113,8 @@ struct TapeTimes {
     now_micros: u64,
     /// The oldest moment that can be shown.
     oldest_micros: u64,
+    /// The last moment of a recording.
+    end_micros: Option<u64>,
     /// Whether the user can go to an earlier event, and whether to a later one.
     landmarks: (bool, bool),
 }
@@ -120,6 +132,10 @@ pub enum Msg {
     Visible(bool),
     /// The system's preference for dark mode or reduced motion has changed.
     Preferences,
+    /// A run must be opened.
+    Open(RunSource),
+    /// A run was read, or it cannot be read for this reason.
+    Opened(RunSource, Result<Box<OpenedRun>, String>),
 }
 
 /// Media query for dark mode.
@@ -170,6 +186,9 @@ impl Component for App {
             show_drill_end: false,
             keys: false,
             sharing: false,
+            source: None,
+            opening: None,
+            after_address: None,
             tape_times: TapeTimes::default(),
             newest_changed_millis: 0.0,
             last_announced: 0,
@@ -177,7 +196,7 @@ impl Component for App {
         }
     }
 
-    fn update(&mut self, _ctx: &Context<Self>, msg: Msg) -> bool {
+    fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         match msg {
             Msg::Tick => self.tick(),
             Msg::Act(action) => self.act(action),
@@ -187,6 +206,14 @@ impl Component for App {
                     feed.resync();
                 }
                 false
+            }
+            Msg::Open(source) => {
+                self.open(ctx, source);
+                self.tick()
+            }
+            Msg::Opened(source, result) => {
+                self.show_run(source, result);
+                self.tick()
             }
             Msg::Preferences => {
                 self.follow_preferences();
@@ -219,11 +246,14 @@ impl Component for App {
         // A lesson or drill has its own card that says what to do next. Without a lesson or drill,
         // the `Now` card says it, and stays visible while the rest of the column scrolls.
         let guided = summary.lesson.is_some() || summary.drill.is_some();
+        let store = self.store.borrow();
+        let run =
+            store.playback.as_ref().map_or(&summary.run, |playback| &playback.head.name).clone();
         let (title, text) = headline(summary);
         let now = html! { <Now {title} {text} /> };
         html! {
             <div {class}>
-                <Top run={summary.run.clone()} engine={summary.engine} drill={summary.drill.clone()} cluster={summary.cluster} theme={canvas_view.theme}
+                <Top {run} engine={summary.engine} drill={summary.drill.clone()} cluster={summary.cluster} theme={canvas_view.theme}
                     connection={summary.connection} may_command={summary.may_command}
                     past={summary.moment_micros.is_some()} keys={self.keys}
                     drawer={self.drawer} terminal={self.terminal} on_action={act.clone()} />
@@ -242,6 +272,9 @@ impl Component for App {
                         if guided && !summary.is_fogged() {
                             {now}
                         }
+                        if self.can_close_file() {
+                            {recording::render(self.fragment_to_go_on().is_some(), &act)}
+                        }
                         {branches::render(&summary.branches, summary.is_fogged(), &act)}
                         <BreakPanel members={summary.members.clone()} {selected} {disabled_reason} {leader}
                             has_faults={summary.has_faults} editing={self.editing_partition} group={self.group}
@@ -255,6 +288,9 @@ impl Component for App {
                                     on_action={act.clone()} />
                             }
                         }
+                        if summary.may_command && summary.pace.is_some() && !guided {
+                            {twins::render_choices(summary.twins.is_some(), &act)}
+                        }
                         <Clients {members} workload={summary.workload.clone()}
                             results={summary.results.clone()} {disabled_reason} on_action={act.clone()} />
                     </div>
@@ -266,13 +302,13 @@ impl Component for App {
                     <Keys on_action={act.clone()} />
                 }
                 if self.sharing {
-                    {share::render(summary.address.as_ref(), &act)}
+                    {share::render(summary, &act)}
                 }
                 <TapeBar label={summary.tape_label.clone()} moment_micros={summary.moment_micros}
                     now_micros={self.tape_times.now_micros} oldest_micros={self.tape_times.oldest_micros}
                     landmarks={self.tape_times.landmarks} pace={summary.pace} branching={summary.branching}
-                    newest_step={summary.newest_step.clone()}
-                    connection={summary.connection} may_command={summary.may_command}
+                    newest_step={summary.newest_step.clone()} end_micros={self.tape_times.end_micros}
+                    connection={summary.connection}
                     span_seconds={canvas_view.tape_span_micros / 1_000_000}
                     pointer_callbacks={self.pointer_callbacks.clone()} on_action={act} />
                 <p class="seen-by-readers" aria-live="polite" id="speech">{self.announcement.clone()}</p>
@@ -310,7 +346,7 @@ impl App {
         let search = window.location().search().unwrap_or_default();
         self.embed = search.contains("embed=1");
         self.follow_preferences();
-        self.feed = Some(Feed::start(Rc::clone(&self.store)));
+        self.open_first_run(ctx, window.location().hash().unwrap_or_default());
         let link = ctx.link().clone();
         let tick = Closure::new(move |_: web_sys::Event| link.send_message(Msg::Tick));
         window
@@ -383,6 +419,8 @@ impl App {
 
     /// Updates the summary; returns whether the page must be rendered again.
     fn tick(&mut self) -> bool {
+        self.use_address();
+        self.follow_playback();
         let store = self.store.borrow();
         let page_millis = page_millis();
         let now = store.clock.now(page_millis);
@@ -412,7 +450,9 @@ impl App {
         }
         // Change the text at most twice a second, so that it can be read.
         if canvas_view.newest != self.summary.newest_entry
-            && (page_millis >= self.newest_changed_millis + 500.0 || store.moment.is_some())
+            && (page_millis >= self.newest_changed_millis + 500.0
+                || !store.moves()
+                || store.past_micros().is_some())
         {
             canvas_view.newest.clone_from(&self.summary.newest_entry);
             self.newest_changed_millis = page_millis;
@@ -557,9 +597,19 @@ impl App {
             }
             Action::ShowShare(open) => self.show_share(open),
             Action::CloseNotice => {
-                let mut store = self.store.borrow_mut();
-                store.notice.clear();
-                store.version += 1;
+                self.store.borrow_mut().set_notice(String::new());
+                false
+            }
+            Action::SaveFile => {
+                self.request_address(AfterAddress::Save);
+                false
+            }
+            Action::SetTwin(twin) => {
+                self.request_address(AfterAddress::SetTwin(twin));
+                false
+            }
+            Action::CloseFile => {
+                runs::start_again("");
                 false
             }
             Action::ShowKeys(open) => {
@@ -623,88 +673,6 @@ impl App {
         if let Ok(Some(storage)) = window.local_storage() {
             storage.set_item(THEME_KEY, name).ok(); // If this fails, the choice is not saved.
         }
-    }
-
-    fn handle_key(&mut self, event: &KeyboardEvent) -> bool {
-        if event.ctrl_key() || event.meta_key() || event.alt_key() || event.repeat() {
-            return false;
-        }
-        let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
-        let tag = target.as_ref().map(Element::tag_name).unwrap_or_default();
-        // The slider of the time keeps the focus after a drag, and it needs no letters.
-        let fields = "input:not(.scrub, [readonly]), select, textarea";
-        if target.as_ref().is_some_and(|target| target.matches(fields).unwrap_or(false)) {
-            return false;
-        }
-        let key = event.key();
-        match key.as_str() {
-            "ArrowLeft" | "ArrowUp" => self.select_neighbour(target.as_ref(), event, false),
-            "ArrowRight" | "ArrowDown" => self.select_neighbour(target.as_ref(), event, true),
-            // The space bar presses a button that has the focus.
-            " " if tag == "BUTTON" || tag == "SUMMARY" => false,
-            "/" => {
-                event.prevent_default();
-                self.act(Action::ShowTerminal(true))
-            }
-            "Escape" if self.sharing => self.act(Action::ShowShare(false)),
-            "Escape" if self.keys => self.act(Action::ShowKeys(false)),
-            "Escape" if self.terminal => self.act(Action::ShowTerminal(false)),
-            "Escape" if self.editing_partition => self.act(Action::EditPartition(false)),
-            _ => {
-                if let Some(action) = self.time_action(&key) {
-                    event.prevent_default();
-                    return self.act(action);
-                }
-                let upper = key.to_ascii_uppercase();
-                let action = MemberAction::all().find(|action| action.key() == upper);
-                action.is_some_and(|action| self.perform_member_action(action))
-            }
-        }
-    }
-
-    fn perform_member_action(&mut self, action: MemberAction) -> bool {
-        let group_changed = self.group != action.group();
-        self.group = action.group();
-        if action.needs_confirmation() {
-            // The key only moves the focus to the button, and the button asks for the confirmation.
-            // The focus moves after the next rendering, because the button perhaps does not exist
-            // yet.
-            self.next_focus = Some(button_selector(action));
-            return true;
-        }
-        let selected = self.canvas_view.borrow().selected;
-        let member = selected.and_then(|no| self.summary.member(no));
-        match action.command(member) {
-            Ok(Some(command)) => self.act(Action::SendCommand(command)) || group_changed,
-            // *Partition* has no command of its own: it opens or closes the editor.
-            Ok(None) => self.act(Action::EditPartition(!self.editing_partition)),
-            // The reason is shown under the buttons.
-            Err(_) => group_changed,
-        }
-    }
-
-    /// Selects the next or previous member, for the arrow keys.
-    fn select_neighbour(
-        &mut self,
-        target: Option<&Element>,
-        event: &KeyboardEvent,
-        forward: bool,
-    ) -> bool {
-        let on_member = target.is_some_and(|target| target.has_attribute("data-member"));
-        if !on_member {
-            return false;
-        }
-        event.prevent_default();
-        let members = &self.summary.members;
-        let selected = self.canvas_view.borrow().selected;
-        let index = members.iter().position(|member| Some(member.no) == selected).unwrap_or(0);
-        let count = members.len().max(1);
-        let next = if forward { index + 1 } else { index + count - 1 } % count;
-        let Some(no) = members.get(next).map(|member| member.no) else { return false };
-        let on_ring = target.is_some_and(|target| target.class_list().contains("ring-member"));
-        let container = if on_ring { "#ring-box" } else { ".chips" };
-        focus(&format!("{container} [data-member='{no}']"));
-        self.act(Action::Select(no))
     }
 }
 

@@ -21,7 +21,7 @@ use web_sys::{
     BinaryType, MessageEvent, RequestInit, WebSocket, Worker, WorkerOptions, WorkerType,
 };
 
-use crate::model::{Connection, Store, store::Reaction};
+use crate::model::{Connection, Store, fragment, store::Reaction};
 
 /// Pause before the first retry.
 const FIRST_PAUSE_MILLIS: i32 = 250;
@@ -47,6 +47,10 @@ struct Inner {
     pause_millis: i32,
     /// Number of the newest command. The lab repeats it in its answer.
     ticket: u64,
+    /// Called if the server shows a recording.
+    on_replay: Rc<dyn Fn()>,
+    /// The page no longer shows this lab.
+    stopped: bool,
 }
 
 /// A Web Worker with a simulated lab, and its callbacks, which must live as long as the worker.
@@ -75,11 +79,13 @@ pub fn page_millis() -> f64 {
 }
 
 impl Feed {
-    /// Exchanges the token, if the address has one, then connects.
-    pub fn start(store: Rc<RefCell<Store>>) -> Self {
+    /// Exchanges the token, if the address has one, then connects. If the server shows a
+    /// recording, the feed stops and calls `on_replay`.
+    pub fn start(store: Rc<RefCell<Store>>, on_replay: Rc<dyn Fn()>) -> Self {
         let (socket, simulated) = (None, None);
         let pause_millis = FIRST_PAUSE_MILLIS;
-        let inner = Inner { store, socket, simulated, pause_millis, ticket: 0 };
+        let inner =
+            Inner { store, socket, simulated, pause_millis, ticket: 0, on_replay, stopped: false };
         let feed = Self { inner: Rc::new(RefCell::new(inner)) };
         if has_no_server() {
             feed.start_worker();
@@ -114,6 +120,20 @@ impl Feed {
         self.send(&ClientFrame::Resync);
     }
 
+    /// Closes the connection for ever, or ends the simulated lab.
+    pub fn stop(&self) {
+        let mut inner = self.inner.borrow_mut();
+        inner.stopped = true;
+        if let Some(SimulatedLab { worker, .. }) = &inner.simulated {
+            worker.set_onmessage(None);
+            worker.terminate();
+        }
+        if let Some(open) = &inner.socket {
+            open.socket.close().ok(); // Fails only for an invalid code.
+        }
+        inner.detach();
+    }
+
     /// Starts the simulated lab.
     fn start_worker(&self) {
         let options = WorkerOptions::new();
@@ -138,6 +158,9 @@ impl Feed {
     }
 
     fn open(&self) {
+        if self.inner.borrow().stopped {
+            return;
+        }
         let Some(window) = web_sys::window() else { return };
         let location = window.location();
         let scheme = match location.protocol().as_deref() {
@@ -178,6 +201,12 @@ impl Feed {
             }
             Reaction::Resync => inner.send(&ClientFrame::Resync),
             Reaction::Reload => reload_once(),
+            Reaction::OpenRecording => {
+                let on_replay = Rc::clone(&inner.on_replay);
+                drop(inner);
+                self.stop();
+                on_replay();
+            }
         }
     }
 
@@ -200,7 +229,7 @@ impl Feed {
         // The browser does not report why a socket was refused, so send a plain request.
         let feed = self.clone();
         spawn_local(async move {
-            if is_without_session().await {
+            if is_without_session().await && !feed.inner.borrow().stopped {
                 let inner = feed.inner.borrow();
                 let mut store = inner.store.borrow_mut();
                 store.connection = Connection::NoSession;
@@ -257,7 +286,7 @@ impl Inner {
 }
 
 /// Returns whether the page was built for a web server without a lab.
-fn has_no_server() -> bool {
+pub fn has_no_server() -> bool {
     let root = web_sys::window().and_then(|window| window.document()?.document_element());
     root.is_some_and(|root| root.has_attribute("data-simulated"))
 }
@@ -267,17 +296,11 @@ fn take_token() -> Option<String> {
     let window = web_sys::window()?;
     let location = window.location();
     let hash = location.hash().ok()?;
-    let token = token_of(&hash)?.to_owned();
+    let token = fragment::value(&hash, "token")?.to_owned();
     let clean = format!("{}{}", location.pathname().ok()?, location.search().ok()?);
     let history = window.history().ok()?;
     history.replace_state_with_url(&JsValue::NULL, "", Some(&clean)).ok()?;
     Some(token)
-}
-
-/// Returns the token in the fragment of an address, such as `#token=…`.
-fn token_of(hash: &str) -> Option<&str> {
-    let parts = hash.strip_prefix('#')?.split('&');
-    parts.filter_map(|part| part.strip_prefix("token=")).find(|token| !token.is_empty())
 }
 
 async fn post_session(token: &str) -> Result<(), JsValue> {
@@ -335,19 +358,6 @@ fn reload_once() {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_token_is_found_in_the_fragment() {
-        for (hash, token) in [
-            ("#token=abc", Some("abc")),
-            ("#view=1&token=abc", Some("abc")),
-            ("#token=", None),
-            ("", None),
-            ("#nothing", None),
-        ] {
-            assert_eq!(token_of(hash), token, "{hash}");
-        }
-    }
 
     #[test]
     fn quotes_and_backslashes_in_a_token_are_escaped() {

@@ -6,7 +6,8 @@
 //!
 //! [`model`] holds the lab's state and time. [`scene`] turns them into a list of shapes and texts,
 //! and finds the member or link under the pointer. Both are pure and tested on the host. Only
-//! [`paint`] uses a canvas. [`view`] has the text and the controls (Yew), [`feed`] the websocket.
+//! [`paint`] uses a canvas. [`view`] has the text and the controls (Yew), [`feed`] the websocket,
+//! and [`files`] opens and saves runs.
 //!
 //! Three canvases are painted from the model in each animation frame. Yew renders a summary of the
 //! model, at most ten times a second and only when it has changed.
@@ -15,6 +16,7 @@
 
 pub mod app;
 pub mod feed;
+pub mod files;
 pub mod model;
 pub mod paint;
 pub mod scene;

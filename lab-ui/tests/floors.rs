@@ -9,7 +9,15 @@ fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
         "lab_ui",
-        &[("app", 4), ("view", 3), ("paint", 2), ("feed", 1), ("scene", 1), ("model", 0)],
+        &[
+            ("app", 4),
+            ("view", 3),
+            ("paint", 2),
+            ("feed", 1),
+            ("files", 1),
+            ("scene", 1),
+            ("model", 0),
+        ],
     );
 }
 

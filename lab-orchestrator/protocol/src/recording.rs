@@ -99,9 +99,79 @@ pub enum RecordingError {
 
 /// Returns the bytes of one event, as they follow [`MAGIC`] and the earlier events.
 pub fn encode(event: &Numbered) -> Vec<u8> {
-    let body = postcard::to_stdvec(event).expect("every event has an encoding");
-    let length = u32::try_from(body.len()).expect("events are small");
-    [&length.to_le_bytes()[..], &body].concat()
+    with_length(&postcard::to_stdvec(event).expect("every event has an encoding"))
+}
+
+/// Returns the length of `body` (u32, little endian), followed by `body`.
+pub fn with_length(body: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(body.len()).expect("records are small");
+    [&length.to_le_bytes()[..], body].concat()
+}
+
+/// Takes one result of [`with_length`] from `rest`, which begins at byte `at` of its file. Returns
+/// the body, or `None` if it is incomplete.
+///
+/// # Errors
+/// The length is greater than `max_bytes`.
+pub fn take_with_length<'a>(
+    rest: &mut &'a [u8],
+    max_bytes: usize,
+    at: usize,
+) -> Result<Option<&'a [u8]>, RecordingError> {
+    let Some((length, after)) = rest.split_first_chunk::<4>() else { return Ok(None) };
+    let length = u32::from_le_bytes(*length) as usize;
+    if length > max_bytes {
+        return Err(RecordingError::Damaged { at, what: "an impossible length" });
+    }
+    let Some((body, after)) = after.split_at_checked(length) else { return Ok(None) };
+    *rest = after;
+    Ok(Some(body))
+}
+
+/// Reads the events of a journal one by one.
+#[derive(Debug)]
+pub struct JournalReader {
+    first_format: Option<FirstFormat>,
+    /// Sequence number of the last event.
+    seq: u64,
+}
+
+impl JournalReader {
+    /// Creates the reader of a journal that begins with these bytes.
+    ///
+    /// # Errors
+    /// The format is unknown.
+    pub fn new(magic: &[u8; 8]) -> Result<Self, RecordingError> {
+        match magic {
+            MAGIC => Ok(Self { first_format: None, seq: 0 }),
+            FIRST_MAGIC => Ok(Self { first_format: Some(FirstFormat::default()), seq: 0 }),
+            _ => Err(RecordingError::OtherVersion),
+        }
+    }
+
+    /// Takes the next event from `rest`, which begins at byte `at` of the journal. Returns `None`
+    /// if the event is incomplete.
+    ///
+    /// # Errors
+    /// An event is damaged or missing.
+    pub fn take_event(
+        &mut self,
+        rest: &mut &[u8],
+        at: usize,
+    ) -> Result<Option<Numbered>, RecordingError> {
+        let damaged = |what| RecordingError::Damaged { at, what };
+        let Some(body) = take_with_length(rest, MAX_EVENT_BYTES, at)? else { return Ok(None) };
+        let event = match &mut self.first_format {
+            Some(first_format) => first_format.read(body),
+            None => postcard::from_bytes(body),
+        };
+        let event: Numbered = event.map_err(|_| damaged("not an event of this version"))?;
+        if event.seq != self.seq + 1 {
+            return Err(damaged("an event is missing before it"));
+        }
+        self.seq = event.seq;
+        Ok(Some(event))
+    }
 }
 
 impl Recording {
@@ -112,34 +182,15 @@ impl Recording {
     /// # Errors
     /// The format is unknown, or an event is damaged or missing.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordingError> {
-        let first_format = bytes.strip_prefix(FIRST_MAGIC);
-        let rest = bytes.strip_prefix(MAGIC).or(first_format);
-        let mut rest = rest.ok_or(RecordingError::OtherVersion)?;
-        let mut first_format = first_format.map(|_| FirstFormat::default());
-        let mut events: Vec<Numbered> = Vec::new();
+        let (magic, mut rest) = bytes.split_first_chunk().ok_or(RecordingError::OtherVersion)?;
+        let mut reader = JournalReader::new(magic)?;
+        let mut events = Vec::new();
         loop {
             let at = bytes.len() - rest.len();
-            let damaged = |what| RecordingError::Damaged { at, what };
-            let Some((length, after)) = rest.split_first_chunk::<4>() else {
-                return Ok(Self { events, torn: !rest.is_empty() });
-            };
-            let length = u32::from_le_bytes(*length) as usize;
-            if length > MAX_EVENT_BYTES {
-                return Err(damaged("an impossible length"));
+            match reader.take_event(&mut rest, at)? {
+                Some(event) => events.push(event),
+                None => return Ok(Self { events, torn: !rest.is_empty() }),
             }
-            let Some((event, after)) = after.split_at_checked(length) else {
-                return Ok(Self { events, torn: true });
-            };
-            let event = match &mut first_format {
-                Some(first_format) => first_format.read(event),
-                None => postcard::from_bytes(event),
-            };
-            let event: Numbered = event.map_err(|_| damaged("not an event of this version"))?;
-            if event.seq != events.last().map_or(1, |last| last.seq + 1) {
-                return Err(damaged("an event is missing before it"));
-            }
-            events.push(event);
-            rest = after;
         }
     }
 }

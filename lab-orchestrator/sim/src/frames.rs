@@ -9,16 +9,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-use lab_protocol::{
-    Command, CommandId, Delivery, Event, MemberNo, Numbered,
-    node_protocol::{Index, Role, Term},
-};
-use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, LabState, Pace, ServerFrame};
+use lab_protocol::{Command, CommandId, Delivery, Event, Numbered};
+use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, Pace, ServerFrame, StepStart};
 use serde::{Deserialize, Serialize};
 
 use crate::branches::Branches;
 use crate::launch::{Launch, TimedCommand};
 use crate::scripted::ScriptedLab;
+use crate::twins::{self, TwinLab};
 
 /// Maximum number of messages between members in one batch of events. The others are only counted.
 const MAX_MESSAGES: usize = 400;
@@ -52,6 +50,7 @@ pub struct FramedLab {
     launch: Launch,
     controls: Controls,
     lab: ScriptedLab,
+    twin: Option<TwinLab>,
     /// The page's number of each command in progress.
     tickets: BTreeMap<CommandId, u64>,
     /// Encoded frames for the page.
@@ -87,6 +86,7 @@ impl FramedLab {
     pub fn start(launch: Launch) -> Result<Self, String> {
         let mut framed = Self {
             lab: ScriptedLab::start(&launch)?,
+            twin: None,
             controls: Controls {
                 branches: Branches::new(launch.commands.clone()),
                 pace: Pace::default(),
@@ -106,6 +106,7 @@ impl FramedLab {
             may_command: true,
             now_micros: framed.lab.now_micros(),
         });
+        framed.start_twin();
         framed.send_branches();
         framed.send_pace();
         framed.send_state();
@@ -266,10 +267,12 @@ impl FramedLab {
     fn continue_seek(&mut self, target_micros: u64) {
         if self.micros_to_seek(&self.position()).is_none() {
             self.lab = ScriptedLab::start(&self.launch).expect("the same lab has started before");
+            self.start_twin();
         }
         let end = target_micros.min(self.lab.now_micros() + SEEK_MICROS);
         self.lab.run_until(end, self.controls.branches.script());
         self.lab.take_events();
+        self.follow_with_twin();
         if end == target_micros {
             self.controls.seek_micros = None;
             self.tickets.clear();
@@ -277,6 +280,20 @@ impl FramedLab {
             self.send_pace();
             self.send_state();
         }
+    }
+
+    fn start_twin(&mut self) {
+        match TwinLab::start(&self.launch) {
+            Ok(twin) => self.twin = twin,
+            Err(why) => {
+                self.send(&ServerFrame::Notice { text: format!("There is no twin: {why}.") })
+            }
+        }
+    }
+
+    /// Runs the twin to the lab's time, and returns its new events.
+    fn follow_with_twin(&mut self) -> Vec<Numbered> {
+        self.twin.as_mut().map_or_else(Vec::new, |twin| twin.follow(&self.lab))
     }
 
     fn submit(&mut self, ticket: u64, command: Command) {
@@ -312,7 +329,7 @@ impl FramedLab {
     fn step(&mut self) {
         self.cancel_approach();
         self.send_events();
-        let before = Picture::of(self.lab.state());
+        let start = StepStart::of(self.lab.state());
         let limit = self.lab.now_micros() + LONGEST_STEP_MICROS;
         loop {
             let script = self.controls.branches.script();
@@ -320,12 +337,7 @@ impl FramedLab {
             let next = self.lab.next_at_micros().into_iter().chain(planned).fold(limit, u64::min);
             self.lab.run_until(next, script);
             self.events.extend(self.lab.take_events());
-            let is_message = |event: &Numbered| {
-                matches!(event.event, Event::Message(_) | Event::MessageLost { .. })
-            };
-            let changed =
-                self.events.iter().any(is_message) || Picture::of(self.lab.state()) != before;
-            if changed || next == limit {
+            if start.ends_with(&self.events, self.lab.state()) || next == limit {
                 break;
             }
         }
@@ -363,6 +375,9 @@ impl FramedLab {
             trace: Some(self.lab.trace_at(at_micros)),
             ..self.launch.clone()
         };
+        let seconds = 0..=self.lab.now_micros() / 1_000_000;
+        let by_second = seconds.map(|second| self.lab.trace_at(second * 1_000_000)).collect();
+        self.send(&ServerFrame::Traces { by_second });
         self.send(&ServerFrame::Address { at_micros, fragment: launch.to_string() });
     }
 
@@ -370,6 +385,9 @@ impl FramedLab {
         self.send_events();
         let state = Box::new(self.lab.state().clone());
         self.send(&ServerFrame::State { state });
+        if let Some(frame) = self.twin.as_ref().map(TwinLab::state_frame) {
+            self.send(&frame);
+        }
     }
 
     /// Sends the new events, and the answers to commands that have ended.
@@ -393,27 +411,9 @@ impl FramedLab {
             self.send(&ServerFrame::Events { now_micros, events, unsent_messages });
         }
         answers.iter().for_each(|answer| self.send(answer));
-    }
-}
-
-/// Role, term, last entry and committed entry of a member.
-type MemberPicture = (Role, Term, Index, Index);
-
-/// The parts of the state that the page draws, except messages. Every other visible change has a
-/// line in the story.
-#[derive(PartialEq, Eq)]
-struct Picture {
-    members: Vec<(MemberNo, Option<MemberPicture>)>,
-    story_revision: u64,
-}
-
-impl Picture {
-    fn of(state: &LabState) -> Self {
-        let members = state.members.iter().map(|(&no, member)| {
-            let status = member.status.as_ref();
-            (no, status.map(|status| (status.role, status.term, status.last, status.commit)))
-        });
-        Self { members: members.collect(), story_revision: state.story.revision() }
+        let mut events = self.follow_with_twin();
+        leave_out_messages(&mut events);
+        twins::event_frames(events).for_each(|frame| self.send(&frame));
     }
 }
 

@@ -139,6 +139,13 @@ impl LabSettings {
         Ok(())
     }
 
+    /// Returns the name of a setting and its value, for people.
+    pub(crate) fn describe(&self, name: &str) -> String {
+        let found = SETTINGS.iter().zip(self.values()).find(|(known, _)| **known == name);
+        let unit = if name == "election-timeout" { " ms" } else { "" };
+        found.map_or_else(String::new, |(_, value)| format!("{name}: {value}{unit}"))
+    }
+
     /// Returns the values of [`SETTINGS`], as an address has them.
     fn values(&self) -> [String; SETTINGS.len()] {
         let word = |is_on| if is_on { "on" } else { "off" }.to_owned();

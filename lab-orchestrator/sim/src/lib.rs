@@ -37,6 +37,7 @@ mod scripted;
 mod service;
 mod shrink;
 mod tally;
+mod twins;
 mod world;
 
 pub use frames::FramedLab;

@@ -8,6 +8,7 @@ fn no_import_goes_upward() {
         "lab_sim",
         &[
             ("frames", 7),
+            ("twins", 7),
             ("branches", 6),
             ("scripted", 6),
             ("saved", 5),

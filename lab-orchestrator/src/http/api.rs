@@ -124,6 +124,14 @@ pub(super) async fn events(
     }
 }
 
+/// `GET /api/recording`: the journal file of the recording that is shown.
+pub(super) async fn recording(State(app): SharedState) -> Response {
+    match &app.served.recording {
+        Some(file) => file.clone().into_response(),
+        None => error_response(StatusCode::NOT_FOUND, "only `raft-lab replay` has a recording"),
+    }
+}
+
 /// `POST /api/command`: a [`Command`] as JSON; answers when it has been carried out.
 pub(super) async fn command(State(app): SharedState, body: Bytes) -> Response {
     let running = app.served.journal.with_state(|state| state.workload.clone());
@@ -174,7 +182,8 @@ pub(super) async fn output(State(app): SharedState, Path(member): Path<String>) 
 pub(super) async fn unknown() -> Response {
     error_response(
         StatusCode::NOT_FOUND,
-        "there are /api/session, state, events, command, members/{member}/output and socket",
+        "there are /api/session, state, events, recording, command, members/{member}/output and \
+         socket",
     )
 }
 

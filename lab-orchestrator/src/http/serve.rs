@@ -153,6 +153,7 @@ fn routes(app: Arc<AppState>) -> Router {
         .route("/api/session", get(api::session).post(api::sign_in))
         .route("/api/state", get(api::state))
         .route("/api/events", get(api::events))
+        .route("/api/recording", get(api::recording))
         .route("/api/command", post(api::command))
         .route("/api/members/{member}/output", get(api::output))
         .route("/api/socket", get(socket::upgrade))

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::body::Bytes;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +21,8 @@ pub struct ServedRun {
     pub journal: Journal,
     /// Lab that takes commands; `None` for a recording.
     pub lab: Option<LabHandle>,
+    /// The journal file of a recording, which the page plays itself; `None` for a lab.
+    pub recording: Option<Bytes>,
 }
 
 /// The state that all routes share.

@@ -125,6 +125,9 @@ pub(super) struct Up {
     /// Take a backup at this interval, such as 30s, and test each by restoring it.
     #[arg(long, value_name = "EVERY", value_parser = interval)]
     pub(super) backups: Option<Duration>,
+    /// Record the run in a new folder below this one; with --dir, the default is `runs` in it.
+    #[arg(long, value_name = "DIR")]
+    pub(super) runs: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

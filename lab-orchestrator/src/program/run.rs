@@ -83,7 +83,7 @@ async fn perform(command: Command) -> Result<ExitCode> {
 
 async fn up(args: Up) -> Result<()> {
     let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
-    let Up { backups, drill, lesson, .. } = args;
+    let Up { backups, drill, lesson, runs, .. } = args;
     if let Some(file) = drill.as_ref().or(lesson.as_ref()) {
         let read = scenario::read_scenario(file);
         let (name, scenario) = read.with_context(|| format!("read {}", file.display()))?;
@@ -91,7 +91,7 @@ async fn up(args: Up) -> Result<()> {
         let plan = scenario::plan(&node, &scenario, seed)?;
         let loaded = Some(Box::new(LoadedScenario { name, scenario, seed }));
         let (drill, lesson) = if drill.is_some() { (loaded, None) } else { (None, loaded) };
-        let activities = StartActivities { backups, drill, lesson, workload: false };
+        let activities = StartActivities { backups, drill, lesson, runs, workload: false };
         return up::up(plan, page.into(), activities).await;
     }
     let seed = seed.unwrap_or_else(draw_seed);
@@ -105,7 +105,7 @@ async fn up(args: Up) -> Result<()> {
         ..LabPlan::of(node.member()?, seed)
     };
     let activities =
-        StartActivities { workload: !no_workload, backups, ..StartActivities::default() };
+        StartActivities { workload: !no_workload, backups, runs, ..StartActivities::default() };
     up::up(plan, page.into(), activities).await
 }
 

@@ -5,18 +5,23 @@
 //! scenario and the checks use it. A [`ServerFrame`] carries a state or events to the browser, and
 //! a [`ClientFrame`] carries the browser's commands to the lab.
 //!
-//! [`Past`] keeps the states of earlier moments.
+//! [`Past`] keeps the states of earlier moments. [`write_run`] saves them as a file, and
+//! [`RunReader`] reads such a file or a journal.
 //!
 //! Everything here is data and pure functions over it: no socket, file, clock or random source,
 //! and it builds for wasm.
 
 mod lab_state;
 mod past;
+mod run_file;
 mod socket;
+mod step;
 
 pub use lab_state::{
     ActiveFault, Applied, Configuration, LabState, LinkState, MemberState, Standing, backups,
     drill::DrillState, lesson::LessonState, recovery, story, tape, terminal,
 };
 pub use past::{Landmark, LandmarkKind, MAX_PAST_BYTES, Past};
+pub use run_file::{MAX_RUN_BYTES, OpenedRun, RunFileError, RunHead, RunReader, write_run};
 pub use socket::{BranchSummary, ClientFrame, FrameError, LAB_PROTOCOL_VERSION, Pace, ServerFrame};
+pub use step::StepStart;

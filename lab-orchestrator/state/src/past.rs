@@ -44,6 +44,8 @@ pub struct Past {
     lost_writes: u64,
     /// Size of all parts.
     bytes: usize,
+    /// No part is dropped, because the past is that of a recording.
+    keeps_all: bool,
 }
 
 /// A checkpoint and the events after it.
@@ -81,7 +83,7 @@ impl Past {
     /// Continues with a whole state, such as the first one that a page receives.
     pub fn begin(&mut self, state: &LabState) {
         if self.run != state.run {
-            *self = Self { run: state.run.clone(), ..Self::default() };
+            *self = Self { run: state.run.clone(), keeps_all: self.keeps_all, ..Self::default() };
         }
         self.lost_writes = lost_writes(state);
         self.begin_part(state);
@@ -158,6 +160,25 @@ impl Past {
         self.landmarks.iter().rev().find(|landmark| landmark.at_micros < at_micros).copied()
     }
 
+    /// Returns the events between a moment and the next checkpoint, and the time of this checkpoint.
+    pub fn events_after(&self, at_micros: u64) -> (Vec<Numbered>, Option<u64>) {
+        let next = self.parts.partition_point(|part| part.from_micros <= at_micros);
+        let mut events = next.checked_sub(1).map_or(Vec::new(), |index| self.parts[index].decode());
+        events.drain(..events.iter().take_while(|event| event.at_micros <= at_micros).count());
+        (events, self.parts.get(next).map(|part| part.from_micros))
+    }
+
+    /// Returns each checkpoint and the events after it, oldest first.
+    pub fn parts(&self) -> impl Iterator<Item = (LabState, Vec<Numbered>)> {
+        let parts = self.parts.iter();
+        parts.filter_map(|part| Some((postcard::from_bytes(&part.checkpoint).ok()?, part.decode())))
+    }
+
+    /// Returns an empty past that never drops a moment. The caller limits its size.
+    pub(crate) fn without_limit() -> Self {
+        Self { keeps_all: true, ..Self::default() }
+    }
+
     /// Drops all events after a moment.
     fn drop_after(&mut self, at_micros: u64) {
         while let Some(last) = self.parts.pop_back_if(|part| part.from_micros > at_micros) {
@@ -189,7 +210,7 @@ impl Past {
         self.bytes += checkpoint.len();
         let from_micros = state.at_micros;
         self.parts.push_back(Part { from_micros, checkpoint, events: Vec::new(), count: 0 });
-        while self.bytes > MAX_PAST_BYTES && self.parts.len() > 1 {
+        while self.bytes > MAX_PAST_BYTES && self.parts.len() > 1 && !self.keeps_all {
             if let Some(oldest) = self.parts.pop_front() {
                 self.bytes -= oldest.checkpoint.len() + oldest.events.len();
             }
@@ -239,6 +260,17 @@ impl Past {
                 self.landmarks.push_back(Landmark { at_micros, kind });
             }
         }
+    }
+}
+
+impl Part {
+    fn decode(&self) -> Vec<Numbered> {
+        let (mut all, mut rest) = (Vec::new(), self.events.as_slice());
+        while let Ok((mut events, after)) = postcard::take_from_bytes::<Vec<Numbered>>(rest) {
+            all.append(&mut events);
+            rest = after;
+        }
+        all
     }
 }
 

@@ -113,6 +113,23 @@ pub enum ServerFrame {
         /// The part of the address after `#`.
         fragment: String,
     },
+    /// The trace hashes for a run file. [`Self::Address`] follows.
+    Traces {
+        /// At index `n`: the hash of the events before second `n`.
+        by_second: Vec<u32>,
+    },
+    /// The state of a simulated lab's twin. It follows each `State`.
+    TwinState {
+        /// The setting that differs, in words: for the first cluster, and for the twin.
+        names: [String; 2],
+        /// The state.
+        state: Box<LabState>,
+    },
+    /// New events of the twin.
+    TwinEvents {
+        /// Events, ascending. Messages beyond the limit of a batch are left out.
+        events: Vec<Numbered>,
+    },
     /// A problem that the page shows until the user closes it.
     Notice {
         /// Whole sentences.

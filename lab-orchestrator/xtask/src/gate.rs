@@ -48,6 +48,11 @@ const GATES: &[Gate] = &[
         run: |_| test::browser_gate(&["frames", "frames-simulated", "accounting"]),
     },
     Gate {
+        name: "recording",
+        shows: "a recording of real processes shows 20 moments as they were live, and has a time bar",
+        run: |_| test::browser_gate(&["recording"]),
+    },
+    Gate {
         name: "long-run",
         shows: "ten minutes back in a simulated run: the picture within 200 ms, a branch within 3 s",
         run: |_| test::browser_gate(&["long-run"]),

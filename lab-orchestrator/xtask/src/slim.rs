@@ -20,7 +20,9 @@ pub(crate) fn slim(name: &str, wasm: &[u8], script: &str) -> Result<(Vec<u8>, St
     let mut module = Module::from_buffer(wasm).map_err(|error| anyhow!("{error:#}"))?;
     let mut names = BTreeMap::new();
     let script = with_short_names(&imports, script, &mut names)?;
-    for import in module.imports.iter_mut() {
+    // The wasm imports some functions directly from a module such as `files.js`. They keep their
+    // names.
+    for import in module.imports.iter_mut().filter(|it| !it.module.starts_with("./snippets/")) {
         let short = names.get(&import.name).filter(|_| import.module == imports);
         let Some(short) = short else {
             bail!("`{}` of `{}` is not in the page's JavaScript", import.name, import.module);

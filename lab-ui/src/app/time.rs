@@ -1,8 +1,8 @@
-//! The time bar: moments of the past, and the speed of a simulated lab.
+//! The time bar: moments of the past, and the speed of a simulated lab or a recording.
 
 use lab_state::{ClientFrame, Pace};
 
-use super::{App, TapeTimes};
+use super::{App, TapeTimes, runs::start_again};
 use crate::{
     feed::page_millis,
     model::Store,
@@ -21,7 +21,9 @@ impl TapeTimes {
             store.past.previous_landmark(shown).is_some(),
             store.past.next_landmark(shown).is_some() && store.moment.is_some(),
         );
-        Self { now_micros: now_micros / grain * grain, oldest_micros, landmarks }
+        let end_micros = store.playback.as_ref().map(|playback| playback.end_micros);
+        let now_micros = if end_micros.is_some() { shown } else { now_micros / grain * grain };
+        Self { now_micros, oldest_micros, end_micros, landmarks }
     }
 }
 
@@ -31,6 +33,8 @@ impl App {
     pub(super) fn show_moment(&mut self, at_micros: u64, near_micros: u64) {
         let mut store = self.store.borrow_mut();
         let now = store.clock.now(page_millis());
+        let at_micros = at_micros.max(store.past.oldest_micros().unwrap_or(0));
+        let at_micros = if store.playback.is_some() { at_micros.min(now) } else { at_micros };
         let mut canvas_view = self.canvas_view.borrow_mut();
         let until = canvas_view.tape_until.unwrap_or(now);
         let end_for = |at| tape::end_that_shows(at, until, now, canvas_view.tape_span_micros);
@@ -59,8 +63,30 @@ impl App {
         }
     }
 
-    /// Shows the present state again.
+    /// Moves the tape when a recording plays beyond its visible part.
+    pub(super) fn follow_playback(&self) {
+        let (mut store, mut canvas_view) = (self.store.borrow_mut(), self.canvas_view.borrow_mut());
+        let (Some(playback), Some(moment)) = (&store.playback, &store.moment) else { return };
+        let (end, span) = (playback.end_micros, canvas_view.tape_span_micros);
+        let until = canvas_view.tape_until.unwrap_or(end);
+        let until = tape::end_that_shows(moment.at_micros, until, end, span);
+        canvas_view.tape_until = Some(until);
+        store.show_tape(until);
+    }
+
+    /// Sets the speed of a recording. At its end, *Play* begins again.
+    fn set_playback_pace(&mut self, pace: Pace) {
+        if !pace.paused && self.tape_times.end_micros == Some(self.tape_times.now_micros) {
+            self.show_moment(0, 0);
+        }
+        self.store.borrow_mut().set_playback_pace(pace, page_millis());
+    }
+
+    /// Shows the present state again, or the end of a recording.
     pub(super) fn show_now(&mut self) {
+        if let Some(end_micros) = self.tape_times.end_micros {
+            return self.show_moment(end_micros, 0);
+        }
         self.store.borrow_mut().show_now();
         self.canvas_view.borrow_mut().tape_until = None;
     }
@@ -84,18 +110,26 @@ impl App {
         }
     }
 
-    /// Changes the speed of a simulated lab, or lets it go to its next event. Shows the present
-    /// state, so that the user sees the effect.
+    /// Changes the speed of a simulated lab or a recording, or goes to its next event. A lab shows
+    /// its present state, so that the user sees the effect.
     pub(super) fn change_time(&mut self, frame: &ClientFrame) {
-        self.show_now();
-        if let Some(feed) = &self.feed {
-            feed.send(frame);
+        match (self.feed.clone(), frame) {
+            (Some(feed), _) => {
+                self.show_now();
+                return feed.send(frame);
+            }
+            (None, ClientFrame::Pace(pace)) => self.set_playback_pace(*pace),
+            (None, _) => self.store.borrow_mut().step_playback(),
         }
+        self.tick();
     }
 
     /// Lets the simulated lab return to the shown moment. The page shows this moment until the lab
     /// has returned to it.
     pub(super) fn branch(&self) {
+        if let Some(fragment) = self.fragment_to_go_on() {
+            return start_again(&fragment);
+        }
         let mut store = self.store.borrow_mut();
         let (Some(moment), Some(feed), Some(_)) = (&store.moment, &self.feed, store.pace) else {
             return;
@@ -112,9 +146,10 @@ impl App {
         (self.sharing, self.keys) = (open, false);
         self.next_focus = Some(if open { "#close-share" } else { "#open-share" }.to_owned());
         let mut store = self.store.borrow_mut();
-        store.address = None;
+        store.saved.clear();
         store.version += 1;
         let at_micros = store.moment.as_ref().map_or(u64::MAX, |moment| moment.at_micros);
+        store.address = self.link_to_file(at_micros).map(|fragment| (at_micros, fragment));
         drop(store);
         if let (true, Some(feed)) = (open, &self.feed) {
             feed.send(&ClientFrame::Share { at_micros });
@@ -126,7 +161,7 @@ impl App {
     /// Returns the action of a key that controls the time.
     pub(super) fn time_action(&self, key: &str) -> Option<Action> {
         let store = self.store.borrow();
-        let (pace, is_past) = (store.pace, store.moment.is_some());
+        let (pace, is_past) = (store.pace, store.past_micros().is_some());
         let with_speed = |faster| {
             let pace = pace?;
             let percent = next_speed(pace.percent, faster)?;
@@ -140,7 +175,7 @@ impl App {
                 let at_micros = store.clock.now(page_millis());
                 Some(Action::ShowMoment { at_micros, near_micros: 0 })
             }
-            ("g" | "G", Some(_)) if is_past => Some(Action::Branch),
+            ("g" | "G", Some(_)) if store.moment.is_some() => Some(Action::Branch),
             (".", Some(_)) => Some(Action::StepTime),
             ("+" | "=", _) => with_speed(true),
             ("-", _) => with_speed(false),

@@ -80,17 +80,31 @@ pub fn headline(summary: &Summary) -> (String, String) {
     };
     let leads = |(no, term)| format!("{no} leads in term {term}");
     let (title, why, advice) = match *leader {
+        _ if !has_state && !summary.notice.is_empty() => {
+            ("No run is open".to_owned(), "You can drop a run file on this page.", "")
+        }
         _ if !has_state => {
             ("Waiting for the lab".to_owned(), "Its processes are about to start.", "")
         }
         _ if *connection == Connection::Lost => {
             ("The lab does not answer".to_owned(), "This page shows the last state it sent.", "")
         }
-        _ if pace.is_some_and(|pace| pace.paused) && summary.moment_micros.is_none() => (
-            "Time stands still".to_owned(),
-            "The simulated lab is paused.",
-            "Press Go on, or Step for one event.",
-        ),
+        None if !may_command
+            && pace.is_some()
+            && summary.members.iter().all(|member| member.role.is_none()) =>
+        {
+            ("The recording begins".to_owned(), "Press Play, or Next for the first election.", "")
+        }
+        _ if *may_command
+            && pace.is_some_and(|pace| pace.paused)
+            && summary.moment_micros.is_none() =>
+        {
+            (
+                "Time stands still".to_owned(),
+                "The simulated lab is paused.",
+                "Press Go on, or Step for one event.",
+            )
+        }
         _ if step.on => (
             "Time stands still".to_owned(),
             "No timer runs and no message arrives.",

@@ -1,22 +1,25 @@
 //! The page's data: the lab's state, recent messages, and the time.
 //!
 //! The code uses no clock and no browser: the caller passes in the frames that arrived and the
-//! time. A replay uses the same code: the lab then sends recorded events.
+//! time. A recording uses the same code as the past of a live lab.
 
 pub mod branches;
 pub mod clock;
 pub mod drill;
 pub mod flights;
 pub mod fog;
+pub mod fragment;
 pub mod headline;
 pub mod identity;
 pub mod lens;
 pub mod moment;
+pub mod playback;
 pub mod quorum;
 pub mod recovery;
 pub mod step;
 pub mod store;
 pub mod summary;
+pub mod twins;
 pub mod typing;
 pub mod wording;
 

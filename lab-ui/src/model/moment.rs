@@ -1,6 +1,6 @@
 //! A moment of the past that the page shows instead of now.
 
-use lab_protocol::Numbered;
+use lab_protocol::{Event, LinkCondition, Numbered};
 use lab_state::{Applied, LabState, Past};
 
 use super::{Flights, flights::FLIGHT_MICROS};
@@ -18,14 +18,8 @@ pub struct Moment {
 
 impl Moment {
     /// Returns the lab at this moment. If this moment is no longer kept, returns the oldest one
-    /// that is. `flights` has the settings for drawing messages, and `apply` adds an event to the
-    /// state and to the messages.
-    pub fn of(
-        past: &Past,
-        at_micros: u64,
-        mut flights: Flights,
-        apply: fn(&mut LabState, &mut Flights, &Numbered) -> Applied,
-    ) -> Option<Self> {
+    /// that is. `flights` has the settings for drawing messages.
+    pub fn of(past: &Past, at_micros: u64, mut flights: Flights) -> Option<Self> {
         let mut tidied_micros = 0;
         let (at_micros, state) = past.state_at(at_micros, |state, event| {
             apply(state, &mut flights, event);
@@ -45,4 +39,32 @@ impl Moment {
         flights.drop_invisible(at_micros);
         Some(Self { at_micros, state, flights })
     }
+}
+
+/// Applies an event to the lab's state and to the recent messages.
+pub(super) fn apply(state: &mut LabState, flights: &mut Flights, numbered: &Numbered) -> Applied {
+    if let Event::RunStarted { .. } = numbered.event {
+        // Another run counts its events from 1 again.
+        *state = LabState::default();
+        let applied = state.apply(numbered, false);
+        flights.begin(state);
+        return applied;
+    }
+    let applied = state.apply(numbered, false);
+    if applied != Applied::Yes {
+        return applied;
+    }
+    match &numbered.event {
+        Event::Message(message) => flights.add(message, numbered.at_micros),
+        Event::MessageLost { number, why } => flights.lose(*number, *why, numbered.at_micros),
+        Event::MessageReleased { number, at_micros } => {
+            flights.release(*number, *at_micros, numbered.at_micros);
+        }
+        Event::LinkChanged { link, condition } if *condition != LinkCondition::Held => {
+            flights.release_all(*link, numbered.at_micros);
+        }
+        Event::Traffic { .. } => flights.update_reported_counts(state),
+        _ => {}
+    }
+    applied
 }

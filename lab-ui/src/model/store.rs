@@ -1,10 +1,10 @@
 //! The page's copy of the lab's state, updated by the frames that arrive.
 
-use lab_protocol::{Event, LinkCondition, MemberNo, Numbered};
-use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, Pace, Past, ServerFrame};
+use lab_protocol::MemberNo;
+use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame};
 
 use super::branches::{BranchList, KeptBranches};
-use super::{Clock, Flights, Moment, lens::Lens, step};
+use super::{Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step};
 
 /// Connection to the lab.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub enum Reaction {
     Resync,
     /// Reload the page: the lab has another version.
     Reload,
+    /// Close the connection, and get the whole recording that the server shows.
+    OpenRecording,
 }
 
 /// State of the page.
@@ -61,6 +63,14 @@ pub struct Store {
     pub branches: KeptBranches,
     /// The moment that the user shares, and the fragment of its address.
     pub address: Option<(u64, String)>,
+    /// The trace hashes that belong to `address`, by second.
+    pub traces: Vec<u32>,
+    /// The result of *Save as file*, in words.
+    pub saved: String,
+    /// The recording that the page shows. `state` is then its end, and there is always a `moment`.
+    pub playback: Option<Playback>,
+    /// The twin of a simulated lab: the setting of each cluster in words, and the twin's data.
+    pub twin: Option<([String; 2], Box<Self>)>,
     /// A problem that the page shows until the user closes it; empty if there is none.
     pub notice: String,
     /// The speed of a simulated lab's time; `None` if the time cannot be changed.
@@ -82,7 +92,10 @@ impl Store {
                 if version != LAB_PROTOCOL_VERSION {
                     return Reaction::Reload;
                 }
-                self.may_command = may_command;
+                if !may_command {
+                    return Reaction::OpenRecording;
+                }
+                self.may_command = true;
                 self.pace = None;
                 self.connection = Connection::Live;
                 self.clock.reset();
@@ -130,6 +143,7 @@ impl Store {
                 Reaction::Acknowledge(state.seq)
             }
             ServerFrame::Pace { now_micros, pace } => {
+                self.pass_to_twin(ServerFrame::Pace { now_micros, pace }, page_millis);
                 self.pace = Some(pace);
                 let percent = if pace.paused { 0 } else { pace.percent };
                 self.clock.set_speed(page_millis, now_micros, percent);
@@ -140,11 +154,31 @@ impl Store {
                 Reaction::Nothing
             }
             ServerFrame::Branches { current, all } => {
+                self.pass_to_twin(ServerFrame::Branches { current, all: all.clone() }, page_millis);
                 self.branching |= self.branches.update(BranchList { current, all }, &mut self.past);
                 Reaction::Nothing
             }
             ServerFrame::Address { at_micros, fragment } => {
                 self.address = Some((at_micros, fragment));
+                Reaction::Nothing
+            }
+            ServerFrame::Traces { by_second } => {
+                self.traces = by_second;
+                Reaction::Nothing
+            }
+            ServerFrame::TwinState { names, state } => {
+                if self.twin.is_none() {
+                    self.twin = Some((names, Box::default()));
+                    let BranchList { current, all } = self.branches.list.clone();
+                    self.pass_to_twin(ServerFrame::Branches { current, all }, page_millis);
+                }
+                self.pass_to_twin(ServerFrame::State { state }, page_millis);
+                Reaction::Nothing
+            }
+            ServerFrame::TwinEvents { events } => {
+                let now_micros = self.clock.now(page_millis);
+                let frame = ServerFrame::Events { now_micros, events, unsent_messages: 0 };
+                self.pass_to_twin(frame, page_millis);
                 Reaction::Nothing
             }
             ServerFrame::Notice { text } => {
@@ -158,6 +192,71 @@ impl Store {
         }
     }
 
+    fn pass_to_twin(&mut self, frame: ServerFrame, page_millis: f64) {
+        if let Some((_, twin)) = &mut self.twin {
+            twin.flights.reduced_motion = self.flights.reduced_motion;
+            twin.receive(frame, page_millis);
+        }
+    }
+
+    /// Returns the shown states of the first cluster and of its twin.
+    pub fn twin_states(&self) -> Option<[&LabState; 2]> {
+        Some([self.shown_state()?, self.twin.as_ref()?.1.shown_state()?])
+    }
+
+    /// Replaces all data by a recording, which is paused. [`Self::show_moment`] must follow.
+    pub fn open(&mut self, run: OpenedRun) {
+        let end_micros = run.end_micros();
+        let OpenedRun { head, past, last, torn } = run;
+        let reduced_motion = self.flights.reduced_motion;
+        *self = Self { version: self.version + 1, past, state: Some(last), ..Self::default() };
+        self.connection = Connection::Live;
+        self.flights.reduced_motion = reduced_motion;
+        self.clock.set_speed(0.0, end_micros, 0);
+        self.pace = Some(Pace { paused: true, ..Pace::default() });
+        self.playback = Some(Playback::new(head, end_micros));
+        if torn {
+            self.set_notice(
+                "The recording's end is missing. Everything before it is shown.".into(),
+            );
+        }
+    }
+
+    /// Sets the speed of a recording.
+    pub fn set_playback_pace(&mut self, pace: Pace, page_millis: f64) {
+        self.play(page_millis);
+        self.version += 1;
+        self.pace = Some(pace);
+        self.flights.set_speed(pace.percent);
+        self.newest_step.clear();
+    }
+
+    /// Pauses a recording at its next event.
+    pub fn step_playback(&mut self) {
+        if let Self { playback: Some(playback), moment: Some(moment), pace: Some(pace), .. } = self
+        {
+            pace.paused = true;
+            self.newest_step = playback.step(&self.past, moment);
+            self.version += 1;
+        }
+    }
+
+    /// Moves a recording forward, and pauses it at its end.
+    fn play(&mut self, page_millis: f64) {
+        if let Self { playback: Some(playback), moment: Some(moment), pace: Some(pace), .. } = self
+        {
+            playback.play(&self.past, moment, *pace, page_millis);
+            self.version += u64::from(!pace.paused);
+            pace.paused |= moment.at_micros == playback.end_micros;
+        }
+    }
+
+    /// Shows a text above the picture; an empty text removes it.
+    pub fn set_notice(&mut self, text: String) {
+        self.notice = text;
+        self.version += 1;
+    }
+
     /// Records that the connection is lost, and stops the clock.
     pub fn disconnect(&mut self, page_millis: f64) {
         if self.connection == Connection::Live {
@@ -167,9 +266,13 @@ impl Store {
         self.version += 1;
     }
 
-    /// Drops messages that are no longer visible, and moves the window of the log lanes.
+    /// Plays a recording, drops invisible messages, and moves the window of the log lanes.
     pub fn advance(&mut self, page_millis: f64) {
         self.flights.drop_invisible(self.clock.shown(page_millis));
+        if let Some((_, twin)) = &mut self.twin {
+            twin.flights.drop_invisible(self.clock.shown(page_millis));
+        }
+        self.play(page_millis);
         let newest = self.newest_index();
         self.lens.follow(newest, page_millis, !self.flights.reduced_motion);
     }
@@ -182,9 +285,15 @@ impl Store {
 
     /// Returns whether the drawing changes even if no frame arrives from the lab.
     pub fn moves(&self) -> bool {
-        let stands_still = self.moment.is_some() || self.pace.is_some_and(|pace| pace.paused);
+        let stands_still =
+            self.past_micros().is_some() || self.pace.is_some_and(|pace| pace.paused);
         (self.connection == Connection::Live && !stands_still)
             || self.lens.moves(self.newest_index())
+    }
+
+    /// Returns the shown moment if it is the past of a lab. A recording has no present and no past.
+    pub fn past_micros(&self) -> Option<u64> {
+        self.moment.as_ref().filter(|_| self.playback.is_none()).map(|moment| moment.at_micros)
     }
 
     /// Returns the state that the page shows: the present state, or the state at a moment of the
@@ -209,7 +318,19 @@ impl Store {
     /// Shows a moment of the past, and the tape that ends at `tape_until`.
     pub fn show_moment(&mut self, at_micros: u64, tape_until: u64) {
         self.version += 1;
-        self.moment = Moment::of(&self.past, at_micros, self.flights.without_messages(), apply);
+        self.moment = Moment::of(&self.past, at_micros, self.flights.without_messages());
+        if let (Some(playback), Some(moment)) = (&mut self.playback, &self.moment) {
+            playback.seek(&self.past, moment.at_micros);
+            self.newest_step.clear();
+        }
+        if let Some((_, twin)) = &mut self.twin {
+            twin.moment = Moment::of(&twin.past, at_micros, twin.flights.without_messages());
+        }
+        self.show_tape(tape_until);
+    }
+
+    /// Shows the tape that ends at `tape_until`.
+    pub fn show_tape(&mut self, tape_until: u64) {
         // The present state has only the last minutes of the tape. So it loses this part while the
         // page shows the moment.
         if self.old_tape.as_ref().is_none_or(|(until, _)| *until != tape_until) {
@@ -226,6 +347,9 @@ impl Store {
         self.version += 1;
         self.moment = None;
         self.old_tape = None;
+        if let Some((_, twin)) = &mut self.twin {
+            twin.show_now();
+        }
     }
 
     /// Returns the state whose tape is shown.
@@ -240,37 +364,9 @@ impl Store {
     }
 }
 
-/// Applies an event to the lab's state and to the recent messages.
-fn apply(state: &mut LabState, flights: &mut Flights, numbered: &Numbered) -> Applied {
-    if let Event::RunStarted { .. } = numbered.event {
-        // Another run counts its events from 1 again.
-        *state = LabState::default();
-        let applied = state.apply(numbered, false);
-        flights.begin(state);
-        return applied;
-    }
-    let applied = state.apply(numbered, false);
-    if applied != Applied::Yes {
-        return applied;
-    }
-    match &numbered.event {
-        Event::Message(message) => flights.add(message, numbered.at_micros),
-        Event::MessageLost { number, why } => flights.lose(*number, *why, numbered.at_micros),
-        Event::MessageReleased { number, at_micros } => {
-            flights.release(*number, *at_micros, numbered.at_micros);
-        }
-        Event::LinkChanged { link, condition } if *condition != LinkCondition::Held => {
-            flights.release_all(*link, numbered.at_micros);
-        }
-        Event::Traffic { .. } => flights.update_reported_counts(state),
-        _ => {}
-    }
-    applied
-}
-
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{DrillBrief, DrillEvent, Fog, MemberPlan};
+    use lab_protocol::{DrillBrief, DrillEvent, Event, Fog, MemberPlan, Numbered};
 
     use super::*;
     use crate::model::Summary;

@@ -13,7 +13,7 @@ use node_protocol::{Role, Status};
 
 use super::{
     Connection, Store, branches::BranchList, drill::DrillSummary, headline::Writes, quorum::Quorum,
-    recovery::RecoverySummary, step::StepSummary, typing, wording,
+    recovery::RecoverySummary, step::StepSummary, twins::Comparison, typing, wording,
 };
 
 /// Content of all panels.
@@ -24,8 +24,14 @@ pub struct Summary {
     /// The lab accepts commands; `false` for a recording.
     pub may_command: bool,
     /// Time of the moment that is shown, microseconds of the run; `None` while the page shows the
-    /// present.
+    /// present or a recording.
     pub moment_micros: Option<u64>,
+    /// Time of the newest event in the shown state, microseconds of the run.
+    pub event_micros: u64,
+    /// The comparison with the twin of a simulated lab.
+    pub twins: Option<Comparison>,
+    /// The result of *Save as file*, in words.
+    pub saved: String,
     /// A simulated lab is returning to this moment.
     pub branching: bool,
     /// The branches of a simulated lab.
@@ -181,13 +187,14 @@ impl Summary {
             return Self {
                 connection: store.connection,
                 may_command: store.may_command,
+                notice: store.notice.clone(),
                 workload: WorkloadSpec::idle(),
                 ..Self::default()
             };
         };
         // A drill or lesson continues while the page shows the past, and its present state decides
         // what the page hides.
-        let live = store.state.as_ref().unwrap_or(state);
+        let live = store.state.as_ref().filter(|_| store.playback.is_none()).unwrap_or(state);
         let tape = &state.tape;
         let leader = state.leader().and_then(|no| {
             let status = state.members.get(&no)?.status.as_ref()?;
@@ -199,7 +206,14 @@ impl Summary {
         Self {
             connection: store.connection,
             may_command: store.may_command,
-            moment_micros: store.moment.as_ref().map(|moment| moment.at_micros),
+            moment_micros: store.past_micros(),
+            event_micros: state.at_micros,
+            twins: store
+                .twin
+                .as_ref()
+                .zip(store.twin_states())
+                .map(|((names, _), states)| Comparison::of(names, states)),
+            saved: store.saved.clone(),
             branching: store.branching,
             branches: store.branches.list.clone(),
             address: store.address.clone(),

@@ -18,6 +18,7 @@ pub mod palette;
 pub mod picture;
 pub mod ring;
 pub mod tape;
+pub mod twins;
 
 pub use geometry::Point;
 pub use palette::{Colour, Theme};

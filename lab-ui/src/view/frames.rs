@@ -22,6 +22,7 @@ use crate::{
         log_lanes::{self, LanesView},
         ring::{self, RingView},
         tape::{self, Pointed, TapeView},
+        twins::mark_differences,
     },
 };
 
@@ -98,6 +99,8 @@ struct Inner {
     log: Surface,
     tape: Surface,
     layout: RingLayout,
+    /// The ring of the twin, if the lab has one.
+    twin: Option<(Surface, RingLayout)>,
     labels: Labels,
     picture: Picture,
     /// Number of the current frame.
@@ -120,7 +123,6 @@ impl std::fmt::Debug for Frames {
 impl Frames {
     /// Starts the loop; `None` if the canvases do not exist.
     pub fn start(store: Rc<RefCell<Store>>, canvas_view: Rc<RefCell<CanvasView>>) -> Option<Self> {
-        let surface = |id| Surface::new(element(id)?.dyn_into::<HtmlCanvasElement>().ok()?);
         let inner = Inner {
             store,
             canvas_view,
@@ -128,6 +130,7 @@ impl Frames {
             log: surface("log")?,
             tape: surface("tape")?,
             layout: RingLayout::default(),
+            twin: None,
             labels: Labels::default(),
             picture: Picture::default(),
             frame: 0,
@@ -214,27 +217,22 @@ impl Inner {
     fn measure(&mut self) {
         let scale = web_sys::window().map_or(1.0, |window| window.device_pixel_ratio()).min(2.0);
         let store = self.store.borrow();
-        let members: Vec<_> = store
-            .shown_state()
-            .into_iter()
-            .flat_map(|state| state.members.keys().copied())
-            .collect();
+        let members = store.shown_state().map_or(0, |state| state.members.len());
         if let (Some(stage), Some(log)) = (element("stage"), element("log-box")) {
-            let height = log_lanes::height(members.len(), stage.client_height() as f32);
+            let height = log_lanes::height(members, stage.client_height() as f32);
             // On a phone there is enough height for higher lanes.
             let is_phone =
                 stage.client_width() < 700 && stage.client_height() as f32 > height * 4.0;
             let height = if is_phone { 200.0_f32.max(height) } else { height };
             set_style(&log, "height", &pixels(height));
         }
-        let resized = self.ring.measure(scale);
+        fit_ring(&mut self.ring, &mut self.layout, &store, scale);
         self.log.measure(scale);
         self.tape.measure(scale);
-        let placed = self.layout.circles.iter().map(|(no, ..)| *no);
-        let (width, height) = self.ring.size();
-        // A hidden ring has no size; it keeps its layout.
-        if width > 0.0 && (resized || !placed.eq(members.iter().copied())) {
-            self.layout = RingLayout::new(&members, width, height);
+        match (&store.twin, &mut self.twin) {
+            (Some((_, twin)), Some((ring, layout))) => fit_ring(ring, layout, twin, scale),
+            (Some(_), None) => self.twin = surface("twin-ring").zip(Some(RingLayout::default())),
+            (None, _) => self.twin = None,
         }
         drop(store);
         self.place_buttons();
@@ -277,8 +275,19 @@ impl Inner {
             hovered: canvas_view.hovered_link,
         };
         if self.ring.size().0 > 0.0 {
-            ring::draw(&view, &mut self.labels, &mut self.picture);
-            self.ring.paint(&self.picture, canvas_view.theme);
+            let mut paint = |view: &RingView<'_>, surface: &mut Surface| {
+                ring::draw(view, &mut self.labels, &mut self.picture);
+                if let Some(states) = store.twin_states() {
+                    mark_differences(states, view.layout, &mut self.picture);
+                }
+                surface.paint(&self.picture, canvas_view.theme);
+            };
+            paint(&view, &mut self.ring);
+            if let (Some((surface, layout)), Some((_, twin))) = (&mut self.twin, &store.twin)
+                && let Some(state) = twin.shown_state()
+            {
+                paint(&RingView { state, flights: twin.shown_flights(), layout, ..view }, surface);
+            }
         }
         // If nothing moves, this is the last frame for now, so everything is drawn.
         let is_due = |frames: u32| self.frame.is_multiple_of(frames) || !store.moves();
@@ -408,6 +417,23 @@ pub fn pointer_callbacks(
 fn point_at_link(on: bool) {
     if let Some(ring) = element("ring-box") {
         ring.class_list().toggle_with_force("on-link", on).ok(); // The class's name is valid.
+    }
+}
+
+fn surface(id: &str) -> Option<Surface> {
+    Surface::new(element(id)?.dyn_into::<HtmlCanvasElement>().ok()?)
+}
+
+/// Fits a ring's canvas to the window, and its layout to the canvas and to the members.
+fn fit_ring(ring: &mut Surface, layout: &mut RingLayout, store: &Store, scale: f64) {
+    let states = store.shown_state().into_iter();
+    let members: Vec<_> = states.flat_map(|state| state.members.keys().copied()).collect();
+    let resized = ring.measure(scale);
+    let placed = layout.circles.iter().map(|(no, ..)| *no);
+    let (width, height) = ring.size();
+    // A hidden ring has no size; it keeps its layout.
+    if width > 0.0 && (resized || !placed.eq(members.iter().copied())) {
+        *layout = RingLayout::new(&members, width, height);
     }
 }
 

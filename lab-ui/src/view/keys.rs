@@ -7,10 +7,10 @@ use super::{Action, MemberAction};
 /// Keys for the time, and their effects.
 const TIME_KEYS: [(&str, &str); 7] = [
     ("Space", "pause or go on; in a lab on real processes: hold the picture"),
-    (".", "one event, in a simulated lab"),
-    ("+ −", "faster, slower, in a simulated lab"),
+    (".", "one event, in a simulated lab or a recording"),
+    ("+ −", "faster, slower, in a simulated lab or a recording"),
     ("J K", "previous, next election, fault or lost write"),
-    ("N", "back to now"),
+    ("N", "back to now, or to the end of a recording"),
     ("G", "go on from the shown moment, in a simulated lab"),
     ("?", "this list"),
 ];

@@ -14,6 +14,7 @@ pub mod keys;
 pub mod lesson;
 pub mod links;
 pub mod marks;
+pub mod recording;
 pub mod recovery;
 pub mod right;
 pub mod share;
@@ -25,6 +26,7 @@ pub mod terminal;
 #[cfg(test)]
 mod tests;
 pub mod top;
+pub mod twins;
 
 use lab_protocol::{Command, Link, MemberNo};
 use lab_state::{ClientFrame, Pace, Standing};
@@ -75,6 +77,12 @@ pub enum Action {
     ChangeBranch(ClientFrame),
     /// Open or close the panel that shares the run.
     ShowShare(bool),
+    /// Save the run as a file.
+    SaveFile,
+    /// Leave the shown file, and show the lab.
+    CloseFile,
+    /// Repeat the run with a twin that has this `SETTING:VALUE`; without a twin if it is empty.
+    SetTwin(&'static str),
     /// Close the notice above the picture.
     CloseNotice,
     /// Open or close the list of keys.
@@ -103,6 +111,8 @@ impl Action {
                 | Self::StepTime
                 | Self::Branch
                 | Self::ChangeBranch(_)
+                | Self::SaveFile
+                | Self::SetTwin(_)
         )
     }
 }

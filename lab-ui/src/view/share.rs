@@ -5,36 +5,51 @@ use web_sys::{HtmlDocument, HtmlInputElement};
 use yew::prelude::*;
 
 use super::Action;
-use crate::model::wording;
+use crate::model::{Summary, wording};
 
 /// Length of an address above which mail and chat programs may cut it.
 const LONG_ADDRESS: usize = 2_000;
 
-/// Renders the panel. `address` is a moment of a simulated lab, and the fragment that opens it.
-pub fn render(address: Option<&(u64, String)>, on_action: &Callback<Action>) -> Html {
+/// Renders the panel.
+pub fn render(summary: &Summary, on_action: &Callback<Action>) -> Html {
     let close = on_action.reform(|_: MouseEvent| Action::ShowShare(false));
+    let save = on_action.reform(|_: MouseEvent| Action::SaveFile);
     html! {
         <section class="keys share" id="share" aria-label="Share">
             <h2 class="heading"><span>{"Share this run"}</span>
                 <button type="button" class="button" id="close-share" onclick={close}
                     aria-keyshortcuts="Escape">{"Close"}</button>
             </h2>
-            if let Some((at_micros, fragment)) = address {
-                {render_address(*at_micros, fragment)}
+            if let Some((at_micros, fragment)) = &summary.address {
+                {render_address(*at_micros, fragment, summary.may_command)}
             }
+            <div class="card">
+                <p class="sub">{"A file contains the events of the run, and opens at the shown \
+                    moment. Every later version of Raftlab can show it."}</p>
+                <button type="button" class="button" id="save-file" onclick={save}
+                    aria-disabled={(!summary.has_state).to_string()}>{"Save as file"}</button>
+                <p class="sub" id="saved" role="status">{summary.saved.clone()}</p>
+            </div>
+            <div class="card">
+                <p class="sub">{"Choose a saved file or the journal.postcard of a recording, or drop \
+                    it on the page. It replaces the run that you see."}</p>
+                <label class="button">{"Open a file"}
+                    <input type="file" class="seen-by-readers" id="open-file" /></label>
+            </div>
         </section>
     }
 }
 
-fn render_address(at_micros: u64, fragment: &str) -> Html {
+fn render_address(at_micros: u64, fragment: &str, is_lab: bool) -> Html {
     let page = web_sys::window().and_then(|window| window.location().href().ok());
     let page = page.unwrap_or_default();
     let address = format!("{}#{fragment}", page.split('#').next().unwrap_or_default());
-    let mut text = format!(
-        "This address contains the seed, the settings and your commands. It repeats the run in any \
-         browser, and pauses at {}.",
-        wording::clock(at_micros)
-    );
+    let effect = match is_lab {
+        true => "contains the seed, the settings and your commands. It repeats the run",
+        false => "opens the file",
+    };
+    let at = wording::clock(at_micros);
+    let mut text = format!("This address {effect} in any browser, and pauses at {at}.");
     if address.len() > LONG_ADDRESS {
         text.push_str(" Some programs cut an address of this length; a file is safer.");
     }

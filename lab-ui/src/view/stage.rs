@@ -7,7 +7,7 @@ use lab_protocol::MemberNo;
 use lab_state::Standing;
 use yew::prelude::*;
 
-use super::{Action, frames::PointerCallbacks, recovery::Recovery, terminal::Terminal};
+use super::{Action, frames::PointerCallbacks, recovery::Recovery, terminal::Terminal, twins};
 use crate::model::{
     Connection, Summary,
     quorum::{Cell, Quorum},
@@ -68,11 +68,12 @@ pub fn Stage(props: &StageProps) -> Html {
     let class = classes!(
         "stage",
         recovering.then_some("recovering"),
+        (summary.twins.is_some() && !recovering).then_some("twins"),
         terminal.then_some("with-terminal"),
         (!summary.recovery.is_empty()).then_some("with-views"),
     );
     html! {
-        <main {class} id="stage">
+        <main {class} id="stage" data-event-micros={summary.event_micros.to_string()}>
             if summary.connection == Connection::Lost {
                 <p class="banner" role="status"><b>{"No connection to the lab."}</b>
                     {" This is the last received state. The page tries again by itself; if the lab was stopped, start it with cargo lab."}</p>
@@ -91,7 +92,7 @@ pub fn Stage(props: &StageProps) -> Html {
             }
             <div class="ring" id="ring-box">
                 if summary.has_state {
-                    <Meter quorum={summary.quorum.clone()} />
+                    <Meter id="quorum" quorum={summary.quorum.clone()} />
                     if let Some(at_micros) = summary.moment_micros {
                         {render_past(summary, at_micros, on_action)}
                     } else {
@@ -102,10 +103,13 @@ pub fn Stage(props: &StageProps) -> Html {
                     onclick={pointer_callbacks.click.clone()} onpointermove={pointer_callbacks.over_ring.clone()}
                     onpointerleave={pointer_callbacks.off_ring.clone()}></canvas>
                 <div role="group" aria-label="Members; select with the arrow keys">{for buttons}</div>
-                if !summary.has_state {
+                if !summary.has_state && summary.notice.is_empty() {
                     <p class="empty">{"Waiting for the first data from the lab."}</p>
                 }
             </div>
+            if let Some(comparison) = &summary.twins {
+                {twins::render(comparison, html! { <Meter id="twin-quorum" quorum={comparison.quorum.clone()} /> })}
+            }
             <div class="log" id="log-box">
                 <canvas id="log" role="img" aria-label={format!("Logs of the members. Newest entry: {}", summary.newest_entry)}
                     onpointermove={log_callbacks.over_log} onpointerleave={log_callbacks.off_log}></canvas>
@@ -168,6 +172,7 @@ fn hint(summary: &Summary) -> Html {
 
 #[derive(Clone, PartialEq, Properties)]
 struct MeterProps {
+    id: &'static str,
     quorum: Quorum,
 }
 
@@ -195,7 +200,7 @@ fn Meter(props: &MeterProps) -> Html {
     let threshold_x = needed * 26 - 1;
     let kept = (!lost).then_some("kept");
     html! {
-        <div class="quorum" id="quorum" data-voters={cells.len().to_string()}
+        <div class="quorum" id={props.id} data-voters={cells.len().to_string()}
             data-needed={needed.to_string()} data-learners={learners.to_string()}>
             <div class="quorum-line"><span>{"Quorum"}</span>
                 if !cells.is_empty() {

@@ -1,6 +1,7 @@
 //! The tape (the timeline of the run) and the time bar under it.
 //!
-//! The slider shows any earlier moment. A simulated lab also has a pause, steps and a speed.
+//! The slider shows any earlier moment. A simulated lab and a recording also have a pause, steps
+//! and a speed.
 
 use lab_state::Pace;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
@@ -20,6 +21,8 @@ pub struct TapeBarProps {
     pub moment_micros: Option<u64>,
     /// The oldest moment that can be shown.
     pub oldest_micros: u64,
+    /// The last moment of a recording. `now_micros` is then the shown moment.
+    pub end_micros: Option<u64>,
     /// Length of the tape.
     pub span_seconds: u64,
     /// Whether there is an election, fault or lost write before the shown moment, and after it.
@@ -32,8 +35,6 @@ pub struct TapeBarProps {
     pub newest_step: String,
     /// Connection to the lab.
     pub connection: Connection,
-    /// The lab accepts commands; `false` for a recording.
-    pub may_command: bool,
     /// Callbacks of the pointer over the canvases.
     pub pointer_callbacks: PointerCallbacks,
     /// Receives the user's actions.
@@ -81,7 +82,8 @@ pub fn TapeBar(props: &TapeBarProps) -> Html {
         on_action,
         ..
     } = props;
-    let steps = now_micros.saturating_sub(*oldest_micros) / 100_000;
+    let last_micros = props.end_micros.unwrap_or(*now_micros);
+    let steps = last_micros.saturating_sub(*oldest_micros) / 100_000;
     let on_scroll = on_action.reform({
         let oldest = *oldest_micros;
         move |event: InputEvent| {
@@ -96,10 +98,7 @@ pub fn TapeBar(props: &TapeBarProps) -> Html {
         }
     });
     let shown = moment_micros.unwrap_or(*now_micros);
-    let position = match moment_micros {
-        Some(moment) => moment.saturating_sub(*oldest_micros) / 100_000,
-        None => steps,
-    };
+    let position = shown.saturating_sub(*oldest_micros) / 100_000;
     let spans = SPANS.iter().map(|&(seconds, name)| {
         let onclick = on_action.reform(move |_: MouseEvent| Action::TapeSpan(seconds));
         html! {
@@ -131,6 +130,7 @@ pub fn TapeBar(props: &TapeBarProps) -> Html {
                     max={steps.to_string()} value={position.to_string()} oninput={on_scroll} disabled={*branching}
                     aria-valuetext={match moment_micros {
                         Some(moment) => format!("{} before now", wording::ago(now_micros.saturating_sub(*moment))),
+                        None if props.end_micros.is_some() => time_text(shown, None),
                         None => "now".to_owned(),
                     }} />
                 <span class="segments events" role="group" aria-label="Events">
@@ -178,10 +178,15 @@ fn render_pace(props: &TapeBarProps) -> Html {
             <option value={percent.to_string()} selected={percent == pace.percent}>{name}</option>
         }
     });
+    let (class, text) = match (pace.paused, props.end_micros) {
+        (false, _) => ("button", "Pause"),
+        (true, None) => ("button", "Go on"),
+        (true, Some(_)) => ("button strong", "Play"),
+    };
     html! {
         <span class="pace">
-            <button type="button" class="button" id="pause" onclick={pause}
-                aria-keyshortcuts="Space">{if pace.paused { "Go on" } else { "Pause" }}</button>
+            <button type="button" {class} id="pause" onclick={pause}
+                aria-keyshortcuts="Space">{text}</button>
             <button type="button" class="button" id="step" onclick={step}
                 aria-keyshortcuts="." title="To the next event">{"Step"}</button>
             <select id="speed" class="field" aria-label="Speed of the time" onchange={choose}>{for speeds}</select>
@@ -191,22 +196,25 @@ fn render_pace(props: &TapeBarProps) -> Html {
 
 /// Says which time is shown.
 fn words(props: &TapeBarProps) -> String {
-    let TapeBarProps { now_micros, connection, may_command, pace, newest_step, .. } = props;
+    let TapeBarProps { now_micros, connection, end_micros, pace, newest_step, .. } = props;
     if props.branching {
         return "the lab returns to this moment".to_owned();
     }
     if let Some(moment) = props.moment_micros {
         return format!("{} before now", wording::ago(now_micros.saturating_sub(moment)));
     }
-    match (*pace, *may_command) {
+    match (*pace, *end_micros) {
+        (_, Some(end)) if end == *now_micros => "the end of the recording".to_owned(),
+        (_, Some(end)) if newest_step.is_empty() => {
+            format!("a recording, until {}", time_text(end, None))
+        }
         _ if *now_micros == 0 => "nothing has happened yet".to_owned(),
         _ if *connection == Connection::Lost => "the last received state".to_owned(),
         (Some(pace), _) if pace.paused && newest_step.is_empty() => "paused".to_owned(),
         (Some(pace), _) if pace.paused => newest_step.clone(),
         (Some(pace), _) if pace.percent < 100 => "slower than real time".to_owned(),
         (Some(pace), _) if pace.percent > 100 => "faster than real time".to_owned(),
-        (_, true) => "live, as it happens".to_owned(),
-        (_, false) => "a recording".to_owned(),
+        _ => "live, as it happens".to_owned(),
     }
 }
 

@@ -278,7 +278,7 @@ fn tape_bar_props(pace: Option<Pace>) -> TapeBarProps {
         branching: false,
         newest_step: String::new(),
         connection: Connection::Live,
-        may_command: true,
+        end_micros: None,
         pointer_callbacks: PointerCallbacks {
             click: Callback::noop(),
             over_ring: Callback::noop(),

@@ -50,7 +50,7 @@ fn engine_in_words(engine: EngineKind) -> (&'static str, &'static str) {
             ("simulated", "The members' real code, with simulated time, network and disks")
         }
         EngineKind::RaftNode | EngineKind::Etcd => {
-            ("real processes", "Each member is a process on this machine, with its own disk")
+            ("real processes", "Each member is a real process, with its own disk")
         }
         EngineKind::Observed => ("observed", "The lab only watches this cluster"),
     }
@@ -75,6 +75,7 @@ pub fn Top(props: &TopProps) -> Html {
     } = props;
     let (area, title) = match drill {
         Some(drill) => ("Drills", format!("{} {}", drill.id, drill.title)),
+        _ if *connection == Connection::Live && !may_command => ("Recording", run.clone()),
         None => ("Free lab", run.clone()),
     };
     let (class, connection_text) = match (connection, may_command) {

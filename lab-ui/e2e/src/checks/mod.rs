@@ -7,14 +7,17 @@ mod frames;
 mod injected;
 mod lesson;
 mod members;
+mod recording;
 mod recovery;
 mod replayed;
 mod same_runs;
 mod screenshots;
 mod security;
+mod shared;
 mod simulated;
 mod step;
 mod time;
+mod twins;
 mod visible_controls;
 mod workload;
 
@@ -151,6 +154,16 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(replayed::replayed(environment)),
     },
     Check {
+        name: "shared",
+        description: "files and addresses of a split vote, a partition and truncated entries open",
+        run: |environment| Box::pin(shared::shared(environment)),
+    },
+    Check {
+        name: "twins",
+        description: "an isolated leader steps down, but not in a twin without check-quorum",
+        run: |environment| Box::pin(twins::twins(environment)),
+    },
+    Check {
         name: "gap",
         description: "the pause of writes on the tape equals the journal's within 50 ms",
         run: |environment| Box::pin(workload::gap(environment)),
@@ -198,6 +211,11 @@ pub(crate) const GATE_CHECKS: &[Check] = &[
         name: "frames-simulated",
         description: "the same with five simulated members and 200 writes a second",
         run: |environment| Box::pin(frames::frames_simulated(environment)),
+    },
+    Check {
+        name: "recording",
+        description: "a recording of real processes shows 20 moments as they were live",
+        run: |environment| Box::pin(recording::recording(environment)),
     },
     Check {
         name: "long-run",

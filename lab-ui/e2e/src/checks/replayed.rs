@@ -68,6 +68,9 @@ pub(super) async fn replayed(environment: &Environment) -> Result<()> {
                  (document.querySelector('details.links'))";
     tab.wait("the table of links is open", links, "''", TIMEOUT).await?;
     let same = format!("{PAGE_STATE} === {}", serde_json::to_string(&live)?);
+    let paused = "document.querySelector('#pause')?.textContent === 'Play'";
+    tab.wait("the recording is open", paused, "document.body.innerText", TIMEOUT).await?;
+    tab.click("#pause").await?;
     // The replay runs at the original speed.
     let timeout = std::time::Duration::from_secs(90);
     tab.wait(&format!("the page shows what it showed live:\n{live}\n"), &same, PAGE_STATE, timeout)
