@@ -410,6 +410,7 @@ impl App {
             }
             (Connection::Live, true) => None,
             (Connection::Live, false) => Some("this is a recording: nothing can be changed"),
+            (Connection::NoRun, _) => Some("no run is open"),
             (Connection::Connecting, _) => Some("the lab has not answered yet"),
             (Connection::Lost | Connection::NoSession, _) => {
                 Some("there is no connection to the lab")

@@ -48,6 +48,11 @@ const GATES: &[Gate] = &[
         run: |_| test::browser_gate(&["frames", "frames-simulated", "accounting"]),
     },
     Gate {
+        name: "shared",
+        shows: "files and addresses of three situations open in another profile at the same moment",
+        run: |_| test::browser_gate(&["shared"]),
+    },
+    Gate {
         name: "recording",
         shows: "a recording of real processes shows 20 moments as they were live, and has a time bar",
         run: |_| test::browser_gate(&["recording"]),

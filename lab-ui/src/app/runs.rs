@@ -11,7 +11,7 @@ use super::{App, Msg};
 use crate::{
     feed::{Feed, has_no_server, page_millis},
     files,
-    model::{fragment, wording},
+    model::{Connection, fragment, wording},
 };
 
 /// The URL of the recording that `raft-lab replay` shows.
@@ -47,6 +47,7 @@ impl App {
             // A URL that is percent-encoded as a whole has no slash.
             let decoded = js_sys::decode_uri_component(&url).ok().filter(|_| !url.contains('/'));
             let name = decoded.map_or(url, String::from);
+            self.store.borrow_mut().connection = Connection::NoRun;
             return self.open(ctx, RunSource { place: (&name).into(), name, link: Some(hash) });
         }
         let link = ctx.link().clone();
@@ -106,7 +107,7 @@ impl App {
     pub(super) fn can_close_file(&self) -> bool {
         match &self.source {
             Some(source) => source.place != REPLAY_URL,
-            None => self.feed.is_none() && !self.summary.notice.is_empty(),
+            None => self.feed.is_none() && self.summary.connection == Connection::NoRun,
         }
     }
 

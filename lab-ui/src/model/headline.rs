@@ -80,7 +80,7 @@ pub fn headline(summary: &Summary) -> (String, String) {
     };
     let leads = |(no, term)| format!("{no} leads in term {term}");
     let (title, why, advice) = match *leader {
-        _ if !has_state && !summary.notice.is_empty() => {
+        _ if *connection == Connection::NoRun => {
             ("No run is open".to_owned(), "You can drop a run file on this page.", "")
         }
         _ if !has_state => {

@@ -18,6 +18,8 @@ pub enum Connection {
     Lost,
     /// The lab refuses this browser: the user must open the link that the lab printed.
     NoSession,
+    /// The page has no lab, and its file is not open: it is being read, or it cannot be read.
+    NoRun,
 }
 
 /// The page's reaction to a frame: what the connection must do next.
@@ -93,6 +95,7 @@ impl Store {
                     return Reaction::Reload;
                 }
                 if !may_command {
+                    self.connection = Connection::NoRun;
                     return Reaction::OpenRecording;
                 }
                 self.may_command = true;

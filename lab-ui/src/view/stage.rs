@@ -103,7 +103,7 @@ pub fn Stage(props: &StageProps) -> Html {
                     onclick={pointer_callbacks.click.clone()} onpointermove={pointer_callbacks.over_ring.clone()}
                     onpointerleave={pointer_callbacks.off_ring.clone()}></canvas>
                 <div role="group" aria-label="Members; select with the arrow keys">{for buttons}</div>
-                if !summary.has_state && summary.notice.is_empty() {
+                if !summary.has_state && summary.connection != Connection::NoRun {
                     <p class="empty">{"Waiting for the first data from the lab."}</p>
                 }
             </div>

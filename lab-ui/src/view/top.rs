@@ -82,6 +82,7 @@ pub fn Top(props: &TopProps) -> Html {
         (Connection::Live, _) if *past => ("state muted", "Past"),
         (Connection::Live, true) => ("state live holds", "Live"),
         (Connection::Live, false) => ("state live muted", "Replay"),
+        (Connection::NoRun, _) => ("state muted", "No run"),
         (Connection::Connecting, _) => ("state unknown", "Connecting"),
         (Connection::Lost, _) => ("state unknown", "Reconnecting"),
         (Connection::NoSession, _) => ("state unknown", "No session"),

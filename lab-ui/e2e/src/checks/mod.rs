@@ -154,11 +154,6 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(replayed::replayed(environment)),
     },
     Check {
-        name: "shared",
-        description: "files and addresses of a split vote, a partition and truncated entries open",
-        run: |environment| Box::pin(shared::shared(environment)),
-    },
-    Check {
         name: "twins",
         description: "an isolated leader steps down, but not in a twin without check-quorum",
         run: |environment| Box::pin(twins::twins(environment)),
@@ -211,6 +206,11 @@ pub(crate) const GATE_CHECKS: &[Check] = &[
         name: "frames-simulated",
         description: "the same with five simulated members and 200 writes a second",
         run: |environment| Box::pin(frames::frames_simulated(environment)),
+    },
+    Check {
+        name: "shared",
+        description: "files and addresses of a split vote, a partition and truncated entries open",
+        run: |environment| Box::pin(shared::shared(environment)),
     },
     Check {
         name: "recording",
