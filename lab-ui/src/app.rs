@@ -23,7 +23,7 @@ use crate::{
     model::{Connection, Store, Summary, headline::headline},
     scene::Theme,
     view::{
-        Action, ActionGroup, MemberAction, branches,
+        Action, ActionGroup, MemberAction, backups, branches,
         break_panel::BreakPanel,
         clients::Clients,
         drill::Drill,
@@ -34,7 +34,7 @@ use crate::{
         marks::highlighted,
         recording,
         right::Right,
-        share,
+        scenario, share,
         stage::Stage,
         states::NoSession,
         step::Step,
@@ -253,7 +253,8 @@ impl Component for App {
         let now = html! { <Now {title} {text} /> };
         html! {
             <div {class}>
-                <Top {run} engine={summary.engine} drill={summary.drill.clone()} cluster={summary.cluster} theme={canvas_view.theme}
+                <Top scenario={summary.scenario.as_ref().map(|scenario| scenario.title.clone())}
+                    {run} engine={summary.engine} drill={summary.drill.clone()} cluster={summary.cluster} theme={canvas_view.theme}
                     connection={summary.connection} may_command={summary.may_command}
                     past={summary.moment_micros.is_some()} keys={self.keys}
                     drawer={self.drawer} terminal={self.terminal} on_action={act.clone()} />
@@ -261,7 +262,9 @@ impl Component for App {
                     if !guided {
                         {now.clone()}
                     }
+                    {summary.scenario.as_ref().map(scenario::render_buttons)}
                     <div class="left-rest">
+                        {summary.scenario.as_ref().filter(|_| !guided).map(scenario::render_card)}
                         if let Some(lesson) = summary.lesson.clone() {
                             <Lesson {lesson} members={members.clone()} disabled_reason={self.connection_problem()}
                                 on_action={act.clone()} />
@@ -288,11 +291,12 @@ impl Component for App {
                                     on_action={act.clone()} />
                             }
                         }
-                        if summary.may_command && summary.pace.is_some() && !guided {
+                        if summary.may_command && summary.pace.is_some() && summary.scenario.is_none() {
                             {twins::render_choices(summary.twins.is_some(), &act)}
                         }
                         <Clients {members} workload={summary.workload.clone()}
                             results={summary.results.clone()} {disabled_reason} on_action={act.clone()} />
+                        {backups::render(summary.backup_millis, disabled_reason.is_some(), &act)}
                     </div>
                 </aside>
                 <Stage summary={summary.clone()} {selected} terminal={self.terminal} {recovering}

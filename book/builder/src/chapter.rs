@@ -1,5 +1,5 @@
 //! Converts a chapter's Markdown to HTML: headings get ids, links to chapters become links to
-//! pages, and tables can scroll.
+//! pages, and tables and code can scroll, also by keyboard.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(crate) fn html(markdown: &str) -> String {
             Event::Start(Tag::Link { link_type, dest_url: page_of(dest_url), title, id })
         }
         Event::Start(Tag::Table(columns)) => {
-            let mut table = String::from("<div class=\"table-wrapper\">");
+            let mut table = String::from("<div class=\"table-wrapper\" tabindex=\"0\">");
             html::push_html(&mut table, [Event::Start(Tag::Table(columns))].into_iter());
             Event::Html(table.into())
         }
@@ -25,7 +25,7 @@ pub(crate) fn html(markdown: &str) -> String {
                 CodeBlockKind::Fenced(language) => language.to_string(),
                 CodeBlockKind::Indented => String::new(),
             });
-            Event::Html("<pre><code>".into())
+            Event::Html("<pre tabindex=\"0\"><code>".into())
         }
         Event::Text(text) if code.is_some() => {
             let language = code.as_deref().unwrap_or_default();
@@ -122,14 +122,17 @@ mod tests {
             ("[a](https://x.example/b.md)\n", "<p><a href=\"https://x.example/b.md\">a</a></p>\n"),
             (
                 "```sh\n# why\nget <a>\n```\n",
-                "<pre><code><span class=\"comment\"># why</span>\nget &lt;a&gt;\n</code></pre>\n",
+                "<pre tabindex=\"0\"><code><span class=\"comment\"># why</span>\nget &lt;a&gt;\n</code></pre>\n",
             ),
-            ("```text\n# heading\n```\n", "<pre><code># heading\n</code></pre>\n"),
+            ("```text\n# heading\n```\n", "<pre tabindex=\"0\"><code># heading\n</code></pre>\n"),
         ] {
             assert_eq!(html(markdown), expected, "{markdown}");
         }
         let table = html("| a |\n|---|\n| b |\n");
-        assert!(table.starts_with("<div class=\"table-wrapper\"><table>"), "{table}");
+        assert!(
+            table.starts_with("<div class=\"table-wrapper\" tabindex=\"0\"><table>"),
+            "{table}"
+        );
         assert!(table.trim_end().ends_with("</table></div>"), "{table}");
     }
 }

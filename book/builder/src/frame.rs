@@ -49,9 +49,10 @@ pub(crate) fn page(contents: &Contents, index: usize, text: &str) -> String {
          <link rel=\"stylesheet\" href=\"{up}raftlab.css\">\n\
          </head>\n\
          <body>\n\
-         <header><a class=\"lab\" href=\"/\">To the lab</a> <a class=\"jump\" href=\"#contents\">\
-         Contents</a></header>\n\
-         <main>\n{text}<nav class=\"turn\" aria-label=\"Chapters\">\n{previous}{next}</nav>\n</main>\n\
+         <header aria-label=\"Book\"><a class=\"lab\" href=\"{up}../\">To the lab</a> \
+         <a class=\"jump\" href=\"#contents\">Contents</a></header>\n\
+         <main aria-label=\"Chapter\">\n{text}\
+         <nav class=\"turn\" aria-label=\"Chapters\">\n{previous}{next}</nav>\n</main>\n\
          <nav class=\"sidebar\" id=\"contents\" aria-label=\"Contents\">\n{list}</nav>\n\
          </body>\n\
          </html>\n"

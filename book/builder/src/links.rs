@@ -21,6 +21,10 @@ pub(crate) fn check(output: &Path, pages: &BTreeMap<PathBuf, String>) -> Result<
         for link in links.filter(|link| is_inside(link)) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { page.clone() } else { resolve(page, file) };
+            // The lab's page is the folder above the book.
+            if Some(target.as_path()) == output.parent() {
+                continue;
+            }
             // `None` if the target is not a page but another file, such as a picture.
             let known = anchors.get(target.as_path());
             let exists = target.is_file()

@@ -71,7 +71,17 @@ impl FramedLab {
     /// Starts the lab that the fragment of an address describes. If that fails, starts the usual
     /// lab and sends the reason to the page. `seed` is used if the fragment has no seed.
     pub fn open(fragment: &str, seed: u64) -> Self {
-        Launch::parse(fragment, seed).and_then(Self::start).unwrap_or_else(|why| {
+        Self::start_or_report(Launch::parse(fragment, seed), seed)
+    }
+
+    /// As [`Self::open`]. `json` is the file of the scenario that the fragment names.
+    pub fn open_with_scenario(fragment: &str, seed: u64, json: &str) -> Self {
+        let launch = Launch::parse(fragment, seed).and_then(|launch| launch.with_scenario(json));
+        Self::start_or_report(launch, seed)
+    }
+
+    fn start_or_report(launch: Result<Launch, String>, seed: u64) -> Self {
+        launch.and_then(Self::start).unwrap_or_else(|why| {
             let mut lab = Self::start(Launch::new(seed)).expect("the usual members start");
             let text = format!("This is a new lab, because the address cannot be used: {why}.");
             lab.send(&ServerFrame::Notice { text });
@@ -381,7 +391,26 @@ impl FramedLab {
         self.send(&ServerFrame::Address { at_micros, fragment: launch.to_string() });
     }
 
+    fn send_scenario(&mut self) {
+        if let Some(scenario) = self.lab.scenario(&self.launch) {
+            self.send(&ServerFrame::Scenario(scenario));
+        }
+    }
+
+    /// Reports the end of the scenario, and each command that needs real processes.
+    fn report(&mut self, event: &Event) {
+        if let Event::Refused { why, .. } = event
+            && let Some(why) = self.launch.with_real_command(why)
+        {
+            self.send(&ServerFrame::Notice { text: format!("Not done: {why}.") });
+            self.send_scenario();
+        } else if let Event::Judged(_) = event {
+            self.send_scenario();
+        }
+    }
+
     fn send_state(&mut self) {
+        self.send_scenario();
         self.send_events();
         let state = Box::new(self.lab.state().clone());
         self.send(&ServerFrame::State { state });
@@ -396,6 +425,7 @@ impl FramedLab {
         events.extend(self.lab.take_events());
         let mut answers = Vec::new();
         for numbered in &events {
+            self.report(&numbered.event);
             let (id, refused) = match &numbered.event {
                 Event::Done { id } => (id, String::new()),
                 Event::Refused { id, why } => (id, why.clone()),

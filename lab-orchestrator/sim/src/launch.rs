@@ -9,6 +9,9 @@
 //! is enough to repeat a run in another browser. The commands are encoded with postcard and
 //! URL-safe base64.
 
+mod file;
+mod scenario;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -19,6 +22,7 @@ use lab_protocol::Command;
 use serde::{Deserialize, Serialize};
 
 use crate::lab::{LabSettings, MAX_MEMBERS};
+pub use file::PageScenario;
 
 /// Names of the settings that an address can have.
 const SETTINGS: [&str; 5] = ["seed", "members", "pre-vote", "check-quorum", "election-timeout"];
@@ -46,6 +50,8 @@ pub struct Launch {
     pub at_micros: Option<u64>,
     /// The trace hash of the shared run at this moment.
     pub trace: Option<u32>,
+    /// The scenario that `other` names, after its file was read.
+    pub scenario: Option<PageScenario>,
     /// All other names in the address, with their values.
     pub other: BTreeMap<String, String>,
 }
@@ -64,7 +70,7 @@ impl Launch {
             ..LabSettings::default()
         };
         let (commands, other) = Default::default();
-        Self { settings, commands, at_micros: None, trace: None, other }
+        Self { settings, commands, at_micros: None, trace: None, scenario: None, other }
     }
 
     /// Reads the fragment of an address. `seed` is used if the fragment has no seed.
@@ -95,7 +101,7 @@ impl Launch {
 
 impl fmt::Display for Launch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { settings, commands, at_micros, trace, other } = self;
+        let Self { settings, commands, at_micros, trace, scenario: _, other } = self;
         write!(f, "seed={}", settings.seed)?;
         let usual = Self::new(settings.seed).settings.values();
         for ((name, value), usual) in SETTINGS.iter().zip(settings.values()).zip(usual) {

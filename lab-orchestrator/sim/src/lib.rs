@@ -42,7 +42,7 @@ mod world;
 
 pub use frames::FramedLab;
 pub use lab::{LabSettings, MAX_MEMBERS, NOT_SIMULATED, SimulatedLab, planted_bug};
-pub use launch::{Launch, TimedCommand};
+pub use launch::{Launch, PageScenario, TimedCommand};
 pub use plan::{Action, Plan};
 pub use run::{Outcome, Settings, checks, record_plan, run, run_plan};
 pub use saved::{PLAN_FILE, SaveError, SavedPlan, save};

@@ -81,23 +81,27 @@ pub struct ScenarioLab {
 }
 
 impl ScenarioLab {
-    /// Starts a lab and its scenario. [`LabSettings::of_scenario`] returns the settings for a scenario.
+    /// Starts a lab without a scenario.
     ///
     /// # Errors
     /// A member cannot start.
-    pub fn start(settings: LabSettings, run: Option<ScenarioRun>) -> Result<Self, String> {
-        let (queues, seed) = (Arc::default(), settings.seed);
-        let mut started = Self {
-            lab: SimulatedLab::start(settings)?,
-            events: Vec::new(),
-            runner: run.map(|run| Box::pin(perform_run(run, seed, Arc::clone(&queues))) as _),
-            queues,
-            replies: BTreeMap::new(),
-            step: None,
-            result: None,
-        };
-        started.poll_runner();
-        Ok(started)
+    pub fn start(settings: LabSettings) -> Result<Self, String> {
+        let mut lab = SimulatedLab::start(settings)?;
+        let (events, (queues, replies)) = (lab.take_events(), Default::default());
+        Ok(Self { lab, events, runner: None, queues, replies, step: None, result: None })
+    }
+
+    /// Starts a lab and a scenario. [`LabSettings::of_scenario`] returns the settings for it.
+    ///
+    /// # Errors
+    /// A member cannot start.
+    pub fn start_with(settings: LabSettings, run: ScenarioRun) -> Result<Self, String> {
+        let seed = settings.seed;
+        let mut lab = Self::start(settings)?;
+        lab.queues.lock().events.extend(lab.events.iter().cloned().map(Arc::new));
+        lab.runner = Some(Box::pin(perform_run(run, seed, Arc::clone(&lab.queues))));
+        lab.poll_runner();
+        Ok(lab)
     }
 
     /// Performs a scenario without a person to its end. `say` receives the lines of progress.
@@ -113,7 +117,7 @@ impl ScenarioLab {
         say: &mut dyn FnMut(&str),
     ) -> Result<Judged, NoVerdict> {
         assert_ne!(run.player, Player::Person, "a lesson would wait for ever");
-        let mut lab = Self::start(settings, Some(run)).map_err(NoVerdict::Lab)?;
+        let mut lab = Self::start_with(settings, run).map_err(NoVerdict::Lab)?;
         loop {
             lab.run_until(lab.now_micros() + POLL_MICROS);
             lab.events.clear();

@@ -3,16 +3,16 @@
 //! The *trace hash* shows whether two runs are equal. It is a CRC-32C of all encoded events.
 
 use lab_protocol::{Command, CommandId, CommandSource, Numbered, WorkloadSpec};
-use lab_state::LabState;
+use lab_state::{LabState, ScenarioSummary};
 
-use crate::lab::SimulatedLab;
 use crate::launch::{Launch, TimedCommand};
+use crate::scenario::ScenarioLab;
 
 const SECOND_MICROS: u64 = 1_000_000;
 
 /// A simulated lab, with the commands that it has received.
 pub(crate) struct ScriptedLab {
-    lab: SimulatedLab,
+    lab: ScenarioLab,
     submitted: Vec<TimedCommand>,
     /// Hash of all events that were taken.
     trace: u32,
@@ -21,10 +21,13 @@ pub(crate) struct ScriptedLab {
 }
 
 impl ScriptedLab {
-    /// Starts a lab with the usual workload. The commands of `launch` are not submitted.
+    /// Starts a lab with its scenario, or else with the usual workload. The commands of `launch`
+    /// are not submitted.
     pub(crate) fn start(launch: &Launch) -> Result<Self, String> {
-        let mut lab = SimulatedLab::start(launch.settings.clone())?;
-        lab.submit(CommandSource::Lab, &usual_workload());
+        let mut lab = launch.start_lab()?;
+        if launch.scenario.is_none() {
+            lab.submit(CommandSource::Lab, &usual_workload());
+        }
         Ok(Self { lab, submitted: Vec::new(), trace: 0, traces: Vec::new() })
     }
 
@@ -34,6 +37,19 @@ impl ScriptedLab {
 
     pub(crate) fn state(&self) -> &LabState {
         self.lab.state()
+    }
+
+    /// Describes the scenario of `launch`, with its result in this lab.
+    pub(crate) fn scenario(&self, launch: &Launch) -> Option<ScenarioSummary> {
+        let summary = launch.scenario.as_ref()?.summary.clone();
+        let result = self.lab.result().map(|result| match result {
+            Ok((verdict, _)) => Ok(verdict.clone()),
+            Err(error) => {
+                let why = error.to_string();
+                Err(launch.with_real_command(&why).unwrap_or(why))
+            }
+        });
+        Some(ScenarioSummary { result, ..summary })
     }
 
     /// The page's commands so far.

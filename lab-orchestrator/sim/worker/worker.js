@@ -1,6 +1,5 @@
 // The Web Worker of a page without a server: it runs the simulated lab, and passes frames between
 // the lab and the page. The worker's name is the fragment of the page's address.
-import init, * as lab from "./lab-worker.js";
 import { Copies, restore } from "./copies.js";
 
 // Time between two batches of events, as on the lab's websocket.
@@ -20,8 +19,14 @@ const MAX_LAB_MIB = 512;
 const MAX_COPIES_MIB = 384;
 const MIB = 1024 * 1024;
 
-await init({ module_or_path: new URL("./lab-worker_bg.wasm", import.meta.url) });
-lab.start(self.name, crypto.getRandomValues(new Uint32Array(1))[0]);
+// A scenario needs its file and the larger program. The lab reports a missing file.
+const scenarioName = self.name.match(/(?:^|[#&;])scenario=([\w-]+)(?:\.toml)?(?:&|$)/i)?.[1];
+const scenario = scenarioName && fetch(`scenarios/${scenarioName}.json`).then((file) => file.text()).catch(() => "");
+const program = scenarioName ? "scenario-worker" : "lab-worker";
+const wasm = fetch(`${program}_bg.wasm`);
+const lab = await import(`./${program}.js`);
+await lab.default({ module_or_path: wasm });
+lab.start(self.name, crypto.getRandomValues(new Uint32Array(1))[0], await scenario);
 
 const copies = new Copies(MAX_COPIES_MIB * MIB);
 let eventsAtCopy = 0;

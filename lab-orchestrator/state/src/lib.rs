@@ -23,5 +23,8 @@ pub use lab_state::{
 };
 pub use past::{Landmark, LandmarkKind, MAX_PAST_BYTES, Past};
 pub use run_file::{MAX_RUN_BYTES, OpenedRun, RunFileError, RunHead, RunReader, write_run};
-pub use socket::{BranchSummary, ClientFrame, FrameError, LAB_PROTOCOL_VERSION, Pace, ServerFrame};
+pub use socket::{
+    BranchSummary, ClientFrame, FrameError, LAB_PROTOCOL_VERSION, Pace, ScenarioSummary,
+    ServerFrame,
+};
 pub use step::StepStart;

@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::LabState;
-use lab_protocol::{Command, MemberNo, Numbered};
+use lab_protocol::{Command, MemberNo, Numbered, Verdict};
 
 /// The version of these types. With another version the page reloads itself.
 pub const LAB_PROTOCOL_VERSION: u32 = 9;
@@ -56,6 +56,19 @@ pub struct BranchSummary {
     pub acknowledged: u64,
     /// Number of writes that failed, or whose outcome is unknown.
     pub not_acknowledged: u64,
+}
+
+/// The scenario, lesson or drill of a simulated lab.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScenarioSummary {
+    /// Title, with the name of the variant.
+    pub title: String,
+    /// Summary in one or two sentences.
+    pub about: String,
+    /// The shell line that starts it on real processes.
+    pub real_command: String,
+    /// After its end: the verdict, or why there is none.
+    pub result: Option<Result<Verdict, String>>,
 }
 
 /// A message from the lab.
@@ -135,6 +148,8 @@ pub enum ServerFrame {
         /// Whole sentences.
         text: String,
     },
+    /// The scenario of a simulated lab, before each whole state and at the scenario's end.
+    Scenario(ScenarioSummary),
 }
 
 /// A message from a browser.

@@ -103,6 +103,16 @@ const GATES: &[Gate] = &[
         run: every_drill,
     },
     Gate {
+        name: "site-drills",
+        shows: "in Chromium without a server, every drill is lost and won, and a lesson is taken",
+        run: |_| test::browser_gate(&["site-drills", "site-lessons"]),
+    },
+    Gate {
+        name: "first-leader",
+        shows: "the page without a server shows a leader within two seconds, also on a phone",
+        run: |_| test::browser_gate(&["first-leader"]),
+    },
+    Gate {
         name: "catalogue",
         shows: "every scenario in every variant is valid; with --without-faults none is valid",
         run: catalogue::gate,

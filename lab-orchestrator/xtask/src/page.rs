@@ -140,7 +140,7 @@ pub(crate) fn bind(name: &str) -> Result<PathBuf> {
                 // `boot.js` sets the path of the wasm.
                 .omit_default_module_path(true)
                 // `worker.js` restores a copy of the memory into a new instance.
-                .reset_state_function(name == "lab-worker")
+                .reset_state_function(name.ends_with("-worker"))
                 .generate(&bound)
         })
         .map_err(|error| anyhow!("{error:#}"))
@@ -167,7 +167,7 @@ pub(crate) fn copy_all(source: &Path, folder: &Path, names: &mut Vec<PathBuf>) -
 }
 
 /// All files below a folder, sorted.
-fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {

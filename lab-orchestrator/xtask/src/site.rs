@@ -2,8 +2,13 @@
 //!
 //! ```text
 //!  the page that the lab serves, with the book ──┐
+//!  scenario files, lab-ui/site ──────────────────┤
 //!  lab-worker.wasm, worker.js ───────────────────┴─► target/site
 //! ```
+
+mod lessons;
+mod offline;
+mod pages;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,8 +19,9 @@ use crate::command::{PlainCommand, say};
 use crate::page::{self, WASM, write_changed};
 use crate::{book, places};
 
-/// Largest size of the worker, in compressed bytes.
-const WORKER_BYTES: u64 = 900_000;
+/// The programs of the worker, each with its largest size in compressed bytes. A page runs one of
+/// them: the second one for a lesson, drill or scenario.
+const WORKERS: [(&str, u64); 2] = [("lab-worker", 900_000), ("scenario-worker", 1_250_000)];
 
 /// The folder of the built files.
 pub(crate) fn folder() -> PathBuf {
@@ -31,7 +37,7 @@ pub(crate) fn build_all() -> Result<()> {
 
 /// Builds the files from the present page and book.
 pub(crate) fn build() -> Result<()> {
-    PlainCommand::cargo("build -p lab-worker --bin lab-worker --profile page --target")
+    PlainCommand::cargo("build -p lab-worker --bins --profile page --target")
         .with([WASM])
         .run()
         .context("build the simulated lab")?;
@@ -41,20 +47,36 @@ pub(crate) fn build() -> Result<()> {
     }
     let mut names = Vec::new();
     page::copy_all(&places::page(), &site, &mut names)?;
-    page::copy_all(&page::bind("lab-worker")?, &site, &mut names)?;
+    for (name, _) in WORKERS {
+        page::copy_all(&page::bind(name)?, &site, &mut names)?;
+    }
     for name in ["worker.js", "copies.js"] {
         let path = places::root().join("lab-orchestrator/sim/worker").join(name);
         let script = fs::read(&path).with_context(|| format!("read {}", path.display()))?;
         write_changed(&site.join(name), &script)?;
     }
+    lessons::write(&site)?;
+    pages::complete(&site)?;
     mark_as_simulated(&site)?;
-    let wasm = site.join("lab-worker_bg.wasm");
-    page::compress(&wasm)?;
-    let compressed = site.join("lab-worker_bg.wasm.br");
-    let bytes = fs::metadata(&compressed).context("look at the simulated lab")?.len();
-    say(&format!("site: the simulated lab has {bytes} of {WORKER_BYTES} bytes under brotli"));
-    anyhow::ensure!(bytes <= WORKER_BYTES, "keep the simulated lab within {WORKER_BYTES} bytes");
+    offline::write(&site)?;
+    // The compression takes most of a minute for each program.
+    std::thread::scope(|scope| {
+        let site = &site;
+        let threads =
+            WORKERS.map(|(name, limit)| scope.spawn(move || compress_worker(site, name, limit)));
+        threads.into_iter().try_for_each(|thread| thread.join().expect("brotli does not panic"))
+    })?;
     say(&format!("site: serve the folder {} with any web server", site.display()));
+    Ok(())
+}
+
+/// Compresses a program of the worker, and checks its size.
+fn compress_worker(site: &Path, name: &str, limit: u64) -> Result<()> {
+    page::compress(&site.join(format!("{name}_bg.wasm")))?;
+    let compressed = site.join(format!("{name}_bg.wasm.br"));
+    let bytes = fs::metadata(&compressed).with_context(|| format!("look at {name}"))?.len();
+    say(&format!("site: {name} has {bytes} of {limit} bytes under brotli"));
+    anyhow::ensure!(bytes <= limit, "keep {name} within {limit} bytes");
     Ok(())
 }
 

@@ -39,6 +39,13 @@ pub(crate) struct Environment {
     pub(crate) site: Option<PathBuf>,
 }
 
+impl Environment {
+    /// The folder with the page that needs no server.
+    pub(crate) fn site(&self) -> Result<&std::path::Path> {
+        self.site.as_deref().context("find RAFTLAB_SITE: `cargo lab-test page` builds and sets it")
+    }
+}
+
 /// The time limit of a gate's check.
 const GATE_TIMEOUT: Duration = Duration::from_secs(1_800);
 

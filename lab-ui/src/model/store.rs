@@ -81,6 +81,8 @@ pub struct Store {
     pub newest_step: String,
     /// Why the newest command was refused; empty if it was not.
     pub refused: String,
+    /// The scenario of a simulated lab.
+    pub scenario: Option<lab_state::ScenarioSummary>,
     /// Grows with each change of the store, so that the panels are updated.
     pub version: u64,
 }
@@ -182,6 +184,10 @@ impl Store {
                 let now_micros = self.clock.now(page_millis);
                 let frame = ServerFrame::Events { now_micros, events, unsent_messages: 0 };
                 self.pass_to_twin(frame, page_millis);
+                Reaction::Nothing
+            }
+            ServerFrame::Scenario(scenario) => {
+                self.scenario = Some(scenario);
                 Reaction::Nothing
             }
             ServerFrame::Notice { text } => {

@@ -76,6 +76,10 @@ pub struct Summary {
     pub leaders_in_a_term: u8,
     /// Why the newest command was refused; empty if it was not.
     pub refused: String,
+    /// Time between two backups; 0 if none are taken.
+    pub backup_millis: u64,
+    /// The scenario of a simulated lab.
+    pub scenario: Option<lab_state::ScenarioSummary>,
     /// Description of the ring for screen readers.
     pub ring_label: String,
     /// Description of the tape for screen readers.
@@ -236,6 +240,8 @@ impl Summary {
             client_writes: Writes::of(tape),
             leaders_in_a_term: tape.most_leaders_in_a_term,
             refused: store.refused.clone(),
+            backup_millis: state.backups.every_millis,
+            scenario: store.scenario.clone(),
             ring_label: wording::ring_label(state),
             tape_label: tape_label(state),
             has_faults: state.current_members().any(is_broken)

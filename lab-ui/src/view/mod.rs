@@ -4,6 +4,7 @@
 //! change. It emits an [`Action`] when the user does something. Its only own state is the user's
 //! unfinished input.
 
+pub mod backups;
 pub mod branches;
 pub mod break_panel;
 pub mod clients;
@@ -17,6 +18,7 @@ pub mod marks;
 pub mod recording;
 pub mod recovery;
 pub mod right;
+pub mod scenario;
 pub mod share;
 pub mod stage;
 pub mod states;

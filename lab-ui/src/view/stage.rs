@@ -79,7 +79,7 @@ pub fn Stage(props: &StageProps) -> Html {
                     {" This is the last received state. The page tries again by itself; if the lab was stopped, start it with cargo lab."}</p>
             }
             if !summary.notice.is_empty() {
-                <p class="banner notice" id="notice" role="alert">{summary.notice.clone()}
+                <p class="banner notice" id="notice" role="alert">{super::scenario::with_code(&summary.notice)}
                     <button type="button" class="button"
                         onclick={on_action.reform(|_: MouseEvent| Action::CloseNotice)}>{"Close"}</button></p>
             }

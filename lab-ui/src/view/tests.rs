@@ -305,6 +305,7 @@ fn only_a_simulated_lab_has_a_speed() {
 fn the_top_bar_shows_live_replay_or_reconnecting() {
     fn top(connection: Connection, may_command: bool) -> TopProps {
         TopProps {
+            scenario: None,
             drill: None,
             run: "r".into(),
             engine: Some(EngineKind::Simulation),

@@ -19,6 +19,8 @@ use crate::{
 pub struct TopProps {
     /// Name of the run.
     pub run: String,
+    /// Title of the lesson or scenario of a simulated lab.
+    pub scenario: Option<String>,
     /// The current drill.
     pub drill: Option<Rc<DrillSummary>>,
     /// What the members are: for example, `raft-node` or etcd.
@@ -62,6 +64,7 @@ pub fn Top(props: &TopProps) -> Html {
     let TopProps {
         run,
         engine,
+        scenario,
         drill,
         cluster,
         connection,
@@ -76,7 +79,7 @@ pub fn Top(props: &TopProps) -> Html {
     let (area, title) = match drill {
         Some(drill) => ("Drills", format!("{} {}", drill.id, drill.title)),
         _ if *connection == Connection::Live && !may_command => ("Recording", run.clone()),
-        None => ("Free lab", run.clone()),
+        None => scenario.clone().map_or(("Free lab", run.clone()), |title| ("Lessons", title)),
     };
     let (class, connection_text) = match (connection, may_command) {
         (Connection::Live, _) if *past => ("state muted", "Past"),
@@ -121,8 +124,9 @@ pub fn Top(props: &TopProps) -> Html {
                 id="open-terminal" aria-keyshortcuts="/" aria-pressed={terminal.to_string()}>{"Terminal"}</button>
             <button class="button keys-button" type="button" onclick={toggle_keys} id="open-keys"
                 aria-keyshortcuts="?" aria-expanded={keys.to_string()}>{"Keys"}</button>
-            <button class="button" type="button" id="open-share"
+            <button class="button share-button" type="button" id="open-share"
                 onclick={on_action.reform(|_: MouseEvent| Action::ShowShare(true))}>{"Share"}</button>
+            <a class="button lessons-button" href="lessons.html">{"Lessons"}</a>
             <a class="button book" href="book/" target="_blank">{"Book"}</a>
             <button class="button" type="button" onclick={toggle_theme}
                 aria-label={format!("{other_theme} theme")}>{other_theme}</button>

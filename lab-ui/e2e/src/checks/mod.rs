@@ -15,6 +15,8 @@ mod screenshots;
 mod security;
 mod shared;
 mod simulated;
+mod site_drills;
+mod static_files;
 mod step;
 mod time;
 mod twins;
@@ -129,6 +131,21 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(drill::drill(environment)),
     },
     Check {
+        name: "site-drill",
+        description: "without a server, DR-02 is chosen from the list, lost, tried again and won",
+        run: |environment| Box::pin(site_drills::two_disks(environment)),
+    },
+    Check {
+        name: "chapter",
+        description: "a lab in the text of a chapter starts on request and survives a crash",
+        run: |environment| Box::pin(static_files::chapter(environment)),
+    },
+    Check {
+        name: "offline",
+        description: "lab, book and lessons work without their server, in the newest version",
+        run: |environment| Box::pin(static_files::offline(environment)),
+    },
+    Check {
         name: "injected",
         description: "every fault of the panel is injected, shown and lifted",
         run: |environment| Box::pin(injected::injected(environment)),
@@ -197,6 +214,21 @@ pub(crate) const CHECKS: &[Check] = &[
 
 /// Checks that take long or measure times. They run only if they are named, as `cargo gate` does.
 pub(crate) const GATE_CHECKS: &[Check] = &[
+    Check {
+        name: "site-drills",
+        description: "without a server, every drill is lost and won",
+        run: |environment| Box::pin(site_drills::every_drill(environment)),
+    },
+    Check {
+        name: "site-lessons",
+        description: "without a server, a lesson and scenarios run to their end",
+        run: |environment| Box::pin(site_drills::lessons(environment)),
+    },
+    Check {
+        name: "first-leader",
+        description: "a new browser shows a leader within two seconds, also on a phone",
+        run: |environment| Box::pin(static_files::first_leader(environment)),
+    },
     Check {
         name: "frames",
         description: "frame intervals and script time over 30 s under the default workload",

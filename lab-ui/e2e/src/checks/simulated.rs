@@ -21,6 +21,8 @@ pub(super) struct Site {
     _server: StaticServer,
     chromium: Chromium,
     pub(super) tab: Tab,
+    /// The address of the site's folder.
+    pub(super) url: String,
 }
 
 impl Site {
@@ -34,16 +36,16 @@ impl Site {
     /// Serves the page's files from a sub-folder of a web server, and opens the page with this
     /// fragment.
     pub(super) async fn open_address(environment: &Environment, fragment: &str) -> Result<Self> {
-        let site = environment.site.as_ref();
-        let site = site.context("find RAFTLAB_SITE: `cargo lab-test page` builds and sets it")?;
+        let site = environment.site()?;
         let above = site.parent().context("find the folder above the site")?;
         let name = site.file_name().context("find the site's name")?.to_string_lossy();
         let server = StaticServer::start(above.to_owned()).await?;
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
         tab.set_appearance(Appearance::DESKTOP).await?;
-        tab.open(&format!("http://{}/{name}/#{fragment}", server.address)).await?;
-        Ok(Self { _server: server, chromium, tab })
+        let url = format!("http://{}/{name}/", server.address);
+        tab.open(&format!("{url}#{fragment}")).await?;
+        Ok(Self { _server: server, chromium, tab, url })
     }
 
     /// Checks that the console has no errors, and closes the browser.

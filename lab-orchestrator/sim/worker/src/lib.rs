@@ -17,10 +17,9 @@ fn with_lab<T>(work: impl FnOnce(&mut FramedLab) -> T) -> T {
     LAB.with_borrow_mut(|lab| work(lab.as_mut().expect("`start` is called first")))
 }
 
-/// Starts the lab: [`FramedLab::open`].
-#[wasm_bindgen]
-pub fn start(fragment: &str, seed: u32) {
-    LAB.set(Some(FramedLab::open(fragment, seed.into())));
+/// Sets the lab that the other functions use. Each program in `bin` calls it in its `start`.
+pub fn set_lab(lab: FramedLab) {
+    LAB.set(Some(lab));
 }
 
 /// Handles a frame of the page.
@@ -82,5 +81,3 @@ pub fn controls() -> Vec<u8> {
 pub fn set_controls(controls: &[u8]) {
     with_lab(|lab| lab.set_controls(controls));
 }
-
-fn main() {}
