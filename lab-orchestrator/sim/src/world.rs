@@ -660,6 +660,8 @@ impl World {
             &mut self.members[member_index];
         let leadership = |status: &Status| (status.role, status.term, status.leader);
         let is_due = leadership(last_status) != leadership(recorded_status)
+            // The checks of a drill must see each configuration, also a short one.
+            || (self.is_lab && last_status.voters != recorded_status.voters)
             || (last_status.at_micros >= recorded_status.at_micros + STATUS_INTERVAL_MICROS
                 && !last_status.equals_except_time(recorded_status));
         if !is_due {

@@ -7,7 +7,7 @@ use node_core::cluster::MemberChange as Request;
 use node_core::inbox::Input;
 use node_protocol::MemberId;
 
-use super::{Done, Purpose, SimulatedLab, Timer, index_of, not_simulated};
+use super::{ANSWER_MICROS, Done, Purpose, SimulatedLab, Timer, index_of, not_simulated};
 use crate::world::RequestResult;
 
 /// Pause before another attempt to advance the clock of a member that is busy.
@@ -239,7 +239,7 @@ impl SimulatedLab {
                  still happen"
                 .into()),
         };
-        self.effect_ended(id, result);
+        self.start_timer(self.now_micros() + ANSWER_MICROS, Timer::EndEffect(id, result));
     }
 
     /// Computes the hashes of all members at the lowest revision of any member, so that they can be

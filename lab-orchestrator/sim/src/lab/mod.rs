@@ -48,6 +48,10 @@ use terminal::Terminal;
 /// Number of members that a lab can have during its life. Numbers are never reused.
 pub const MAX_MEMBERS: u8 = 9;
 
+/// Time from the answer to a tool or to a change of the members until its command ends. On real
+/// processes, the next command also needs some time to start a program and to connect.
+const ANSWER_MICROS: u64 = 10_000;
+
 /// Settings of a simulated lab. The defaults are those of `raft-node`.
 #[derive(Clone, Debug)]
 pub struct LabSettings {
@@ -180,6 +184,8 @@ enum Timer {
     BeginErrand(PlannedErrand),
     /// The pause of the errand with this number ends.
     ContinueErrand(u64),
+    /// An effect of a command ends with this result.
+    EndEffect(CommandId, Result<(), String>),
     /// The running tools continue.
     PollTools,
     /// The next backup begins.
@@ -433,6 +439,7 @@ impl SimulatedLab {
                     Some(Timer::Type(by, lines)) => drop(self.begin_lines(by, lines)),
                     Some(Timer::BeginErrand(planned)) => self.begin_errand(planned),
                     Some(Timer::ContinueErrand(errand)) => self.continue_errand(errand, None),
+                    Some(Timer::EndEffect(id, result)) => self.effect_ended(id, result),
                     Some(Timer::PollTools) => self.poll_tools(),
                     Some(Timer::Backup) => self.begin_backup(),
                     Some(Timer::Leave(member, id)) => self.stop_removed(member, id),

@@ -20,7 +20,7 @@ use lab_terminal::{
 };
 use node_ctl::{CommandOutput, EmbeddedCommand, Machine as _};
 
-use super::{Done, MAX_MEMBERS, SimulatedLab, Timer, index_of, not_simulated};
+use super::{ANSWER_MICROS, Done, MAX_MEMBERS, SimulatedLab, Timer, index_of, not_simulated};
 use crate::addresses::addresses;
 use crate::files::DESK;
 
@@ -90,7 +90,7 @@ impl SimulatedLab {
                 }
             };
             self.show_output(output);
-            self.effect_ended(id, Ok(()));
+            self.start_timer(self.now_micros() + ANSWER_MICROS, Timer::EndEffect(id, Ok(())));
         }
         self.poll_backup();
         self.world.serve_tools();
