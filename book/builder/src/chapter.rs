@@ -70,8 +70,8 @@ fn add_heading_ids(events: &mut [Event<'_>]) {
     }
 }
 
-/// Returns the id of a heading, as mdBook and GitHub make it: lower-case letters and digits, with
-/// dashes instead of spaces and without punctuation.
+/// Returns the id of a heading, as mdBook and GitHub make it: in lower case, with dashes instead
+/// of spaces, and without punctuation other than `-` and `_`.
 fn id_of(words: &str) -> String {
     let letters = words.trim().chars().filter_map(|letter| match letter {
         letter if letter.is_alphanumeric() || matches!(letter, '-' | '_') => Some(letter),

@@ -203,7 +203,7 @@ impl Flow {
                 Delivery::Lands { at_micros: self.queue_in_order(bytes.clone(), Some(number), now) }
             }
         };
-        // The bytes of all other messages are counted when these are queued.
+        // A lost message is never queued, so count its bytes here. `enqueue` counts the rest.
         if matches!(fate, Delivery::Lost(_)) {
             self.link.bytes.fetch_add(length as u64, Ordering::AcqRel);
         }
@@ -222,7 +222,7 @@ impl Flow {
         if !self.table.report(sent) {
             self.link.unreported.fetch_add(1, Ordering::AcqRel);
         }
-        // Counted after its report, like every lost message.
+        // Count it only now, so that no message counts as lost before it counts as sent.
         if matches!(fate, Delivery::Lost(_)) {
             self.link.lost.fetch_add(1, Ordering::AcqRel);
         }

@@ -21,11 +21,12 @@
 //! - `Invoked` is reported before the first byte of a call leaves, `Returned` after its outcome is
 //!   known, both through one channel: the journal always shows the true order of the calls.
 //! - A client repeats a write only if the request certainly never left it. The repetition belongs
-//!   to the same operation. A failed write is *info* if it may have happened, and *fail* if it
-//!   certainly did not. A failed read is *fail*: it changed nothing.
+//!   to the same operation. A write that gets an error ends as *unknown* (`Outcome::Info`) if it
+//!   may have happened, and as *failed* if it certainly did not. A read that gets an error ends as
+//!   *failed*: it changed nothing.
 //! - Without operations and watches nothing runs: no timer, no keep-alive, no polling. The
-//!   exception is the watch over all keys: it has one open stream at each member, and dials a
-//!   member that is down four times a second.
+//!   exception is the watch over all keys: it has one open stream at each member. While a member is
+//!   down, the watch dials it every 250 ms.
 //! - When an errand retries an operation, this is a new operation in the history, with a value of
 //!   its own.
 //!

@@ -7,8 +7,9 @@ use lab_state::{LabState, OpenedRun, Past, RunFileError, RunHead, RunReader, wri
 /// A journal of real processes, in the first format.
 const JOURNAL: &[u8] = include_bytes!("../../tests/kept/first-format/journal.postcard");
 
-/// A run file of the first format, without compression. It has the second half of [`JOURNAL`]. The
-/// state before this half is marked as one of another version. Never write this file again.
+/// A run file of the first format, without compression. It has the second half of [`JOURNAL`].
+/// Its initial state has another `LAB_PROTOCOL_VERSION`, so the reader must rebuild that state from
+/// its description. Never write this file again.
 const KEPT: &[u8] = include_bytes!("first-format.raftrun");
 
 fn events() -> Vec<Numbered> {
@@ -106,11 +107,12 @@ fn a_bad_file_is_refused_with_its_cause() {
 }
 
 #[test]
-fn a_file_without_an_end_is_refused_at_the_limit() {
+fn a_file_above_the_size_limit_is_refused() {
     let mut reader = RunReader::default();
     reader.push(MAGIC).expect("a journal");
     let error = (1..100).find_map(|seq| {
-        // The bytes after an event are ignored, so the test needs little memory.
+        // Pad each record to 10 MB. The reader counts the padding but does not keep it, so the test
+        // reaches the limit with little memory.
         let mut record = vec![0; 10_000_004];
         let event = encode(&Numbered { seq, at_micros: 0, event: Event::RunEnded });
         record[..event.len()].copy_from_slice(&event);

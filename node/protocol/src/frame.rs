@@ -139,7 +139,8 @@ pub struct FrameHeader {
     pub index: Index,
     /// Term of the entry at `index`.
     pub log_term: Term,
-    /// Sender's commit index.
+    /// Sender's commit index. In a heartbeat it is at most the last index that the receiver has
+    /// acknowledged.
     pub commit: Index,
 }
 

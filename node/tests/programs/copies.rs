@@ -47,7 +47,7 @@ async fn count_keys(member: &Member, written: usize) -> usize {
 }
 
 #[tokio::test]
-async fn a_copy_lacks_only_entries_that_are_in_the_log() {
+async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_stop() {
     const WRITTEN: usize = 95;
     let folder = tempfile::tempdir().expect("a directory");
     let data = folder.path().join("data");

@@ -25,11 +25,11 @@ pub(crate) enum Mutation {
     Key,
     /// The previous row is different, or was not requested.
     Prev,
-    /// A bookmark is ahead of an event that arrives later.
+    /// A progress notification has the revision of an event that arrives after it.
     Bookmark,
     /// The revision in the response's header is lower than the revision of the last event.
     Header,
-    /// A watch is cancelled as compacted without a reason.
+    /// A watch is cancelled because of a compaction that never happened.
     Compacted,
 }
 

@@ -52,7 +52,7 @@ impl SimulatedLab {
         if let Some(revision) = call.made_revision(outcome) {
             self.other_clients.of(cluster).add_answer(revision);
         }
-        // An answer without this event came from the first cluster.
+        // Record `AnsweredBy` only for the first answer, and for answers of later clusters.
         if self.other_clients.first_cluster != Some(cluster) {
             self.other_clients.first_cluster.get_or_insert(cluster);
             self.append(Event::AnsweredBy { op, cluster });

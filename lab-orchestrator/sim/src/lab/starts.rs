@@ -13,7 +13,7 @@ use crate::addresses::addresses;
 use crate::files::DESK;
 use crate::world::member_plan;
 
-/// The settings of a member that differ from those of a first member.
+/// A member's own start settings. A field that is `None` has the default of a founding member.
 #[derive(Clone, Default)]
 pub(super) struct MemberStart {
     /// The directory that was typed at its last start by hand.
@@ -85,7 +85,8 @@ impl SimulatedLab {
         typed.unwrap_or_else(|| Path::new(DESK).join(format!("{member}.etcd")))
     }
 
-    /// Deletes the directory that the lab chooses for a member. The next start uses this one.
+    /// Deletes a member's default data directory. The next start uses the default directory, even
+    /// if the user has started the member with another one.
     pub(super) fn wipe(&mut self, member: MemberNo) {
         self.starts[index_of(member)].data_dir = None;
         // The directory may not exist.

@@ -82,7 +82,7 @@ fn parse(text: &str) -> Result<Vec<Point>> {
     };
     let points = text.lines().map(|line| {
         point(line).with_context(|| {
-            format!("parse the failpoint `{line}`; is the program newer than this one?")
+            format!("parse the failpoint `{line}`; is raft-node-training newer than the lab?")
         })
     });
     let points: Vec<Point> = points.collect::<Result<_>>()?;

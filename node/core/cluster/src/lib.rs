@@ -49,10 +49,10 @@ const STEPS_PER_TICK: u64 = 10;
 /// Time after which a wait fails, in simulated milliseconds.
 const TIMEOUT_MILLIS: u64 = 30_000;
 
-/// Difference between the members' clocks and the real time.
+/// Difference between the members' clocks and the cluster's clock.
 const CLOCK_AHEAD_MICROS: u64 = 3_600_000_000;
 
-/// A member's clock, as if the lab had changed it: it is ahead of the real time.
+/// A member's clock, as if the lab had changed it: it is ahead of the cluster's clock.
 struct MemberClock(Arc<ManualClock>);
 
 impl Clock for MemberClock {
@@ -347,7 +347,10 @@ impl Cluster {
         };
         let stepped = running.member.step(tick).map_err(|error| error.to_string());
         let status = running.shared().telemetry.latest().as_ref().clone();
-        assert!(status.at_micros <= self.clock.now_micros(), "a status has the real time");
+        assert!(
+            status.at_micros <= self.clock.now_micros(),
+            "a status must use the cluster's clock"
+        );
         self.members[member].last_status = status;
         if let Err(why) = stepped {
             assert!(self.members[member].may_fail, "m{member} failed: {why}");
@@ -367,7 +370,10 @@ impl Cluster {
         };
         for traced in running.shared().telemetry.events_after(running.last_event) {
             running.last_event = traced.seq;
-            assert!(traced.at_micros <= clock.now_micros(), "an event has the real time");
+            assert!(
+                traced.at_micros <= clock.now_micros(),
+                "an event must use the cluster's clock"
+            );
             hash_into(trace, &[member as u64, traced.at_micros], format!("{:?}", traced.event));
             match traced.event {
                 TraceEvent::Truncated { .. } => *truncations += 1,

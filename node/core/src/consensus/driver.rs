@@ -195,9 +195,9 @@ impl Driver {
         {
             return Ok(());
         }
-        // raft-rs ignores a vote request if this is true, because this member has heard from a
-        // leader recently. After a leadership transfer the context of a vote request is not empty,
-        // and raft-rs never ignores the request.
+        // `lease_holds`: raft-rs will ignore a vote request, because this member has heard from a
+        // leader recently. A vote request that is part of a leadership transfer is never ignored;
+        // its context is not empty.
         let lease_holds = raft.check_quorum
             && raft.leader_id != raft::INVALID_ID
             && raft.election_elapsed < raft.election_timeout()

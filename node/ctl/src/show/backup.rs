@@ -48,7 +48,7 @@ pub(crate) struct SavedBackup {
 }
 
 impl BackupPeriod {
-    /// Returns the age of the newest good backup as text. Later changes are in no good backup.
+    /// Returns the age of the newest good backup as text. A restore would lose all newer changes.
     pub(crate) fn loss(&self) -> String {
         match self.last_good_age {
             Some(age) => format!("no backup newer than {} ago", duration::format_age(age)),
@@ -77,7 +77,7 @@ impl Show for BackupPeriod {
     fn json(&self) -> String {
         let Self { began, took, saved, tested, damaged, errors, kept, last_good, last_good_age } =
             self;
-        // Zero and false values are written here, but not in messages of the API.
+        // Unlike the JSON of etcd's responses, this object keeps fields that are 0 or false.
         let mut object = Object::new().text("time", &began.to_string());
         if let Some(SavedBackup { endpoint, file, status, verified }) = saved {
             let Status { hash, revision, total_keys, total_bytes, integrity: _ } = status;
