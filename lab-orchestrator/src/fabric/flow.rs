@@ -46,8 +46,8 @@ pub(super) struct Flow {
     queued_bytes: usize,
     /// Bytes of the first chunk that were already written.
     written: usize,
-    /// Time at which the last chunk lands, reordered messages excepted. The next one never lands
-    /// earlier.
+    /// Delivery time of the last chunk that was queued in order. No later chunk is delivered
+    /// earlier. A reordered message does not change this time.
     last_lands: u64,
     /// Whether the input begins with data that must wait until the link is healed.
     is_blocked: bool,

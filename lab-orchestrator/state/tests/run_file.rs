@@ -8,8 +8,8 @@ use lab_state::{LabState, OpenedRun, Past, RunFileError, RunHead, RunReader, wri
 const JOURNAL: &[u8] = include_bytes!("../../tests/kept/first-format/journal.postcard");
 
 /// A run file of the first format, without compression. It has the second half of [`JOURNAL`].
-/// Its initial state has another `LAB_PROTOCOL_VERSION`, so the reader must rebuild that state from
-/// its description. Never write this file again.
+/// Its initial state was encoded with another `LAB_PROTOCOL_VERSION`, so the reader must rebuild it
+/// from the events that the file stores for this purpose. Never write this file again.
 const KEPT: &[u8] = include_bytes!("first-format.raftrun");
 
 fn events() -> Vec<Numbered> {
@@ -29,7 +29,8 @@ fn state_at(past: &Past, at_micros: u64) -> LabState {
     found.expect("a kept moment").1
 }
 
-/// Returns the past of a page that was opened in the middle of the run.
+/// Returns a [`Past`] with only the second half of the events, as the web page has when it is
+/// opened in the middle of a run.
 fn second_half() -> Past {
     let events = events();
     let (mut state, mut past) = (LabState::default(), Past::default());
@@ -86,7 +87,10 @@ fn a_file_of_the_first_format_is_still_shown() {
         members.map(|member| (member.id, member.standing, member.process, member.status)).collect()
     };
     assert_eq!(members(&file.past), members(&past));
-    assert!(state_at(&file.past, 0).story.lines.is_empty(), "the story begins after the gap");
+    assert!(
+        state_at(&file.past, 0).story.lines.is_empty(),
+        "the story has no lines for missing events"
+    );
 }
 
 #[test]

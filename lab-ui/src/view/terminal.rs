@@ -22,13 +22,14 @@ pub struct TerminalProps {
     pub on_action: Callback<Action>,
 }
 
-/// Programs and their descriptions, for the help.
-const TOOLS: [(&str, &str); 5] = [
+/// Programs and keyboard keys with their descriptions, for the help.
+const TOOLS: [(&str, &str); 6] = [
     ("raft-ctl", "get, put, endpoint status, snapshot save, status, restore, …"),
     ("etcdctl, etcdutl", "etcd's own, where they are installed"),
     ("raft-node --name m1 …", "starts a member, as the lab's m1"),
     ("cp  ls  rm  cat  cmp", "files on the desk; m1.etcd is m1's directory"),
-    ("\u{2191} \u{2193}  Escape", "earlier lines; closes the terminal"),
+    ("\u{2191} \u{2193}", "recall earlier lines"),
+    ("Escape", "closes the terminal"),
 ];
 
 /// The terminal.

@@ -132,12 +132,13 @@ pub struct FrameHeader {
     pub from: MemberId,
     /// Receiving member.
     pub to: MemberId,
-    /// Sender's term; 0 if the kind has none.
+    /// Sender's term; 0 if the kind has none. In a pre-vote, and in a response that grants it: the
+    /// term that the election would have.
     pub term: Term,
-    /// As in the Raft message: the index before the first entry sent, or the last index that
-    /// matched.
+    /// As in the Raft message. In an append: the index before the first entry. In its response:
+    /// the last index that matched or, after a rejection, the index that did not match.
     pub index: Index,
-    /// Term of the entry at `index`.
+    /// As in the Raft message. In an append or a vote request: the term of the entry at `index`.
     pub log_term: Term,
     /// Sender's commit index. In a heartbeat it is at most the last index that the receiver has
     /// acknowledged.

@@ -68,7 +68,7 @@ async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_st
     assert_eq!(status.integrity, Integrity::Missing);
     let copied = folder.path().join("while-it-runs.db");
     fs::copy(&database, &copied).expect("it is copied");
-    // Each put is one revision. The first two, 2 and 3, write `key0`.
+    // Each put makes one revision. Revisions 2 and 3 both write `key0`.
     let copied_keys =
         match Status::read(&RealFiles, &copied).expect("the copy is complete").revision {
             0 => 0,

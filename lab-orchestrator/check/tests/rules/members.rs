@@ -44,7 +44,7 @@ fn a_wrong_number_of_voters_is_found() {
 }
 
 #[test]
-fn moments_without_tolerance_are_found() {
+fn moments_when_the_cluster_cannot_tolerate_a_failure_are_found() {
     judge_all(
         || ToleranceKept::new(1),
         |seed, plant| {

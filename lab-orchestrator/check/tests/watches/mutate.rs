@@ -97,7 +97,7 @@ pub(crate) fn mutate(events: &mut Vec<Numbered>, mutation: Mutation, random: &mu
     changed
 }
 
-/// Returns whether the revision of an event occurs more than once in the response.
+/// Returns a predicate: whether an event's revision occurs more than once in `changes`.
 fn in_one_revision(changes: &[WatchEvent]) -> impl Fn(&WatchEvent) -> bool {
     let repeated: Vec<i64> = changes
         .windows(2)

@@ -1,8 +1,9 @@
 //! Reports the writes that were typed into the terminal, so that the checks know them.
 //!
-//! A lab on real processes always watches all keys. A simulated lab has no other client than its
-//! terminal. So it begins to read the changes when the first tool runs. It reads them before each
-//! command, because a command can compact or destroy them.
+//! A lab on real processes always watches all keys. In a simulated lab, other writes can only come
+//! from a tool in the terminal, such as `raft-ctl`. So the lab reads the changes of the keys only
+//! after the first tool has started. It reads them before each command, because a command can
+//! compact or destroy them.
 
 use lab_core::ClusterChanges;
 use lab_protocol::{Call, Event, OpId, Outcome};
@@ -75,8 +76,8 @@ impl SimulatedLab {
         }
     }
 
-    /// Reports the changes since the last report. `compacted` has the cluster and the compact
-    /// revision of each member that was read back.
+    /// Reports the changes since the last report. After a `Command::ReadBack`, `compacted` has the
+    /// cluster id and the compact revision of each member that answered. Otherwise it is empty.
     pub(super) fn report_changes(&mut self, compacted: &[(ClusterId, i64)]) {
         if !self.other_clients.is_watching {
             return;

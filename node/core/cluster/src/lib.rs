@@ -704,7 +704,8 @@ impl Cluster {
         self.await_flushes();
     }
 
-    /// Runs until all applied entries are flushed. A flush waits for at most 100 ms.
+    /// Runs for 300 ms, which is enough to flush all applied entries: a change waits at most
+    /// 100 ms for its flush.
     pub fn await_flushes(&mut self) {
         self.run_millis(300);
     }
