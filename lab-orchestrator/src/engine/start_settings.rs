@@ -60,7 +60,7 @@ impl StartSettings {
     /// Returns the flags that say how the member joins its cluster, or those that were typed.
     pub(super) fn cluster_flags(&self, peer_url: fn(MemberNo) -> String) -> Vec<OsString> {
         if let Some(typed) = &self.typed {
-            // These flags come after all others, and the last value of a repeated flag counts.
+            // These flags override the lab's settings: the last value of a repeated flag counts.
             return typed.iter().map(OsString::from).collect();
         }
         let (members, state) = match &self.cluster {

@@ -238,8 +238,8 @@ impl Flow {
     /// Delivers all held messages.
     fn release_all(&mut self, now: u64) {
         while let Some((number, bytes)) = self.held_messages.pop_front() {
-            // This report can be left out if there is no room for it: readers of the journal know
-            // that a link holds no messages after its condition `Held` has ended.
+            // `report` drops this event if the event channel is nearly full. That does no harm:
+            // when the condition `Held` ends, readers of the journal know that nothing is held.
             let released = self.release(number, bytes, now);
             self.table.report(released);
         }

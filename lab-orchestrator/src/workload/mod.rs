@@ -30,8 +30,8 @@
 //! - When an errand retries an operation, this is a new operation in the history, with a value of
 //!   its own.
 //!
-//! etcd's API has no tokens that would make it safe to repeat a write, so a write with an unknown
-//! outcome is never repeated.
+//! etcd's API has no tokens that would make it safe to repeat a write. So a client never repeats a
+//! write with an unknown outcome within the same operation.
 
 mod all_keys;
 mod caller;

@@ -8,8 +8,9 @@ use lab_state::{LabState, OpenedRun, Past, RunFileError, RunHead, RunReader, wri
 const JOURNAL: &[u8] = include_bytes!("../../tests/kept/first-format/journal.postcard");
 
 /// A run file of the first format, without compression. It has the second half of [`JOURNAL`].
-/// Its initial state was encoded with another `LAB_PROTOCOL_VERSION`, so the reader must rebuild it
-/// from the events that the file stores for this purpose. Never write this file again.
+/// Its initial state is stored twice: encoded directly, and as a list of events that describe it.
+/// The direct encoding has another `LAB_PROTOCOL_VERSION`, so the reader must use the list.
+/// Never regenerate this file.
 const KEPT: &[u8] = include_bytes!("first-format.raftrun");
 
 fn events() -> Vec<Numbered> {

@@ -26,7 +26,7 @@ pub struct TerminalProps {
 const TOOLS: [(&str, &str); 6] = [
     ("raft-ctl", "get, put, endpoint status, snapshot save, status, restore, …"),
     ("etcdctl, etcdutl", "etcd's own, where they are installed"),
-    ("raft-node --name m1 …", "starts a member, as the lab's m1"),
+    ("raft-node --name m1 …", "starts the lab's member m1 with your flags"),
     ("cp  ls  rm  cat  cmp", "files on the desk; m1.etcd is m1's directory"),
     ("\u{2191} \u{2193}", "recall earlier lines"),
     ("Escape", "closes the terminal"),

@@ -16,6 +16,9 @@
 //! member answers only the first frame ([`FrameKind::Hello`]), with [`FrameKind::Welcome`] or
 //! [`FrameKind::Reject`]. So each directed link has its own connection, and cutting a connection
 //! cuts exactly one direction.
+//!
+//! A snapshot or a request for a hash uses a separate connection. There the other member sends a
+//! second `Welcome` or `Reject`, with the result.
 
 use serde::{Deserialize, Serialize};
 
@@ -123,8 +126,8 @@ pub struct FrameHeader {
     pub kind: FrameKind,
     /// In responses: the vote or append was rejected.
     pub reject: bool,
-    /// Number of the frame, counted from 1 by the member that opened the connection. Responses of
-    /// the other member are not counted: each has number 1.
+    /// Number of the frame, counted from 1 by the member that opened the connection. The frames
+    /// that the other member sends back (`Welcome`, `Reject`) always have number 1.
     pub seq: u64,
     /// Number of log entries in the payload.
     pub entries: u32,

@@ -132,7 +132,7 @@ fn members_that_end_by_themselves_are_found() {
 }
 
 #[test]
-fn bootstraps_that_were_not_repaired_are_found() {
+fn a_missing_repair_or_a_new_bootstrap_with_the_old_token_is_found() {
     judge_all(
         || BootstrapMeasured::new(1, 2),
         |seed, plant| {

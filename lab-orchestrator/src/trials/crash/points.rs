@@ -58,7 +58,8 @@ pub(super) struct Point {
 
 /// Reads the program's list of failpoints.
 ///
-/// Errors: `program` is not the training program, or its list has an unknown stage.
+/// Errors: `program` is not the training program, or its list is empty or has an unknown stage.
+/// Error texts complete the sentence "failed to …".
 pub(super) async fn points_of(program: &Path) -> Result<Vec<Point>> {
     let output = Command::new(program)
         .arg("--failpoints")
