@@ -95,8 +95,9 @@ pub fn peer_url(member: MemberNo) -> String {
     format!("http://{}", Fabric::virtual_name(member))
 }
 
-/// Peer URL of a member that runs etcd, which resolves names before it dials. The address is
-/// reserved for documentation (RFC 5737), so no packet leaves this machine.
+/// Peer URL of a member that runs etcd. It has an IP address instead of a name, because etcd
+/// resolves names before it dials, and `m1.test` is not in the DNS. The address is reserved for
+/// documentation (RFC 5737), so no packet leaves this machine.
 pub(super) fn peer_url_by_address(member: MemberNo) -> String {
     format!("http://{}", Fabric::virtual_address(member))
 }

@@ -110,8 +110,8 @@ impl Flow {
     /// Applies the link's present condition to everything that was read.
     fn apply_condition(&mut self, now: u64) {
         let link = self.link.clone();
-        // The borrow lasts until all messages are reported. So a change of the condition is
-        // reported before or after them, never in between.
+        // `borrow` takes a read lock, which is held until all messages are reported. So a change of
+        // the condition is reported before or after them, never in between.
         let condition = link.condition.borrow();
         if *condition == LinkCondition::Cut && self.condition != LinkCondition::Cut {
             self.lose_messages(LossReason::Cut);

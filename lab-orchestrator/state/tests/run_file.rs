@@ -70,7 +70,7 @@ fn a_journal_and_its_run_file_have_the_state_of_each_moment() {
 }
 
 #[test]
-fn the_file_of_a_page_that_was_opened_late_begins_with_its_first_state() {
+fn a_run_file_with_only_the_second_half_of_a_run_begins_with_the_state_at_that_point() {
     let past = second_half();
     let file = open(&write_run(head(), &past)).expect("opens");
     assert_eq!(state_at(&file.past, 0), state_at(&past, 0));

@@ -23,7 +23,7 @@ pub(crate) enum Mutation {
     Kind,
     /// An event has a key that the watch did not ask for.
     Key,
-    /// The previous row is different, or was not requested.
+    /// An event's previous row (`prev_kv`) is wrong, or is present when it should be absent.
     Prev,
     /// A progress notification has the revision of an event that arrives after it.
     Bookmark,

@@ -53,7 +53,8 @@ impl SimulatedLab {
         if let Some(revision) = call.made_revision(outcome) {
             self.other_clients.of(cluster).add_answer(revision);
         }
-        // Record `AnsweredBy` only for the first answer, and for answers of later clusters.
+        // Record `AnsweredBy` for the first answer of the run. After that, record it only if the
+        // answer has another cluster id than the first one.
         if self.other_clients.first_cluster != Some(cluster) {
             self.other_clients.first_cluster.get_or_insert(cluster);
             self.append(Event::AnsweredBy { op, cluster });

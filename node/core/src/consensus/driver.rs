@@ -356,9 +356,9 @@ impl Driver {
         self.update_state();
     }
 
-    /// Whether this member cannot campaign (it is a learner or was removed), and one more election
-    /// timeout has passed without a message from a leader. This is true for one tick per election
-    /// timeout.
+    /// Whether this member cannot campaign (it is a learner or was removed) and has not heard from
+    /// a leader for an election timeout. While the silence lasts, this is true for only one tick
+    /// per election timeout.
     pub fn has_lost_contact(&self) -> bool {
         let raft = &self.raw.raft;
         let timeout = self.settings.election_ticks as usize;
