@@ -97,7 +97,8 @@ pub fn peer_url(member: MemberNo) -> String {
 
 /// Peer URL of a member that runs etcd. It has an IP address instead of a name, because etcd
 /// resolves names before it dials, and `m1.test` is not in the DNS. The address is reserved for
-/// documentation (RFC 5737), so no packet leaves this machine.
+/// documentation (RFC 5737) and belongs to no machine. etcd dials it through the lab's proxy, so no
+/// packet leaves this machine.
 pub(super) fn peer_url_by_address(member: MemberNo) -> String {
     format!("http://{}", Fabric::virtual_address(member))
 }

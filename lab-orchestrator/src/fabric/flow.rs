@@ -53,8 +53,8 @@ pub(super) struct Flow {
     is_blocked: bool,
     /// The condition that was last applied.
     condition: LinkCondition,
-    /// Held messages, oldest first. Each waits until the link is healed, or until it is released,
-    /// dropped or duplicated by an order.
+    /// Held messages, oldest first. Each waits until the link is healed, or until a command
+    /// releases, drops or duplicates this message (see [`HeldOrder`]).
     held_messages: VecDeque<(u64, Bytes)>,
     /// Number of resets of the link when this connection began.
     resets: u64,

@@ -13,8 +13,8 @@
 //!
 //! A [`Client`] holds one connection at a time and knows the other members, as an etcd client does.
 //! A watcher holds one watch and resumes it at another member when its stream ends. [`ClientPool`]
-//! owns them all. Its watches over all keys record the writes of clients outside the lab (module
-//! `all_keys`).
+//! owns them all. The pool also watches all keys at each member, to record the writes of clients
+//! outside the lab (module `all_keys`).
 //!
 //! Invariants:
 //!

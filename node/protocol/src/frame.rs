@@ -17,8 +17,10 @@
 //! [`FrameKind::Reject`]. So each directed link has its own connection, and cutting a connection
 //! cuts exactly one direction.
 //!
-//! A snapshot or a request for a hash uses a separate connection. There the other member sends a
-//! second `Welcome` or `Reject`, with the result.
+//! A snapshot, or a request for the hash of a member's keys, uses a separate connection. On such a
+//! connection the other member answers twice: first the `Hello`, then the snapshot or the request.
+//! The second answer is `Welcome` for success (with the hash, if one was requested), or `Reject`
+//! with the error.
 
 use serde::{Deserialize, Serialize};
 
