@@ -1,4 +1,5 @@
-//! The settings with which the lab starts a member: name, directory and addresses, and their flags.
+//! The settings with which the lab starts a member (name, directory, addresses), and the
+//! command-line flags that are made from them.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -90,7 +90,7 @@ fn a_file_of_the_first_format_is_still_shown() {
     assert_eq!(members(&file.past), members(&past));
     assert!(
         state_at(&file.past, 0).story.lines.is_empty(),
-        "the story has no lines for missing events"
+        "the story must start empty, because the file lacks the first half of the run"
     );
 }
 

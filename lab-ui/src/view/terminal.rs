@@ -105,8 +105,8 @@ pub fn Terminal(props: &TerminalProps) -> Html {
             };
             if pasted.contains(['\n', '\r']) {
                 event.prevent_default();
-                // The selected text is deleted, as in any field. The pasted text is added after the
-                // rest.
+                // Delete the selected text, as any paste does. Then send what remains in the
+                // field, followed by the pasted text.
                 field.set_range_text("").ok();
                 act.emit(Action::Type(vec![field.value() + &pasted]));
                 field.set_value("");

@@ -26,7 +26,7 @@ pub enum Stage {
     Run,
     /// Every few seconds while clients write.
     Upkeep,
-    /// Once after each start with data, while clients write.
+    /// Once after each start with an existing data directory, while clients write.
     WarmUp,
     /// During an election.
     Election,

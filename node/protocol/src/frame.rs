@@ -18,9 +18,9 @@
 //! cuts exactly one direction.
 //!
 //! A snapshot, or a request for the hash of a member's keys, uses a separate connection. On such a
-//! connection the other member answers twice: first the `Hello`, then the snapshot or the request.
-//! The second answer is `Welcome` for success (with the hash, if one was requested), or `Reject`
-//! with the error.
+//! connection the other member sends two answers: one to the `Hello`, and one to the snapshot or
+//! the request. The second answer is `Welcome` for success (with the hash, if one was requested),
+//! or `Reject` with the error.
 
 use serde::{Deserialize, Serialize};
 

@@ -132,7 +132,7 @@ fn members_that_end_by_themselves_are_found() {
 }
 
 #[test]
-fn the_check_fails_if_a_failed_bootstrap_is_not_repaired_or_a_new_one_reuses_the_token() {
+fn unrepaired_bootstraps_and_reused_cluster_tokens_are_found() {
     judge_all(
         || BootstrapMeasured::new(1, 2),
         |seed, plant| {

@@ -14,7 +14,7 @@ use node_protocol::ClusterId;
 
 use super::{MAX_MEMBERS, SimulatedLab};
 
-/// Number of operations after which the changes are also read without a command.
+/// The lab reads the changes before each command, and also once per this many operations.
 const OPERATIONS_BETWEEN_READS: u64 = 256;
 
 /// The changes of all clusters of a run.
