@@ -18,6 +18,9 @@
 //!
 //! Invariants: nothing here reads a real clock, and all random numbers come from the seed.
 //! Everything that affects the result is iterated in a defined order.
+//!
+//! Never run a simulation inside a tokio task; use `spawn_blocking`. In a task, tokio's channels
+//! report "not ready" after a number of polls, so the members' answers would be late.
 
 mod addresses;
 mod branches;

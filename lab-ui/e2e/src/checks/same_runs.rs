@@ -47,7 +47,8 @@ pub(super) async fn same_runs(environment: &Environment, plans: u64) -> Result<(
         let fragment = draw_plan(seed).to_string();
         let start = format!("{IN_WORKER}({}, {}, {PLAN_MICROS})", json!(fragment), json!(request));
         site.tab.value(&format!("(window.address = {start}, true)")).await?;
-        let natively = run_natively(&fragment, &request)?;
+        let (plan, share) = (fragment.clone(), request.clone());
+        let natively = tokio::task::spawn_blocking(move || run_natively(&plan, &share)).await??;
         let in_browser = site.tab.text("window.address").await;
         if in_browser.with_context(|| format!("run #{fragment}"))? != natively {
             different.push(natively);
@@ -57,7 +58,8 @@ pub(super) async fn same_runs(environment: &Environment, plans: u64) -> Result<(
     site.end().await
 }
 
-/// Runs a plan, and returns the address of its last moment.
+/// Runs a plan, and returns the address of its last moment. Do not call it in an async task: see
+/// the invariants of `lab_sim`.
 fn run_natively(fragment: &str, request: &[u8]) -> Result<String> {
     let mut lab = FramedLab::open(fragment, 0);
     // The lab changes its speed once before it reaches the moment.
