@@ -192,7 +192,7 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "headline",
-        description: "the headline says that writes wait while the leader's disk is stuck",
+        description: "the headline says that writes wait while two of three disks are stuck",
         run: |environment| Box::pin(visible_controls::headline(environment)),
     },
     Check {

@@ -55,7 +55,7 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
     lab_page.end().await
 }
 
-/// The headline says that writes wait, but only while the leader's disk is stuck.
+/// The headline says that writes wait, but only while the disks of a majority are stuck.
 pub(super) async fn headline(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     lab_page.start_workload().await?;
@@ -63,8 +63,14 @@ pub(super) async fn headline(environment: &Environment) -> Result<()> {
     let succeeds = format!("{text}.includes('see how long writes wait for a new leader')");
     lab_page.tab.wait("the headline shows that writes succeed", &succeeds, text, TIMEOUT).await?;
     let leader = lab_page.leader().await?;
-    lab_page.select_member(&leader).await?;
+    // If only the leader's disk were stuck, the followers would elect a new leader. That can take
+    // less than the second after which the headline reports waiting writes.
+    lab_page.select_member(if leader == "m1" { "m2" } else { "m1" }).await?;
     lab_page.tab.click(".more-faults summary").await?;
+    inject(&lab_page, "Stuck fsync").await?;
+    let survives = format!("{text}.includes('writes still succeed')");
+    lab_page.tab.wait("one stuck disk stops no writes", &survives, text, TIMEOUT).await?;
+    lab_page.select_member(&leader).await?;
     inject(&lab_page, "Stuck fsync").await?;
     let waits = format!("/writes wait; none has succeeded for [0-9]+ s/.test({text})");
     lab_page.tab.wait("the headline says that writes wait", &waits, text, TIMEOUT).await?;
