@@ -1,7 +1,7 @@
 //! Makes sure that there is a page to embed: the built one, or a line that says how to build it.
 //!
 //! Every plain cargo command then works on a clean clone. `xtask` builds the real page into the
-//! same folder, and cargo builds this package again when anything in it changes.
+//! same folder, and cargo builds the release program again when anything in it changes.
 
 use std::path::Path;
 use std::{env, fs, io};
@@ -17,7 +17,10 @@ fn main() -> io::Result<()> {
         fs::create_dir_all(&page)?;
         fs::write(&index, PLACEHOLDER)?;
     }
-    println!("cargo::rerun-if-changed=page");
+    // A debug build embeds nothing: it reads the folder when it runs.
+    if env::var_os("PROFILE").is_none_or(|profile| profile != "debug") {
+        println!("cargo::rerun-if-changed=page");
+    }
     println!("cargo::rerun-if-changed=build.rs");
     Ok(())
 }

@@ -119,8 +119,7 @@ const ROWS: &[Row] = &[
 pub(crate) fn measure(results: &mut ResultTable) {
     let mut bugs = None;
     let mut failpoints = BTreeSet::new();
-    results.measure("breaks", "programs", || {
-        build()?;
+    results.measure("breaks", "bugs and failpoints", || {
         bugs = Some(known_bugs()?);
         failpoints = known_failpoints()?;
         Ok(Count::ONE)

@@ -65,7 +65,6 @@ pub(crate) fn chosen(arguments: &[String]) -> Result<(Vec<String>, Vec<PathBuf>)
 /// The step of the test run.
 pub(crate) fn measure(results: &mut ResultTable) {
     results.measure("catalogue", "a few of each track", || {
-        breaks::build()?;
         let mut files = places::catalogue()?;
         files.retain(|file| SUBSET.iter().any(|id| name(file).starts_with(id)));
         ensure!(files.len() == SUBSET.len(), "find each of {}", SUBSET.join(", "));

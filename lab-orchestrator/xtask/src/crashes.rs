@@ -5,8 +5,8 @@
 use anyhow::{Result, bail};
 
 use crate::command::PlainCommand;
+use crate::places;
 use crate::results::{Count, ResultTable};
-use crate::{breaks, places};
 
 /// Number of power losses in the test run. At each failpoint without a power loss, the process
 /// crashes instead.
@@ -15,18 +15,10 @@ const POWER_LOSSES: &str = "12";
 /// Number of membership changes in the test run.
 const CHANGES: &str = "16";
 
-/// Builds the programs and runs all crashes.
+/// Runs all crashes.
 pub(crate) fn measure(results: &mut ResultTable) {
-    let mut ready = false;
-    results.measure("crashes", "programs", || {
-        breaks::build()?;
-        ready = true;
-        Ok(Count::ONE)
-    });
-    if ready {
-        results.measure("crashes", "every failpoint", every_failpoint);
-        results.measure("crashes", "members change", || run_crashes(&["--changes", CHANGES]));
-    }
+    results.measure("crashes", "every failpoint", every_failpoint);
+    results.measure("crashes", "members change", || run_crashes(&["--changes", CHANGES]));
 }
 
 /// The command `raft-lab crash`. It keeps the files of failed runs in `runs` in the target

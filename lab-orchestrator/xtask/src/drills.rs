@@ -4,17 +4,16 @@
 use anyhow::Context as _;
 
 use crate::results::{Count, ResultTable};
-use crate::{lab, parallel, places, verdict};
+use crate::{parallel, places, verdict};
 
 /// The drills of the test run, one of each kind.
 const DRILLS_OF_TEST_RUN: [&str; 8] =
     ["B-02", "DR-02", "DR-05", "DR-08", "DR-09", "DR-13", "M-03", "M-06"];
 
-/// Builds the programs and runs the drills.
+/// Runs the drills.
 pub(crate) fn measure(results: &mut ResultTable) {
     let mut files = Vec::new();
-    results.measure("drills", "programs and files", || {
-        lab::build_programs()?;
+    results.measure("drills", "files", || {
         files = places::drills()?;
         Ok(Count::ONE)
     });

@@ -12,7 +12,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail};
@@ -27,12 +26,6 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
 /// The maximum size of wasm and JavaScript together, in compressed bytes.
 pub(crate) const BUDGET_BYTES: usize = 320_000;
-
-/// Brotli's highest quality. It takes seconds, but only when a file has changed.
-const QUALITY: i32 = 11;
-
-/// Brotli's window size as a power of two: 4 MiB, more than any file of the page.
-const WINDOW: i32 = 22;
 
 /// Static files of the page, in addition to `fonts/`.
 const STATIC: [&str; 3] = ["index.html", "style.css", "boot.js"];
@@ -220,12 +213,7 @@ pub(crate) fn compress(path: &Path) -> Result<()> {
         return Ok(());
     }
     let bytes = fs::read(path).with_context(|| format!("read {}", path.display()))?;
-    let mut compressed = Vec::new();
-    {
-        let mut encoder =
-            brotli::CompressorWriter::new(&mut compressed, 1 << 16, QUALITY as u32, WINDOW as u32);
-        encoder.write_all(&bytes).with_context(|| format!("compress {}", path.display()))?;
-    }
+    let compressed = compress::brotli(&bytes);
     fs::write(&sibling, compressed).with_context(|| format!("write {}", sibling.display()))
 }
 

@@ -3,8 +3,8 @@
 use anyhow::bail;
 
 use crate::command::PlainCommand;
+use crate::places;
 use crate::results::{Count, ResultTable};
-use crate::{lab, places};
 
 /// A proof, and the arguments for its short form, which takes seconds instead of minutes.
 struct Proof {
@@ -37,17 +37,8 @@ const PROOFS: [Proof; 3] = [
     },
 ];
 
-/// Builds the programs and runs the short form of all proofs.
+/// Runs the short form of all proofs.
 pub(crate) fn measure(results: &mut ResultTable) {
-    let mut ready = false;
-    results.measure("proofs", "programs", || {
-        lab::build_programs()?;
-        ready = true;
-        Ok(Count::ONE)
-    });
-    if !ready {
-        return;
-    }
     for Proof { name, what, short_form, .. } in PROOFS {
         results.measure("proofs", what, || {
             let status = prove_command(name).with(short_form.split(' ')).run_lines(|_| {})?;

@@ -33,8 +33,7 @@ pub(crate) fn gate(arguments: &[String]) -> Result<()> {
 /// The step of the test run.
 pub(crate) fn measure(results: &mut ResultTable) {
     let mut files = Vec::new();
-    results.measure(STEP, "programs and files", || {
-        breaks::build()?;
+    results.measure(STEP, "files", || {
         let all = [places::scenarios()?, places::catalogue()?, places::drills()?].concat();
         for begins in FILES_OF_TEST_RUN {
             let file = all.iter().find(|file| name(file).starts_with(begins));

@@ -59,13 +59,9 @@ pub(crate) fn build() -> Result<()> {
     pages::complete(&site)?;
     mark_as_simulated(&site)?;
     offline::write(&site)?;
-    // The compression takes most of a minute for each program.
-    std::thread::scope(|scope| {
-        let site = &site;
-        let threads =
-            WORKERS.map(|(name, limit)| scope.spawn(move || compress_worker(site, name, limit)));
-        threads.into_iter().try_for_each(|thread| thread.join().expect("brotli does not panic"))
-    })?;
+    for (name, limit) in WORKERS {
+        compress_worker(&site, name, limit)?;
+    }
     say(&format!("site: serve the folder {} with any web server", site.display()));
     Ok(())
 }

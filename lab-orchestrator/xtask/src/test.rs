@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::sync::mpsc;
 
 use anyhow::{Context as _, Result, bail};
 use clap::ValueEnum;
@@ -50,85 +51,104 @@ type Measure = fn(&mut ResultTable);
 /// Runs the named steps, or all if none is named.
 ///
 /// Tests of real processes mostly wait for elections and timeouts. Meanwhile, work that does not
-/// depend on time runs in the background: lints, release builds, the simulation.
+/// depend on time runs in the background:
+///
+/// ```text
+///  foreground   debug build │ host tests, clients   │ scenarios … breaks │ page, namespaces
+///  background               │ page, book, programs  │ site, simulation, lints
+/// ```
 pub(crate) fn run(steps: &[Step]) -> Result<()> {
-    let is_selected = |step| steps.is_empty() || steps.contains(&step);
+    let steps = if steps.is_empty() { Step::value_variants() } else { steps };
     // The step `host` builds all debug programs.
-    let built = is_selected(Step::Host);
+    let built = steps.contains(&Step::Host);
     let mut results = ResultTable::default();
-    if is_selected(Step::Host) {
+    if built {
         verify::measure_quick(&mut results, "host");
         results.measure("host", "tests, built", || one_result(selection::test("--no-run").run()));
     }
-    let build = |results: &mut ResultTable| {
-        // Build the page and the book first, because `raft-lab` embeds both. If the page or the
-        // book changed later, `raft-lab` would be built again, which takes minutes.
-        if is_selected(Step::Page) {
-            results.measure("page", "built, within its budget", || {
-                page::build()?.within_budget()?;
-                Ok(Count::ONE)
-            });
-        }
-        if is_selected(Step::Book) || is_selected(Step::Page) {
-            results.measure("book", "built, links hold", || one_result(book::build(built)));
-        }
-        if is_selected(Step::Page) {
-            results.measure("site", "built, within its budget", || one_result(site::build()));
-        }
-        if Step::value_variants().iter().any(|step| *step >= Step::Scenarios && is_selected(*step))
-        {
-            results.measure("programs", "raft-node, raft-ctl, raft-lab", || {
-                one_result(breaks::build())
-            });
-        }
-    };
+    let build = |results: &mut ResultTable| build_release(results, steps, built);
     run_with_background(&mut results, build, |results| {
-        if is_selected(Step::Host) {
+        if steps.contains(&Step::Host) {
             // `--no-fail-fast`: one failure must not hide the others.
             results.measure("host", "tests", || run_tests(&selection::test("--no-fail-fast")));
         }
-        if is_selected(Step::Clients) {
+        if steps.contains(&Step::Clients) {
             public_clients(results, built);
         }
     });
-    let check = |results: &mut ResultTable| {
-        if is_selected(Step::Host) {
-            results.measure("host", "lints", || one_result(verify::lints()));
+    // No message is sent. The channel closes when the site is built.
+    let (site_in_progress, site_done) = mpsc::sync_channel::<()>(0);
+    let check = move |results: &mut ResultTable| {
+        if steps.contains(&Step::Page) {
+            results.measure("site", "built, within its budget", || one_result(site::build()));
         }
-        if is_selected(Step::Simulation) {
+        drop(site_in_progress);
+        if steps.contains(&Step::Simulation) {
             simulation(results);
+        }
+        if steps.contains(&Step::Host) {
+            results.measure("host", "lints", || one_result(verify::lints()));
         }
     };
     run_with_background(&mut results, check, |results| {
-        let on_processes: [(Step, Measure); 7] = [
-            (Step::Scenarios, scenarios),
-            (Step::Catalogue, catalogue::measure),
-            (Step::Drills, drills::measure),
-            (Step::SecondClient, second_client::measure),
-            (Step::Crashes, crashes::measure),
-            (Step::Proofs, proofs::measure),
-            (Step::Breaks, breaks::measure),
-        ];
-        for (step, measure) in on_processes {
-            if is_selected(step) {
-                measure(results);
-            }
+        on_processes(results, steps);
+        if steps.contains(&Step::Page) {
+            site_done.recv().ok();
+            results.measure("page", "in Chromium", || {
+                run_in_chromium(chromium::find_or_install()?, &[], built)
+            });
+        }
+        if steps.contains(&Step::Namespaces) {
+            results.measure("namespaces", "three machines by the book", namespaces::run);
         }
     });
-    if is_selected(Step::Page) {
-        browser(&mut results, built);
-    }
-    if is_selected(Step::Namespaces) {
-        results.measure("namespaces", "three machines by the book", || {
-            lab::build_programs()?;
-            namespaces::run()
-        });
-    }
     println!("{}", results.table());
     if results.total().failed > 0 {
         bail!("pass all tests: see the table above");
     }
     Ok(())
+}
+
+/// Builds the page, the book and the release programs, as far as the steps need them.
+///
+/// The steps do not call cargo themselves: it would wait for the builds in the background.
+fn build_release(results: &mut ResultTable, steps: &[Step], built: bool) {
+    // Build the page and the book first, because `raft-lab` embeds both. If the page or the book
+    // changed later, `raft-lab` would be built again, which takes minutes.
+    if steps.contains(&Step::Page) {
+        results.measure("page", "built, within its budget", || {
+            page::build()?.within_budget()?;
+            Ok(Count::ONE)
+        });
+    }
+    if steps.contains(&Step::Book) || steps.contains(&Step::Page) {
+        results.measure("book", "built, links hold", || one_result(book::build(built)));
+    }
+    if steps.iter().any(|step| *step >= Step::Scenarios) {
+        results.measure(
+            "programs",
+            "raft-node, raft-ctl, raft-lab",
+            || one_result(breaks::build()),
+        );
+    }
+}
+
+/// Runs the steps that perform scenarios and trials with the release programs.
+fn on_processes(results: &mut ResultTable, steps: &[Step]) {
+    let all: [(Step, Measure); 7] = [
+        (Step::Scenarios, scenarios),
+        (Step::Catalogue, catalogue::measure),
+        (Step::Drills, drills::measure),
+        (Step::SecondClient, second_client::measure),
+        (Step::Crashes, crashes::measure),
+        (Step::Proofs, proofs::measure),
+        (Step::Breaks, breaks::measure),
+    ];
+    for (step, measure) in all {
+        if steps.contains(&step) {
+            measure(results);
+        }
+    }
 }
 
 /// Runs `background` with the lowest priority while `foreground` runs, and waits for both.
@@ -214,23 +234,13 @@ fn simulation(results: &mut ResultTable) {
 
 fn scenarios(results: &mut ResultTable) {
     let mut files = Vec::new();
-    results.measure("scenarios", "programs and files", || {
-        // Some scenarios need the training program, which can simulate power loss.
-        breaks::build()?;
+    results.measure("scenarios", "files", || {
         files = places::scenarios()?;
         Ok(Count::ONE)
     });
     let name = |file: &PathBuf| file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     parallel::measure_all(results, "scenarios", &files, name, |file| {
         one_result(verdict::perform(&[], &[file]))
-    });
-}
-
-fn browser(results: &mut ResultTable, built: bool) {
-    results.measure("page", "in Chromium", || {
-        let chromium = chromium::find_or_install()?;
-        lab::build(built)?;
-        run_in_chromium(chromium, &[], built)
     });
 }
 
