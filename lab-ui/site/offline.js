@@ -7,10 +7,12 @@
 // Time limit for the beginning of the server's response.
 const TIMEOUT_MILLIS = 3000;
 
-// Time after a timeout in which the server is not asked, so that a page waits only once.
+// After a timeout, the server is not asked for this long. So a page does not wait again for each of
+// its files.
 const RETRY_MILLIS = 10000;
 
-// Other folders of the same server can have copies of their own.
+// The cache's name contains the scope, because other folders of the same server can have caches of
+// their own.
 const PREFIX = `raftlab ${registration.scope} `;
 const CACHE = PREFIX + VERSION;
 const URLS = new Set(FILES.map((file) => new URL(file, registration.scope).href));

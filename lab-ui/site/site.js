@@ -7,7 +7,7 @@ const OFFLINE_DELAY_MILLIS = 2000;
 const root = document.documentElement;
 root.toggleAttribute("data-embed", new URLSearchParams(location.hash.slice(1)).has("embed"));
 
-// A lab needs processor time, so it runs only between two presses of its button.
+// A lab needs processor time, so it starts only when its button is pressed. A second press ends it.
 for (const box of document.querySelectorAll(".live-lab")) {
   const button = box.querySelector("button");
   const startText = button.textContent;

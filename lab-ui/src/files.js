@@ -1,6 +1,6 @@
 // Reads and saves files with the browser's streams and its gzip. `files.rs` calls these functions.
 
-// Longest time in which a large file keeps the page from drawing.
+// After this time of reading, the reader pauses so that the page can draw.
 const BUSY_MILLIS = 100;
 
 async function bytesOf(source) {

@@ -23,7 +23,7 @@ extern "C" {
 /// Reads a run from a file of the browser or from a URL.
 ///
 /// # Errors
-/// A text for the user, with cause and cure.
+/// A text for the user that says what is wrong and what to do.
 pub async fn read(source: &JsValue) -> Result<OpenedRun, String> {
     let reading = Rc::new(RefCell::new((RunReader::default(), Ok(()))));
     let shared = Rc::clone(&reading);

@@ -10,9 +10,8 @@ use node_protocol::ClusterId;
 /// without waiting for the next read-back.
 const MAX_UNEXPLAINED_BYTES: usize = 4 * 1024 * 1024;
 
-/// Maximum number of revisions in answers that are kept until a member delivers them. If there are
-/// more, the lowest are forgotten, and their changes are reported as unexplained. The checks allow
-/// this.
+/// Maximum size of `answered`. If it grows larger, the lowest revisions are forgotten, and their
+/// changes are reported as unexplained. The checks allow this.
 const MAX_ANSWERS: usize = 65_536;
 
 /// The first revision that a write can make in a new cluster.
@@ -25,14 +24,13 @@ pub struct ClusterChanges {
     first: i64,
     /// First revision that no member has delivered yet.
     next: i64,
-    /// Revisions before `next` that no member delivered: the first one of each gap, and the first
-    /// one after it.
+    /// Ranges of revisions before `next` that no member delivered, each as (start, exclusive end).
     missed: Vec<(i64, i64)>,
     /// Delivered changes that no answer explains so far, by revision.
     unexplained: BTreeMap<i64, Vec<WatchEvent>>,
     /// Size of `unexplained`, bytes.
     bytes: usize,
-    /// Revisions in answers that no member has delivered yet.
+    /// Revisions that the lab's clients got in answers, and that the watch has not delivered yet.
     answered: BTreeSet<i64>,
 }
 
@@ -80,7 +78,7 @@ impl ClusterChanges {
                 true
             }
             WatchContent::Compacted { compact_revision } => {
-                // The compaction has removed the deletions of its own revision too.
+                // Skip `compact_revision` too: the compaction has removed its deletions.
                 self.skip_to(compact_revision.saturating_add(1));
                 false
             }

@@ -25,7 +25,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The client that runs an errand, in a real or a simulated lab.
 pub trait ErrandClient {
-    /// Makes one call and reports it. Returns `None` if the mix was stopped before.
+    /// Makes one call and records it in the history. Returns `None`, without a call, if the mix
+    /// (the workload of errands) is already stopped.
     fn call(&self, call: Call) -> impl Future<Output = Option<Outcome>>;
 
     /// Waits. Returns `None` if the mix is stopped meanwhile.
@@ -242,7 +243,7 @@ impl<C: ErrandClient> RunningErrand<C> {
     /// the lock. Each write is a transaction that requires that this client still holds the lock.
     ///
     /// The lease can expire before the client writes, and another client can then take the lock.
-    /// Only this condition prevents the late write.
+    /// Only the comparison in the transaction prevents such a late write.
     async fn lock(&mut self, lock: u32, ttl_seconds: u32, writes: u32) -> ErrandResult<()> {
         let lease = self.grant(ttl_seconds).await?;
         let (key, guarded) = (format!("{LOCKS}{lock}"), format!("{GUARDED}{lock}"));
@@ -295,8 +296,8 @@ impl<C: ErrandClient> RunningErrand<C> {
     }
 }
 
-/// Returns the client and the keys of a mix's watch with this index: all keys, or those of one kind
-/// of errand.
+/// Returns the client number and the key range of the mix's watcher `index`. The range has all keys
+/// of the workload, or those of one kind of errand.
 pub fn mix_watch(index: u32) -> (ClientNo, KeyRange) {
     let with_prefix = |prefix: &str| {
         let (front, _) = prefix.split_at(prefix.len() - 1);
@@ -314,7 +315,8 @@ pub fn mix_watch(index: u32) -> (ClientNo, KeyRange) {
     (ClientNo(ClientNo::FIRST_ERRAND_WATCHES + index), keys)
 }
 
-/// Condition that a key has not changed since this revision; 0 if it did not exist.
+/// Returns the condition that a key was last changed at `revision`. The revision 0 requires that
+/// the key does not exist.
 fn unchanged_since(key: &str, revision: i64) -> Compare {
     Compare {
         key: key.to_owned(),

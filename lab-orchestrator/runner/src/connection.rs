@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use lab_protocol::{Command, CommandId, Event, Numbered};
 
-/// A connection to a running lab, which reads its journal from the first event on.
+/// A connection to a running lab. The connection reads the journal from the first event on.
 pub trait LabConnection: Send + Sync {
     /// The lab's time. It never decreases.
     fn now(&self) -> LabTime;
@@ -31,8 +31,8 @@ pub trait LabConnection: Send + Sync {
     /// The events are no longer kept.
     fn take_events(&mut self, limit: usize) -> Result<Vec<Arc<Numbered>>, LabFailure>;
 
-    /// Waits until there is an unread event or a background command ends, and returns true; or
-    /// until the deadline, and returns false. Cancel safe.
+    /// Waits for an unread event or the end of a background command, and returns true. Returns
+    /// false if the deadline comes first. Cancel safe.
     fn wait_for_change(&mut self, deadline: LabTime) -> BoxFuture<'_, Result<bool, LabFailure>>;
 }
 

@@ -60,7 +60,7 @@ pub struct JournalSession {
     /// Everything that was read in the journal so far.
     pub observed: Box<Observed>,
     pub(crate) checks: Box<SessionChecks>,
-    /// Number of single calls that have not returned.
+    /// Number of calls from `begin_call` whose result has not been taken yet.
     open_calls: usize,
     /// State of the counters at the beginning of the current wait or step. Conditions such as
     /// "three elections" count from there.
@@ -154,8 +154,8 @@ impl JournalSession {
         self.lab.submit_in_background(Command::Invoke { member, call, deadline_millis });
     }
 
-    /// Follows the journal until `enough` holds, and returns true; or for the time `within`, and
-    /// returns false.
+    /// Follows the journal until `enough` holds, and returns true. Returns false if the time
+    /// `within` passes first.
     pub async fn follow_for(
         &mut self,
         within: Duration,
@@ -164,8 +164,8 @@ impl JournalSession {
         self.follow_until(self.now() + within, enough).await
     }
 
-    /// Follows the journal until `enough` holds, and returns true; or until the deadline, and
-    /// returns false.
+    /// Follows the journal until `enough` holds, and returns true. Returns false if the deadline
+    /// comes first.
     pub(crate) async fn follow_until(
         &mut self,
         deadline: LabTime,
@@ -194,7 +194,7 @@ impl JournalSession {
         self.follow_for(within, are_new).await.map(drop)
     }
 
-    /// Waits for a condition that counts from now.
+    /// Waits for a condition. Counts in it, such as "three elections", begin now.
     pub async fn wait_for(
         &mut self,
         condition: &Condition,
@@ -205,7 +205,7 @@ impl JournalSession {
         self.wait_since(condition, within).await
     }
 
-    /// Waits for a condition that counts from [`since`](Self::since).
+    /// Waits for a condition. Counts in it begin at [`since`](Self::since).
     pub(crate) async fn wait_since(
         &mut self,
         condition: &Condition,
@@ -233,7 +233,7 @@ impl JournalSession {
         }
     }
 
-    /// Reads the journal up to now and the results of single calls.
+    /// Reads all new events, and takes the results of the single calls that have ended.
     ///
     /// # Errors
     /// A call was refused, or a condition in `stop_if` holds.
@@ -256,7 +256,8 @@ impl JournalSession {
 
     /// Whether a condition holds, counted from [`since`](Self::since).
     pub(crate) fn holds(&self, condition: &Condition) -> bool {
-        // It can take a moment until the journal contains a new call.
+        // A call that has just begun may not be in the journal yet. The journal alone would then
+        // say that all calls are answered.
         (self.open_calls == 0 || !concerns_answers(condition))
             && holds(condition, &self.observed.counters, &self.since)
     }

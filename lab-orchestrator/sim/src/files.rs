@@ -48,7 +48,9 @@ impl SimulatedFiles {
         overlapping.map(|(member_index, _)| *member_index).collect()
     }
 
-    /// Moves a directory to a member's disk. The members at this directory must not run.
+    /// Moves a directory to a member's disk. The member's old directory, and the directories of
+    /// other members that overlap `dir`, first move back to the desk's disk. These members must not
+    /// be running.
     pub(crate) fn mount(&self, member_index: usize, dir: &Path, disk: &MemoryDisk) {
         let earlier = self.members_at(dir);
         let mounts = &mut self.tables.lock().mounts;
@@ -125,7 +127,8 @@ impl SimulatedFiles {
         versions.insert(path, *last_version);
     }
 
-    /// Moves a file or directory from all disks to the path `to` of one disk.
+    /// Moves a file or directory to the path `to` of the disk `target`. A directory can have parts
+    /// on several disks.
     fn move_tree(&self, from: &Path, target: &MemoryDisk, to: &Path) {
         for disk in self.disks() {
             disk.move_tree(from, target, to);
@@ -136,7 +139,8 @@ impl SimulatedFiles {
     fn remove(&self, path: &Path, kind: PathKind) -> io::Result<()> {
         let path = self.existing(path, kind)?;
         self.move_tree(&path, &MemoryDisk::new(), &path);
-        // A member does not create the parents of its directory, but they must stay.
+        // The parent may have existed only as a part of the removed path, because a member does not
+        // create the parents of its directory. Create it, so that it stays.
         path.parent().map_or(Ok(()), |parent| self.desk.create_dir(parent))
     }
 }

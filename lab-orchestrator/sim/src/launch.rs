@@ -1,4 +1,4 @@
-//! The description of a simulated run in the address of the page.
+//! Describes a simulated run as text, for the page's address (its URL).
 //!
 //! ```text
 //!  #seed=7&members=5&pre-vote=off&commands=AYC…&at=12500000&trace=5c1e07aa

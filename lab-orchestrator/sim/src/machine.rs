@@ -61,7 +61,8 @@ impl ClientPort {
         let Some(calls) = &mut *self.0.lock() else {
             return Box::pin(ready(Err(Status::unavailable(REFUSED))));
         };
-        // A paused member takes no calls. Forget those whose command has ended.
+        // A paused member takes no calls, so they collect here. Drop the calls whose caller no
+        // longer waits for the answer.
         calls.retain(|call| match call {
             ToolCall::Rpc(_, answer) => !answer.is_closed(),
             ToolCall::Snapshot(answer) => !answer.is_closed(),
@@ -100,8 +101,8 @@ impl Machine for SimulatedMachine {
 
     fn sleep_until(&self, at: Duration) -> BoxFuture<'_, ()> {
         Box::pin(poll_fn(move |context| {
-            // The lab polls each command again and again. But a large set of futures inside a
-            // command polls only those that ask for it.
+            // The lab polls each command regularly, without a waker. But inside a command, a large
+            // set of futures polls only those that were woken, so this one wakes itself.
             context.waker().wake_by_ref();
             if self.now() >= at { Poll::Ready(()) } else { Poll::Pending }
         }))

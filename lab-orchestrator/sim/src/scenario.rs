@@ -8,7 +8,7 @@
 //!
 //! The runner is polled at each full millisecond of simulated time, and after each command of the
 //! caller. So the events depend only on the settings, the scenario, and the caller's commands with
-//! their times. The same commands of a person repeat a drill exactly.
+//! their times. So a drill repeats exactly if a person's commands are submitted at the same times.
 
 mod connection;
 mod settings;
@@ -104,7 +104,7 @@ impl ScenarioLab {
         Ok(lab)
     }
 
-    /// Performs a scenario without a person to its end. `say` receives the lines of progress.
+    /// Runs a scenario to its end. No person takes part. `say` receives the lines of progress.
     ///
     /// # Errors
     /// The scenario has no verdict.
@@ -217,7 +217,7 @@ impl ScenarioLab {
         }
     }
 
-    /// Follows the steps, and answers the runner's commands.
+    /// Records the number of the current step, and passes the result of a command to the runner.
     fn observe(&mut self, event: &Event) {
         let (id, result) = match event {
             Event::Step { number, .. } => return self.step = Some(*number),
@@ -229,7 +229,7 @@ impl ScenarioLab {
         };
         let Some(reply) = self.replies.remove(id) else { return };
         match (reply, result) {
-            // Without a part of the scenario, the results of the checks mean nothing.
+            // End without a verdict: the checks mean nothing if a part of the scenario is left out.
             (_, Err(SubmitError::Refused { why, .. })) if why.contains(NOT_SIMULATED) => {
                 let place = self.step.map_or("the start".into(), |number| format!("step {number}"));
                 self.end(Err(NoVerdict::NotSimulated(format!("{place}: {why}"))));

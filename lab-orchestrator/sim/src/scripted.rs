@@ -101,7 +101,7 @@ impl ScriptedLab {
     }
 
     /// Returns the hash of the events before a moment. The moment is rounded down to a whole
-    /// second. Take the events first.
+    /// second. Call `take_events` first: only events that were taken are in the hash.
     pub(crate) fn trace_at(&self, at_micros: u64) -> u32 {
         let second = usize::try_from(at_micros / SECOND_MICROS).unwrap_or(usize::MAX);
         self.traces.get(second).copied().unwrap_or(self.trace)

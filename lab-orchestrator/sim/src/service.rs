@@ -1,5 +1,5 @@
-//! The tasks around the core of a member in a simulated lab. They are those of `raft-node`, but the
-//! world polls them after each step of the member, without a runtime.
+//! The tasks around the core of a member in a simulated lab. `raft-node` runs the same tasks on a
+//! runtime. Here the world polls them after each step of the member.
 
 use std::future::ready;
 use std::path::PathBuf;
@@ -23,8 +23,8 @@ use tonic::Status;
 
 use crate::machine::ToolCall;
 
-/// Pause after a copy of the keys, for each of its bytes. So a large state is copied less often, as
-/// in `raft-node`.
+/// Minimum time between two copies of the keys, per byte of the last copy. So a large state is
+/// copied less often, as in `raft-node`.
 const COPY_PAUSE_MICROS_PER_BYTE: u64 = 10;
 
 /// The tasks of a running member.
@@ -37,7 +37,7 @@ pub(crate) struct Service {
     /// Path of the copy of the keys.
     copy_path: PathBuf,
     entries_between_copies: u64,
-    /// Applied index and time from which the next copy is due.
+    /// Applied index and time (microseconds) that must both be reached before the next copy.
     next_copy: (u64, u64),
 }
 
@@ -89,7 +89,7 @@ impl Service {
     /// Begins to answer a call of `raft-ctl`.
     pub(crate) fn accept(&mut self, call: ToolCall) {
         let api = self.api.clone();
-        // The command may end before its answer is sent.
+        // A failed `send` is ignored: the `raft-ctl` command may have ended before the answer.
         let mut call = Request::new(&self.api.handle, |_| async move {
             match call {
                 ToolCall::Rpc(rpc, sender) => drop(sender.send(answer(api, rpc).await)),
@@ -101,7 +101,8 @@ impl Service {
         }
     }
 
-    /// Writes `member/snap/db` if it is missing, or if enough entries were applied since.
+    /// Writes `member/snap/db` if the member started without a valid one, or if enough entries were
+    /// applied and enough time has passed since the last copy.
     pub(crate) fn copy_if_due(&mut self, files: &dyn Files, now_micros: u64) {
         let (index, at_micros) = self.next_copy;
         if now_micros >= at_micros && self.api.shared().state.applied().index.0 >= index {

@@ -1,7 +1,8 @@
 //! The twin of a simulated lab: a second cluster that differs in one setting.
 //!
-//! The twin has the same seed, and gets each command at the same simulated time. It only follows:
-//! the events of the first cluster are the same with and without a twin.
+//! The twin has the same seed, unless `seed` is the setting that differs. It gets each command at
+//! the same simulated time. It has no effect on the first cluster, whose events are the same with
+//! and without a twin.
 
 use lab_protocol::{Command, Event, Numbered};
 use lab_state::ServerFrame;
@@ -12,7 +13,7 @@ use crate::scripted::ScriptedLab;
 /// The second cluster.
 pub(crate) struct TwinLab {
     lab: ScriptedLab,
-    /// The setting in words, for the first cluster and for the twin.
+    /// Name and value of the setting that differs, for the first cluster and for the twin.
     names: [String; 2],
     /// Number of the first cluster's commands that are handled.
     followed: usize,
@@ -41,7 +42,7 @@ impl TwinLab {
     /// Runs to the time of the first cluster, with its commands. Returns the new events.
     pub(crate) fn follow(&mut self, first: &ScriptedLab) -> Vec<Numbered> {
         for timed in &first.submitted()[self.followed..] {
-            // The number of a held message means another message in the twin.
+            // Skip commands for a held message: in the twin, its number belongs to another message.
             if !matches!(timed.command, Command::Held { .. }) {
                 self.lab.run_until(timed.at_micros, &[]);
                 self.lab.submit(timed.command.clone());

@@ -24,7 +24,7 @@ fn frames(lab: &mut FramedLab) -> impl Iterator<Item = ServerFrame> {
         .map(|bytes| ServerFrame::decode(&bytes).expect("a frame"))
 }
 
-/// Takes the new events, without messages: large batches do not have all of them.
+/// Takes the new events, except messages between members: a large batch leaves some of them out.
 fn events(lab: &mut FramedLab) -> Vec<Numbered> {
     let events = frames(lab).flat_map(|frame| match frame {
         ServerFrame::Events { events, .. } => events,

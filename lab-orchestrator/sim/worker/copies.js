@@ -3,8 +3,8 @@
 // A running member cannot be cloned, but the memory that contains it can. To return to an earlier
 // moment, the worker restores the last copy before that moment, and simulates the rest again.
 //
-// A copy is a list of blocks. They are compressed later, one at a time, so that the lab does not
-// stand still.
+// A copy is a list of blocks. They are compressed later, one at a time, so that the compression
+// does not block the lab for long.
 
 const BLOCK_BYTES = 1024 * 1024;
 const WASM_PAGE_BYTES = 65536;

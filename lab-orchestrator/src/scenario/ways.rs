@@ -20,8 +20,8 @@ fn result_in_words(report: &Report) -> String {
     }
 }
 
-/// Returns the points of the best solution after a run. `None` if it got no verdict. `best` is the
-/// value before the run.
+/// Updates `best`, the points of the drill's best solution, after a run. Only a run of
+/// `Play::Solution` changes the value: to its points, or to `None` if it has no report.
 pub(super) fn best_points(play: &Play, report: Option<&Report>, best: Option<u32>) -> Option<u32> {
     if *play != Play::Solution {
         return best;
@@ -29,8 +29,9 @@ pub(super) fn best_points(play: &Play, report: Option<&Report>, best: Option<u32
     report.map(|report| report.score.as_ref().map_or(0, |score| score.points))
 }
 
-/// Judges the test of a drill. It must be won by its solution, won by another one with fewer points
-/// than `best`, and lost otherwise; the debrief must explain a wrong solution.
+/// Judges one way to play a drill. The best solution must win. Another solution must win with fewer
+/// points than `best`. Doing nothing must lose. A wrong solution must lose, and the debrief must
+/// explain why.
 pub(super) fn drill_outcome(
     scenario: &Scenario,
     play: &Play,

@@ -1,5 +1,5 @@
-//! Decides where one step of the time ends: at the next event that changes the picture. A simulated
-//! lab and a recording use the same rule.
+//! Decides where a step ends when the user steps through a run: at the next event that changes the
+//! picture. A simulated lab and a recording use the same rule.
 
 use lab_protocol::{Event, MemberNo, Numbered};
 use node_protocol::{Index, Role, Term};
@@ -9,8 +9,8 @@ use crate::LabState;
 /// Role, term, last entry and committed entry of a member.
 type Position = (Role, Term, Index, Index);
 
-/// The parts of the state that the page draws, except messages, at the start of a step. Every other
-/// visible change has a line in the story.
+/// The visible state at the start of a step: the position of each member, and the revision of the
+/// story. Every other visible change, except a message, has a line in the story.
 #[derive(Debug, PartialEq, Eq)]
 pub struct StepStart {
     members: Vec<(MemberNo, Option<Position>)>,

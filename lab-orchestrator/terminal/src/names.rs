@@ -113,8 +113,8 @@ impl Variables {
 /// Returns the endpoints for lines that name none: all members of the present cluster, running
 /// or not.
 ///
-/// If none of them runs, returns all members of the lab. This happens, for example, after the
-/// end of a cluster, until the cluster that was restored from it sends its first report.
+/// If none of them runs, returns all members of the lab. This happens, for example, after a
+/// restore: the old cluster has ended, and the new one has not sent its first report yet.
 fn default_endpoints(state: &LabState, plans: &[MemberPlan], running: &[MemberNo]) -> String {
     let is_in_cluster = |no: &MemberNo| {
         state.members.get(no).is_some_and(|member| match member.standing {

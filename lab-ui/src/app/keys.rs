@@ -14,7 +14,8 @@ impl App {
         }
         let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
         let tag = target.as_ref().map(Element::tag_name).unwrap_or_default();
-        // The slider of the time keeps the focus after a drag, and it needs no letters.
+        // Ignore keys that are typed into a field. The time slider is an exception: it keeps the
+        // focus after a drag, and takes no text.
         let fields = "input:not(.scrub, [readonly]), select, textarea";
         if target.as_ref().is_some_and(|target| target.matches(fields).unwrap_or(false)) {
             return false;

@@ -44,7 +44,7 @@ impl App {
             link.send_message(Msg::Open(RunSource { place, name, link: None }));
         });
         if let Some(url) = fragment::url_to_open(&hash) {
-            // A URL that is percent-encoded as a whole has no slash.
+            // Decode the URL only if it is percent-encoded as a whole. Such a URL has no slash.
             let decoded = js_sys::decode_uri_component(&url).ok().filter(|_| !url.contains('/'));
             let name = decoded.map_or(url, String::from);
             self.store.borrow_mut().connection = Connection::NoRun;
@@ -118,7 +118,7 @@ impl App {
     }
 
     /// Returns the fragment of a simulated lab that repeats the shown file up to the shown moment.
-    /// Its trace hash lets another version report that its run differs.
+    /// The fragment contains the trace hash, so another version can report that its run differs.
     pub(super) fn fragment_to_go_on(&self) -> Option<String> {
         let store = self.store.borrow();
         let (head, at_micros) = (&store.playback.as_ref()?.head, store.moment.as_ref()?.at_micros);
@@ -138,7 +138,8 @@ impl App {
         self.after_address = Some(action);
     }
 
-    /// Performs the action that waits for an address. Only a simulated lab sends one.
+    /// Performs the action of `request_address`. With a simulated lab, it does nothing until the
+    /// address has arrived. Other runs have no address, so the action is performed at once.
     pub(super) fn use_address(&mut self) {
         let store = self.store.borrow();
         let waits = self.feed.is_some() && store.pace.is_some() && store.address.is_none();

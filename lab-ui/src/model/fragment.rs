@@ -15,8 +15,8 @@ pub fn with(fragment: &str, name: &str, value: &str) -> String {
     parts.join("&")
 }
 
-/// Returns the URL after `open=`. A URL with a query can contain `&`, so it has all later parts
-/// except `at`.
+/// Returns the URL after `open=`. A query can contain `&`. So if the URL has a `?`, all later parts
+/// of the fragment belong to it, except `at`.
 pub fn url_to_open(fragment: &str) -> Option<String> {
     let url = value(fragment, "open")?;
     let later = parts(fragment).skip_while(|part| value_of(part, "open").is_none()).skip(1);

@@ -7,7 +7,7 @@ use lab_state::{Pace, Past, RunHead, StepStart};
 use super::moment::{Moment, apply};
 use super::step::describe_events;
 
-/// Longest time of the page that is played at once, for example after the page was hidden.
+/// Maximum real time that one call of `play` catches up, for example after the page was hidden.
 const CATCH_UP_MILLIS: f64 = 250.0;
 
 /// A recording that the page shows.

@@ -8,7 +8,7 @@ use super::{quorum::Quorum, wording};
 /// The comparison at one moment. Each pair has the first cluster, then its twin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comparison {
-    /// The setting in words.
+    /// Name and value of the setting that differs.
     pub names: [String; 2],
     /// The name of each fact, and its values.
     pub rows: Vec<(String, [String; 2])>,

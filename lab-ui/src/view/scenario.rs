@@ -37,7 +37,8 @@ pub fn render_card(scenario: &ScenarioSummary) -> Html {
     }
 }
 
-/// Renders the buttons, and the line for real processes.
+/// Renders the button that starts the scenario again, and the shell line that runs it on real
+/// processes.
 pub fn render_buttons(scenario: &ScenarioSummary) -> Html {
     let (class, text) = match scenario.result {
         None | Some(Err(_)) => ("button", "Start again"),

@@ -36,7 +36,8 @@ impl EmbeddedCommand {
     /// Creates the command with these arguments and environment variables.
     ///
     /// # Errors
-    /// The name of a command or flag that needs a real process. All other errors are in the output.
+    /// If a command or flag needs a real process, returns its name. All other errors are reported
+    /// in the command's output.
     pub fn new(
         machine: Arc<dyn Machine>,
         words: &[String],

@@ -17,7 +17,7 @@ pub trait Machine: Debug + Send + Sync {
     /// The file system.
     fn files(&self) -> &dyn Files;
 
-    /// Monotonic time since any fixed moment.
+    /// Monotonic time since an arbitrary fixed moment.
     fn now(&self) -> Duration;
 
     /// Waits until [`Self::now`] has reached `at`.
@@ -29,7 +29,8 @@ pub trait Machine: Debug + Send + Sync {
         endpoint: &'a str,
     ) -> BoxFuture<'a, Result<Arc<dyn MemberConnection>, String>>;
 
-    /// Returns a connection that makes its calls in the name of the user, if there is one.
+    /// Logs in as the user of `--user`, and returns a connection that makes its calls as this user.
+    /// Without a user, returns `connection` unchanged.
     fn log_in(
         &self,
         connection: Arc<dyn MemberConnection>,
@@ -50,8 +51,9 @@ pub trait MemberConnection: Any + Debug + Send + Sync {
 /// The bytes of a snapshot, in order.
 pub type SnapshotPieces = BoxStream<'static, Result<Bytes, Status>>;
 
-/// Gives the table of calls to a macro. A row has `Read` or `Write`, the names of the method and of
-/// the variant, and then the gRPC client, its method, the request and the response.
+/// Passes the table of calls to the macro `$define`. A row has `Read` or `Write`, the name of the
+/// method of `Client`, and the name of the variant of `Rpc`. After `=` come the gRPC client, its
+/// method, the request and the response.
 macro_rules! with_calls {
     ($define:ident) => {
         $define! {

@@ -123,7 +123,7 @@ impl<T: Read + Seek + Debug + Send> ReadFile for T {}
 
 /// A file that is open for writing. Readers are sure to see its content only after a flush or sync.
 pub trait WriteFile: Write + Send {
-    /// Reserves space: adds zeros up to this length. A file system in memory leaves them out.
+    /// Extends the file with zeros to this length. A file system in memory does nothing.
     fn reserve(&mut self, bytes: u64) -> io::Result<()>;
 
     /// Makes the content durable.

@@ -1,8 +1,9 @@
 //! The backups of a simulated lab.
 //!
 //! The command `raft-ctl backup` needs threads and signals. So the lab keeps the schedule itself,
-//! and runs `snapshot save` and `snapshot restore`. Each period saves the state of the member with
-//! the highest revision, tests this file and an older one, and removes the oldest files.
+//! and runs `snapshot save` and `snapshot restore`. In each period, the lab saves the state of the
+//! member with the highest revision and removes the oldest files. With `verify`, it also tests the
+//! new file and an older one.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,7 +25,7 @@ use crate::machine::SimulatedMachine;
 /// The folder of the backups on the desk.
 const FOLDER: &str = "backups";
 
-/// The new backup, until its revision is known.
+/// Path of a new backup until its revision, which is part of its final name, is known.
 const NEW_FILE: &str = "backups/new.part";
 
 /// The directory of a test restore.
@@ -63,7 +64,7 @@ impl SimulatedLab {
         }
     }
 
-    /// Begins a period, unless the last one has not ended.
+    /// Starts the timer of the next period, and begins a download unless one is still in progress.
     pub(super) fn begin_backup(&mut self) {
         let began_micros = self.now_micros();
         self.backups.timer =

@@ -1,6 +1,7 @@
 //! Runs the errands of a mixed workload. Their steps are in `lab_core`.
 //!
-//! An errand is a future. It is polled until it needs a call or a pause, and again after that.
+//! An errand is a future. The lab polls it until it asks for a call or a pause, and polls it again
+//! when this call or pause has ended.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -60,7 +61,8 @@ enum Need {
 struct SimulatedClient(Rc<Exchange>);
 
 impl SimulatedClient {
-    /// Hands a need to the lab at the first poll, and is ready at the second.
+    /// Returns a future that asks the lab for a call or pause at its first poll, and is ready at
+    /// its second poll. The result is the outcome of the call, or `None` after a pause.
     fn wait_for(&self, need: Need) -> impl Future<Output = Option<Outcome>> {
         let mut need = Some(need);
         poll_fn(move |_| {
@@ -88,7 +90,8 @@ impl ErrandClient for SimulatedClient {
 }
 
 impl SimulatedLab {
-    /// Replaces the running errands, unless the mix is the same. Their open operations continue.
+    /// Replaces the running mix, unless `spec` is unchanged. The old errands end, but the calls
+    /// that they have begun continue.
     pub(super) fn set_errands(&mut self, spec: &MixSpec) {
         if self.errands.mix.as_ref().is_some_and(|mix| mix.spec == *spec) {
             return;

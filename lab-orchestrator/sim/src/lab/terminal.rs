@@ -71,7 +71,7 @@ impl SimulatedLab {
         }
     }
 
-    /// Continues the tools of the terminal and the backup.
+    /// Polls the terminal's running tools and the download of a backup.
     pub(super) fn poll_tools(&mut self) {
         self.terminal.is_poll_due = false;
         for (id, mut command, deadline) in std::mem::take(&mut self.terminal.tools) {

@@ -15,7 +15,7 @@ use crate::scenario::{Player, ScenarioLab, ScenarioRun};
 /// A scenario that the page can start.
 #[derive(Clone)]
 pub struct PageScenario {
-    /// The summary before the scenario's end.
+    /// Description of the scenario for the page. Its `result` is always `None`.
     pub(crate) summary: ScenarioSummary,
     /// Starts it with a seed. Only this closure refers to the runner, so a program that reads no
     /// scenario contains neither the runner nor the checks.
@@ -55,7 +55,7 @@ pub(super) fn not_found(name: &str) -> String {
     format!("the scenario `{name}` was not found; the button Lessons lists all")
 }
 
-/// A scenario file of the page without a server.
+/// The content of `scenarios/NAME.json`.
 #[derive(Deserialize)]
 struct ScenarioFile {
     name: String,

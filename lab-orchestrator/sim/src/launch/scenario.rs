@@ -30,8 +30,8 @@ impl Launch {
         started.map_err(|why| self.with_real_command(&why).unwrap_or(why))
     }
 
-    /// Adds the line for real processes to a refusal of something that is not simulated. Returns
-    /// `None` for any other refusal.
+    /// If the refusal `why` says that something is not simulated, returns it with the shell line
+    /// that starts a lab on real processes. Returns `None` for any other refusal.
     pub(crate) fn with_real_command(&self, why: &str) -> Option<String> {
         let (what, _) = why.split_once(NOT_SIMULATED)?;
         let command = self.real_command();

@@ -1,7 +1,7 @@
 //! The connections between the members of a simulated lab.
 //!
 //! As in `raft-node`, a member connects to the URLs of each peer, and tries again after a failure.
-//! The process at this URL can refuse it: that process may have another id or another cluster.
+//! The process at such a URL refuses the connection if it has another id or another cluster.
 //! Messages for a peer without a connection are dropped.
 
 use lab_protocol::{LinkCondition, LossReason};
@@ -28,7 +28,7 @@ pub(super) struct Connection {
     urls: Vec<String>,
     /// Index of the member at the other end, while the connection is open.
     to: Option<usize>,
-    /// Time of the next attempt. Events for other times are ignored.
+    /// Time of the next attempt. A `Connect` event at any other time is outdated, and is ignored.
     attempt_at: u64,
     /// Delay before that attempt.
     delay_micros: u64,
@@ -38,12 +38,12 @@ pub(super) struct Connection {
 /// Why no process answers at a URL.
 enum DialError {
     Refused,
-    /// A link is cut, or the process is stopped.
+    /// A link is cut, or the process is paused.
     Silent,
 }
 
 impl World {
-    /// Returns the member that receives the messages of `from` for a peer.
+    /// Returns the index of the member that receives the messages that `from` sends to `peer`.
     pub(super) fn receiver(&self, from: usize, peer: MemberId) -> Option<usize> {
         match self.is_lab {
             true => self.members[from].connections.get(&peer)?.to,

@@ -94,7 +94,7 @@ impl World {
         self.record_note(describe_end(member_no(member_index), &Ended::Exit { code }, &lines));
     }
 
-    /// Stops a member in order: it flushes its state, and renews the copy of its keys.
+    /// Shuts a member down cleanly: it flushes its state, and writes a new copy of its keys.
     pub(crate) fn shut_down(&mut self, member_index: usize) {
         if let Member { running: Some(running), is_stuck: false, .. } = &self.members[member_index]
             && let Some(queue) = running.member.flush_queue.upgrade()
@@ -121,7 +121,8 @@ impl World {
             }
             if service.has_calls() {
                 self.wake(member_index);
-                // The call may wait for a flush. Without a call, flushes are late, to save time.
+                // The call may wait for a flush, so flush now. Otherwise the simulation delays
+                // flushes, to save processor time.
                 if is_disk_fast {
                     self.flush_now(member_index);
                 }

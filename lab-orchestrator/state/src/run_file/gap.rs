@@ -1,8 +1,9 @@
 //! The state after events that a run file does not contain.
 //!
-//! The encoding of a state changes between versions, and that of events does not. So a gap also
-//! describes the state as events. Another version gets members, links, faults and workload from
-//! them. Its story, tape and counts begin after the gap.
+//! The encoding of a state changes between versions of Raftlab, and that of events does not. So a
+//! gap stores the state twice: directly, and as events that lead to it. A version that cannot
+//! decode the state rebuilds members, links, faults and workload from these events. The story, the
+//! timeline and the counts then begin after the gap.
 
 use lab_protocol::{Event, LinkCondition, Numbered};
 use serde::{Deserialize, Serialize};
@@ -32,7 +33,7 @@ impl StateAfterGap {
         }
     }
 
-    /// Returns the state, or `None` if both encodings cannot be read.
+    /// Returns the state, or `None` if neither encoding can be read.
     pub(super) fn state(&self) -> Option<LabState> {
         if self.version == LAB_PROTOCOL_VERSION
             && let Ok((state, [])) = postcard::take_from_bytes(&self.state)

@@ -9,14 +9,14 @@ use crate::{lab_state::LabState, past::Past};
 /// Maximum size of a run without compression. The lab's own recordings end at 512 MiB.
 pub const MAX_RUN_BYTES: usize = 600_000_000;
 
-/// Events are added to the past in batches of this time, as on a live page. So both find the same
-/// landmarks.
+/// Maximum time span of a batch of events that is added to the past. A live page uses the same
+/// span, so it finds the same landmarks (elections, faults, lost writes).
 const BATCH_MICROS: u64 = 33_000;
 
 /// Maximum number of events in a batch.
 const BATCH_EVENTS: usize = 2_000;
 
-/// The reason why a file cannot be shown, and the cure.
+/// Why a file cannot be shown. Each message also says what the user can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum RunFileError {
@@ -55,7 +55,8 @@ pub struct OpenedRun {
 }
 
 impl OpenedRun {
-    /// The last moment, microseconds of the run. The shared moment can be after the last event.
+    /// The end of the run in microseconds: the time of the last event, or the moment at which the
+    /// run was shared if that is later.
     pub fn end_micros(&self) -> u64 {
         self.last.at_micros.max(self.head.at_micros)
     }
@@ -71,7 +72,7 @@ enum Format {
     },
 }
 
-/// Reads a run file or a journal, without compression.
+/// Reads a run file or a journal. The caller must decompress the bytes first.
 #[derive(Debug)]
 pub struct RunReader {
     format: Format,

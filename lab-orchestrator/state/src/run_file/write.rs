@@ -14,7 +14,7 @@ pub(super) const MAGIC: &[u8; 8] = b"raftrun1";
 pub struct RunHead {
     /// Name of the scenario or of the run.
     pub name: String,
-    /// The shared moment, microseconds of the run; 0 for the beginning.
+    /// The moment at which the file opens, microseconds of the run; 0 for the beginning.
     pub at_micros: u64,
     /// The fragment of the address that repeats a simulated lab; empty for other runs.
     pub fragment: String,

@@ -17,8 +17,8 @@ pub type PeerAnswer = (Member, Result<(ClusterId, Membership), String>);
 
 /// The network of a member that is starting.
 pub trait Peers {
-    /// Asks all `peers` at the same time for their member lists. Returns the fastest answer first.
-    /// Without a `limit`, only the handshake has a time limit.
+    /// Asks all `peers` at the same time for their member lists. Returns all answers, in the order
+    /// of their arrival. Without a `limit`, only the handshake has a time limit.
     fn fetch_members(
         &self,
         peers: Vec<Member>,

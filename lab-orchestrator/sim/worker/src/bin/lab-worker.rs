@@ -1,4 +1,4 @@
-//! The simulated lab without scenarios. The first picture needs only this smaller program.
+//! The simulated lab without scenarios. This program is smaller, so the page starts sooner.
 
 use lab_sim::FramedLab;
 use wasm_bindgen::prelude::wasm_bindgen;
