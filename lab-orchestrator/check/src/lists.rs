@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::mix::{LIST_SEPARATOR, LISTS};
-use lab_protocol::{Call, CheckResult, Event, Numbered, TxnOp};
+use lab_protocol::{Call, CheckResult, Event, KeyRange, Numbered, TxnOp};
 
 use crate::history::Operation;
 use crate::views::{KeyRead, KeyReads};
@@ -24,8 +24,8 @@ use crate::{Check, Finding, Violation};
 
 /// All read and written values of a list are prefixes of the longest one. Each acknowledged element
 /// is in every later read exactly once. No read has an element that was never appended, and no list
-/// gets shorter. A list is judged only until the first attempt to delete it, and not at all if
-/// another client changed it.
+/// gets shorter. A list is judged only until the first attempt to delete it, or until another
+/// client changed it.
 ///
 /// A list is a key under [`LISTS`]. Each append is a transaction that writes the old value and one
 /// more element.
@@ -100,15 +100,16 @@ impl AppendOrder {
                 }
             }
         }
-        let deleted = self.key_reads.deleted_under(LISTS);
+        let mut ends = self.key_reads.deleted_under(LISTS);
         for change in self.key_reads.changes_by_others(LISTS) {
-            appends.remove(change.row.key.as_str());
+            let before = self.key_reads.last_event_before(change.row.mod_revision);
+            ends.push((KeyRange::one(&change.row.key), before));
         }
         let key_reads = self.key_reads.under(LISTS);
         let mut summary = ListSummary::default();
         for (list, appends) in &appends {
-            let ends = deleted.iter().filter(|(keys, _)| keys.contains(list)).map(|(_, seq)| *seq);
-            let end = ends.min().unwrap_or(u64::MAX);
+            let own_ends = ends.iter().filter(|(keys, _)| keys.contains(list));
+            let end = own_ends.map(|(_, seq)| *seq).min().unwrap_or(u64::MAX);
             let reads = key_reads
                 .iter()
                 .filter(|key_read| key_read.keys.contains(list) && key_read.returned < end);
@@ -131,7 +132,7 @@ fn read_value<'a>(list: &str, key_read: &'a KeyRead<'_>) -> ListValue<'a> {
     }
 }
 
-/// Checks one list up to the event of its deletion. Returns the number of acknowledged elements
+/// Checks one list up to the event `end`. Returns the number of acknowledged elements
 /// that at least one read had to contain.
 fn check_list(
     list: &str,
@@ -288,7 +289,8 @@ mod tests {
     use super::*;
     use crate::script::{Script, check};
     use lab_protocol::Judgement::{Invalid, Unknown, Valid};
-    use lab_protocol::{Command, KeyRange, Row, TxnResult};
+    use lab_protocol::node_protocol::ClusterId;
+    use lab_protocol::{ChangesSeen, Command, Row, TxnResult, WatchEvent, WatchEventKind};
 
     const LIST: &str = "w/a/0";
 
@@ -373,5 +375,23 @@ mod tests {
     fn elements_of_a_deleted_list_are_not_required() {
         let deleted = read(two_appends(), 3, "x,y").invoke(4, 1, Call::Delete { key: LIST.into() });
         judge(read(deleted, 5, ""), Valid, "2 acknowledged");
+    }
+
+    /// Regression: such a list was not judged at all. Beside a second client, too few appends were
+    /// left, and the verdict was unknown.
+    #[test]
+    fn a_list_is_judged_until_another_client_changes_it() {
+        // The third append makes revision 5, and the other client revision 6.
+        let run = |first_read: &str| {
+            let script = appended(read(two_appends(), 3, first_read), 4, "x,y,z");
+            let (key, value) = (LIST.to_owned(), "theirs".to_owned());
+            let row = Row { key, value, mod_revision: 6, ..Row::default() };
+            let unexplained = vec![WatchEvent { kind: WatchEventKind::Put, row, prev: None }];
+            let cluster = ClusterId(1);
+            let report = ChangesSeen { cluster, first: 2, last: 9, unexplained, compacted: None };
+            read(script, 5, "theirs").then(Event::ChangesSeen(Box::new(report)))
+        };
+        judge(run("x,y"), Valid, "2 acknowledged");
+        judge(run("x"), Invalid, "did not find its y");
     }
 }

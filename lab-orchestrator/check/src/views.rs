@@ -117,6 +117,13 @@ impl KeyReads {
         changes.filter(|change| change.row.key.starts_with(prefix)).cloned().collect()
     }
 
+    /// Returns the last event at which a revision certainly did not exist yet: the start of a write
+    /// that made a lower revision. Returns 0 if there is no such write.
+    pub(crate) fn last_event_before(&self, revision: i64) -> u64 {
+        let is_earlier = |write: &&Operation| write.made_revision().is_some_and(|at| at < revision);
+        self.history.iter().filter(is_earlier).map(|write| write.invoked.seq).max().unwrap_or(0)
+    }
+
     /// Returns whether a put that no answer explains wrote the key at a revision above `after` and
     /// up to `upto`.
     pub(crate) fn was_put_between(&self, key: &str, after: i64, upto: i64) -> bool {
