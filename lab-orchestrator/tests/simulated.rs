@@ -98,6 +98,20 @@ fn drills_are_won_only_with_their_solution() {
     }
 }
 
+/// Regression: the best solution counted with 0 points, so the other solution was too good.
+#[test]
+fn no_solution_is_compared_with_one_that_is_not_simulated() {
+    let drill = include_str!("../../scenarios/drills/DR-09-force-new-cluster.toml");
+    let changed = drill.replacen("    \"stop m4\",\n", "    \"limit files m4 to 100\",\n", 1);
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("drill.toml");
+    std::fs::write(&file, changed).expect("the file is written");
+    let output = run(&[file.to_str().expect("a path")], &["--seed", "1", "--every-way"]);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(errors.contains("won with 70 points, as it should"), "{errors}");
+    assert_eq!(output.status.code(), Some(2), "{errors}");
+}
+
 #[cfg(not(feature = "training"))]
 #[test]
 fn a_planted_bug_needs_a_program_that_has_it() {

@@ -67,9 +67,10 @@ fn judge_way(
     let Performance { name, scenario, play, .. } = performance;
     best.resize(reports.len(), None);
     let judge = |(report, best): (&Report, &mut Option<u32>)| {
-        *best = best_points(play, Some(report), *best);
         // A way that is not simulated was not played, so it was not lost.
-        if report.play.is_none() {
+        let is_played = report.play.is_some();
+        *best = best_points(play, is_played.then_some(report), *best);
+        if !is_played {
             return Outcome::Unknown;
         }
         let outcome = drill_outcome(scenario, play, report, *best);
