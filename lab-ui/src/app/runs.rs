@@ -159,7 +159,7 @@ impl App {
                 RunHead { name, at_micros, fragment, traces: store.traces.clone() }
             }
         };
-        let (name, at) = (format!("{}.raftrun", head.name), wording::clock(head.at_micros));
+        let (name, at) = (format!("{}.raftrun", head.name), wording::moment(head.at_micros));
         let (bytes, store) = (write_run(head, &store.past), Rc::clone(&self.store));
         spawn_local(async move {
             let size = files::save(&name, &bytes).await;

@@ -72,6 +72,12 @@ pub fn clock(micros: u64) -> String {
     }
 }
 
+/// Formats a time of the run for a sentence: `18.20 s`, from a minute on `2:05.3`.
+pub fn moment(micros: u64) -> String {
+    let unit = if micros < 60_000_000 { " s" } else { "" };
+    format!("{}{unit}", clock(micros))
+}
+
 /// Formats a size: `640 B`, `53 kB`, `1.2 MB`.
 pub fn bytes(count: u64) -> String {
     match count {
@@ -191,6 +197,7 @@ mod tests {
         assert_eq!(clock(18_204_000), "18.20");
         assert_eq!(clock(125_340_000), "2:05.3");
         assert_eq!(clock(3_725_000_000), "1:02:05");
+        assert_eq!([18_204_000, 125_340_000].map(moment), ["18.20 s", "2:05.3"]);
         assert_eq!(bytes(53_400), "53 kB");
     }
 }

@@ -32,7 +32,7 @@ pub fn render(list: &BranchList, fogged: bool, on_action: &Callback<Action>) -> 
             if let Some((at_micros, command)) = next {
                 <p class="sub planned">
                     {format!("The earlier commands repeat until you give one. Next: {command} at {}.",
-                        wording::clock(*at_micros))}
+                        wording::moment(*at_micros))}
                     <button type="button" class="button" id="skip-planned" onclick={skip}>{"Skip them"}</button>
                 </p>
             }
@@ -42,7 +42,7 @@ pub fn render(list: &BranchList, fogged: bool, on_action: &Callback<Action>) -> 
 
 /// Returns the lines of a branch's card.
 fn lines(branch: &BranchSummary, fogged: bool) -> Vec<String> {
-    let (from, until) = (wording::clock(branch.from_micros), wording::clock(branch.until_micros));
+    let (from, until) = (wording::moment(branch.from_micros), wording::moment(branch.until_micros));
     let mut lines = vec![format!("Branch {}", branch.number), format!("{from} to {until}")];
     if !fogged {
         lines.push(match branch.leader {

@@ -43,7 +43,7 @@ pub fn Keys(props: &KeysProps) -> Html {
             <h2 class="heading"><span>{"The selected member"}</span></h2>
             <dl class="two">{for members}</dl>
             <h2 class="heading"><span>{"Other"}</span></h2>
-            <dl class="two">{for OTHER_KEYS.map(|(key, effect)| row(key, effect))}</dl>
+            <dl>{for OTHER_KEYS.map(|(key, effect)| row(key, effect))}</dl>
         </section>
     }
 }

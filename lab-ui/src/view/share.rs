@@ -48,7 +48,7 @@ fn render_address(at_micros: u64, fragment: &str, is_lab: bool) -> Html {
         true => "contains the seed, the settings and your commands. It repeats the run",
         false => "opens the file",
     };
-    let at = wording::clock(at_micros);
+    let at = wording::moment(at_micros);
     let mut text = format!("This address {effect} in any browser, and pauses at {at}.");
     if address.len() > LONG_ADDRESS {
         text.push_str(" Some programs cut an address of this length; a file is safer.");

@@ -143,7 +143,7 @@ fn render_past(summary: &Summary, at_micros: u64, on_action: &Callback<Action>) 
     let back = on_action.reform(|_: MouseEvent| Action::ShowNow);
     let branch = on_action.reform(|_: MouseEvent| Action::Branch);
     html! {
-        <p class="past-sign" id="past"><span>{"The past, at "}<b>{wording::clock(at_micros)}</b></span>
+        <p class="past-sign" id="past"><span>{"The past, at "}<b>{wording::moment(at_micros)}</b></span>
             if summary.branching {
                 <span role="status">{"The lab returns …"}</span>
             } else {
