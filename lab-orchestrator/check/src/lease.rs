@@ -29,8 +29,9 @@
 //!
 //! Both checks say *unknown* if there are too few answers. They also say *unknown* instead of
 //! *invalid* if another client wrote in this run: this client may have revoked the lease, and a
-//! revoke leaves no trace if no key is attached. An answer counts only if it comes from the cluster
-//! that granted the lease.
+//! revoke leaves no trace if no key is attached. Only the cluster that granted a lease can
+//! violate these rules. If a restored cluster still has the lease, its answer counts as one that
+//! shows a live lease.
 
 use std::collections::BTreeMap;
 
@@ -65,6 +66,8 @@ struct LeaseAnswer<'a> {
     left_seconds: i64,
     /// Whether the answer was given by real etcd.
     is_of_etcd: bool,
+    /// Whether the answer comes from another cluster than the grant, such as a restored one.
+    is_of_other_cluster: bool,
     /// Whether a revoke may have taken effect before the answer.
     may_be_revoked: bool,
     /// A revoke that was acknowledged before the call.
@@ -127,7 +130,14 @@ impl LeaseRecords {
     }
 }
 
+/// The answers that come from the cluster that granted the lease.
 fn lease_answers(records: &LeaseRecords) -> Vec<LeaseAnswer<'_>> {
+    let mut answers = answers_of_all_clusters(records);
+    answers.retain(|answer| !answer.is_of_other_cluster);
+    answers
+}
+
+fn answers_of_all_clusters(records: &LeaseRecords) -> Vec<LeaseAnswer<'_>> {
     let history = &records.history;
     let is_of_etcd = history.is_etcd();
     let first_answers = if is_of_etcd { first_answers(history) } else { BTreeMap::new() };
@@ -157,9 +167,6 @@ fn lease_answers(records: &LeaseRecords) -> Vec<LeaseAnswer<'_>> {
             _ => return None,
         };
         let (grant, granted, granted_term, ttl_seconds) = grants.get(&lease).copied()?;
-        if !records.has_grant(grant, operation) {
-            return None;
-        }
         let may_lack_the_grant = is_of_etcd
             && (answer.term < granted_term
                 || first_answers.get(&answer.term).is_none_or(|at| *at > operation.invoked.seq));
@@ -181,6 +188,7 @@ fn lease_answers(records: &LeaseRecords) -> Vec<LeaseAnswer<'_>> {
             answered_term: answer.term,
             left_seconds,
             is_of_etcd,
+            is_of_other_cluster: !records.has_grant(grant, operation),
             may_be_revoked: revokes.iter().any(|revoke| revoke.invoked.seq < answered.seq),
             revoked: revokes.iter().copied().find(|revoke| returned_before(revoke)),
         })
@@ -295,8 +303,8 @@ impl Check for LeaseNotEarly {
 
     fn verdict(&self) -> CheckResult {
         let lease_answers = lease_answers(&self.records);
-        let alive: Vec<_> =
-            lease_answers.iter().filter(|lease_answer| lease_answer.left_seconds >= 0).collect();
+        let mut alive = answers_of_all_clusters(&self.records);
+        alive.retain(|lease_answer| lease_answer.left_seconds >= 0);
         let finding = if let Some((why, evidence)) = &self.violation {
             Finding::invalid(why.clone(), evidence.as_slice())
         } else if let Some(violation) = self.violation(&lease_answers) {
@@ -304,11 +312,11 @@ impl Check for LeaseNotEarly {
         } else if alive.len() < self.at_least as usize {
             Finding::too_few(alive.len(), self.at_least, "answers about leases that live")
         } else {
-            let oldest =
-                alive.iter().map(|lease_answer| lease_answer.age_micros()).max().unwrap_or(0);
+            let oldest = alive.iter().map(LeaseAnswer::age_micros).max().unwrap_or(0);
+            let of_others = alive.iter().filter(|answer| answer.is_of_other_cluster).count();
             Finding::valid(format!(
                 "{} answers, no lease gone early, the oldest seen alive at {}",
-                lease_answers.len(),
+                lease_answers.len() + of_others,
                 seconds(oldest)
             ))
         };
@@ -544,6 +552,15 @@ mod tests {
         let request = Call::LeaseTimeToLive { lease: 77 };
         let script = restored.invoke(2, 1, request).answered_by(2, 2).answer(2, 1, 3, None, -1);
         check(&mut LeaseNotEarly::new(0), script, Valid, "0 answers");
+    }
+
+    /// Regression: the answer did not count, so the verdict of Q-05 was always unknown.
+    #[test]
+    fn a_lease_that_survives_a_restore_counts_as_alive() {
+        let restored = granted().down(1).down(2).up(&[1, 2]).restored(1, (21, 2), 1);
+        let request = Call::LeaseTimeToLive { lease: 77 };
+        let script = restored.invoke(2, 1, request).answered_by(2, 2).answer(2, 1, 3, None, 9);
+        check(&mut LeaseNotEarly::new(1), script, Valid, "1 answers");
     }
 
     #[test]
