@@ -40,8 +40,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use lab_protocol::{
-    Call, CheckResult, Command, Ended, Event, KeyRange, MemberNo, Numbered, OpId, Process,
-    ReportKind, TxnResult, WatchContent,
+    Call, CheckResult, Command, CommandId, Ended, Event, KeyRange, MemberNo, Numbered, OpId,
+    Process, ReportKind, TxnResult, WatchContent,
 };
 
 use crate::cluster::{Cluster, LATE_MICROS, REMOVAL_MICROS};
@@ -349,12 +349,22 @@ pub struct NoUnexpectedExit {
     has_started: bool,
     /// The processes that ended without a command.
     exits: Vec<(MemberNo, Ended, Moment)>,
-    /// The members that a command removes.
-    removing: BTreeSet<MemberNo>,
+    /// For each member, the first command that removes it.
+    removing: BTreeMap<MemberNo, Removal>,
     /// Time of the last event, microseconds.
     last_micros: u64,
     /// A violation found in an earlier cluster of the same run.
     violation: Option<(MemberNo, u64)>,
+}
+
+/// A command that removes a member.
+#[derive(Clone, Copy, Debug)]
+struct Removal {
+    id: CommandId,
+    /// The event that asked for it.
+    asked: u64,
+    /// Whether it succeeded. Then the member had not been removed before.
+    is_done: bool,
 }
 
 /// The signals of a process that crashes: SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE and SIGSEGV. All
@@ -366,14 +376,17 @@ impl NoUnexpectedExit {
     /// should. Reports show a removal up to [`REMOVAL_MICROS`] late.
     fn unexpected_exits(&self) -> impl Iterator<Item = &(MemberNo, Ended, Moment)> {
         self.exits.iter().filter(|(member, _, exit)| {
+            let is_later = |removal: &Removal| removal.is_done && exit.seq < removal.asked;
             let removed_at = self.cluster.removed_at(*member);
-            removed_at.is_none_or(|at| exit.at_micros + REMOVAL_MICROS < at)
+            self.removing.get(member).is_some_and(is_later)
+                || removed_at.is_none_or(|at| exit.at_micros + REMOVAL_MICROS < at)
         })
     }
 
     /// Returns whether the member may have been removed, though no report shows it yet.
     fn may_be_removed(&self, member: MemberNo, ended: Moment) -> bool {
-        self.removing.contains(&member) && self.last_micros < ended.at_micros + REMOVAL_MICROS
+        self.removing.get(&member).is_some_and(|removal| removal.asked < ended.seq)
+            && self.last_micros < ended.at_micros + REMOVAL_MICROS
     }
 
     fn violation(&self) -> Option<(MemberNo, u64)> {
@@ -403,8 +416,12 @@ impl Check for NoUnexpectedExit {
         self.cluster.observe(numbered);
         self.last_micros = numbered.at_micros;
         match &numbered.event {
-            Event::Asked { command: Command::RemoveMember { member }, .. } => {
-                self.removing.insert(*member);
+            Event::Asked { command: Command::RemoveMember { member }, id, .. } => {
+                let removal = Removal { id: *id, asked: numbered.seq, is_done: false };
+                self.removing.entry(*member).or_insert(removal);
+            }
+            Event::Done { id } => {
+                self.removing.values_mut().for_each(|removal| removal.is_done |= removal.id == *id);
             }
             Event::Process { member, process: Process::Down { ended, asked: false, .. } } => {
                 self.exits.push((*member, ended.clone(), Moment::of(numbered)));
@@ -565,7 +582,8 @@ mod tests {
     use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
     use lab_protocol::node_protocol::Status;
     use lab_protocol::{
-        ClientNo, Row, WatchEvent, WatchEventKind, WatchId, WatchRequest, WatchResponse,
+        ClientNo, CommandSource, Row, WatchEvent, WatchEventKind, WatchId, WatchRequest,
+        WatchResponse,
     };
 
     /// Cluster 1 with two members. Clients write k at revision 2, j at 3 and i at 4.
@@ -721,6 +739,12 @@ mod tests {
         check(&mut NoUnexpectedExit::default(), exited.clone(), Unknown, "no report shows");
         let stays = exited.wait(3000).status(1, voters(&[11, 12]));
         check(&mut NoUnexpectedExit::default(), stays, Invalid, "m2 ended");
+        // Regression: an exit was excused by a removal that followed it at once.
+        let (id, command) = (CommandId(99), Command::RemoveMember { member: MemberNo(2) });
+        let crashed = two_members().status(1, voters(&[11, 12])).then(exits.clone());
+        let asked = crashed.then(Event::Asked { id, by: CommandSource::Drill, command });
+        let replaced = asked.then(Event::Done { id }).status(1, voters(&[11]));
+        check(&mut NoUnexpectedExit::default(), replaced, Invalid, "m2 ended");
         // m2 ended long before it was removed.
         let before_removal = two_members().status(1, voters(&[11, 12])).then(exits).wait(3000);
         let removed = before_removal.status(1, voters(&[11]));
