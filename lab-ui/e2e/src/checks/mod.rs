@@ -77,8 +77,8 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "same-runs",
-        description: "four random plans give the same events in the browser and natively",
-        run: |environment| Box::pin(same_runs::same_runs(environment, 4)),
+        description: "ten random plans give the same events in the browser and natively",
+        run: |environment| Box::pin(same_runs::same_runs(environment, 10)),
     },
     Check {
         name: "crash",

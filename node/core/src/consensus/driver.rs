@@ -495,9 +495,12 @@ impl Driver {
         self.raw.store().entries_after(Index(self.raw.raft.raft_log.applied))
     }
 
-    /// Current configuration.
+    /// Current configuration, with the voters in ascending order. The order of raft-rs depends on
+    /// the size of a pointer, so a member in a browser would choose another successor.
     pub fn conf_state(&self) -> ConfState {
-        self.raw.raft.prs().conf().to_conf_state()
+        let mut conf_state = self.raw.raft.prs().conf().to_conf_state();
+        conf_state.voters.sort_unstable();
+        conf_state
     }
 
     /// Trace events since the last call.
