@@ -45,13 +45,12 @@ function saveCopy() {
   eventsAtCopy = lab.event_count();
 }
 
-// Replaces the lab by the copy that is nearest to the target of the seek, if there is one.
+// Replaces the lab by the copy that is nearest to the target of the seek, if there is one. The
+// branch that the lab leaves gets no additional copy: each new copy can displace several old ones.
 async function restoreNearestCopy() {
   const distances = copies.all.map((copy) => lab.micros_to_seek(copy.position));
   const shortest = Math.min(...distances);
   const nearest = copies.all[distances.indexOf(shortest)];
-  // The user may return to the branch that the lab leaves now.
-  saveCopy();
   if (shortest >= lab.micros_to_seek(lab.position())) return;
   const controls = lab.controls();
   // A WebAssembly memory cannot shrink, so the copy needs a new instance.
