@@ -1,14 +1,16 @@
-// Starts the page. The theme is set before the first paint. The attribute `data-ready` says that
-// the page runs, and `data-broken` says that it could not start.
+// Starts the page. Theme and text size are set before the first paint. The attribute `data-ready`
+// says that the page runs, and `data-broken` says that it could not start.
 const root = document.documentElement;
 try {
   const theme = localStorage.getItem("raftlab.theme");
   if (theme === "light" || theme === "dark") root.dataset.theme = theme;
+  const text = localStorage.getItem("raftlab.text");
+  if (text === "large" || text === "projector") root.dataset.text = text;
 } catch {
   // If the browser forbids the storage, the system's theme is used.
 }
-// The fragment of the address describes a simulated run, so a new fragment starts a new run.
-if ("simulated" in root.dataset) addEventListener("hashchange", () => location.reload());
+// The fragment of the address names the run, so a new fragment starts the page again.
+addEventListener("hashchange", () => location.reload());
 try {
   const { default: init } = await import("./lab-ui.js");
   await init({ module_or_path: new URL("./lab-ui_bg.wasm", import.meta.url) });

@@ -2,6 +2,7 @@
 //! summary of the data to the panels.
 
 mod keys;
+mod layout;
 mod runs;
 mod time;
 
@@ -10,45 +11,33 @@ use std::rc::Rc;
 
 use lab_protocol::{Command, Link, LinkCondition, MemberNo};
 use lab_state::{
-    ClientFrame, OpenedRun,
+    ClassSummary, ClientFrame, OpenedRun,
     terminal::{LineResult, TerminalLine},
 };
 use wasm_bindgen::{JsCast as _, closure::Closure};
-use web_sys::{KeyboardEvent, Window};
+use wasm_bindgen_futures::spawn_local;
+use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
 use self::runs::{AfterAddress, RunSource};
 use crate::{
+    course,
     feed::{Feed, page_millis},
-    model::{Connection, Store, Summary, headline::headline},
-    scene::Theme,
+    model::{
+        Connection, Store, Summary,
+        course::{Achieved, Course},
+        tour::TourSummary,
+    },
+    settings::{self, DARK_MODE, REDUCED_MOTION},
     view::{
-        Action, ActionGroup, MemberAction, backups, branches,
-        break_panel::BreakPanel,
-        clients::Clients,
-        drill::Drill,
-        faults::Faults,
+        Action, ActionGroup, MemberAction,
         frames::{self, CanvasView, Frames, PointerCallbacks},
-        keys::Keys,
-        lesson::Lesson,
-        marks::highlighted,
-        recording,
-        right::Right,
-        scenario, share,
-        stage::Stage,
         states::NoSession,
-        step::Step,
-        tape_bar::TapeBar,
-        top::Top,
-        twins,
     },
 };
 
 /// Interval at which the panels are updated.
 const UPDATE_MILLIS: i32 = 100;
-
-/// Key of the saved theme in the browser's storage.
-const THEME_KEY: &str = "raftlab.theme";
 
 /// The root component.
 pub struct App {
@@ -73,8 +62,14 @@ pub struct App {
     drawer: bool,
     /// The terminal is open.
     terminal: bool,
-    /// Whether the user chose the recovery view (`true`) or the ring; `None` before a choice.
-    recovering: Option<bool>,
+    /// The user chose the recovery view instead of the ring.
+    recovering: bool,
+    /// The course; empty until it has been read.
+    course: Rc<Course>,
+    /// The way through the decisive moments of a lesson.
+    tour: TourSummary,
+    /// The class, if the lab was opened to one.
+    class: Option<Rc<ClassSummary>>,
     typing: Typing,
     /// The page is part of another page (`?embed=1`).
     embed: bool,
@@ -132,17 +127,13 @@ pub enum Msg {
     Visible(bool),
     /// The system's preference for dark mode or reduced motion has changed.
     Preferences,
+    /// The course was read.
+    Course(Course),
     /// A run must be opened.
     Open(RunSource),
     /// A run was read, or it cannot be read for this reason.
     Opened(RunSource, Result<Box<OpenedRun>, String>),
 }
-
-/// Media query for dark mode.
-const DARK_MODE: &str = "(prefers-color-scheme: dark)";
-
-/// Media query for reduced motion.
-const REDUCED_MOTION: &str = "(prefers-reduced-motion: reduce)";
 
 /// A callback of the document or of a timer; it lives as long as the page.
 struct Listener {
@@ -180,7 +171,10 @@ impl Component for App {
             next_focus: None,
             drawer: false,
             terminal: false,
-            recovering: None,
+            recovering: false,
+            course: Rc::default(),
+            tour: TourSummary::default(),
+            class: None,
             typing: Typing::default(),
             embed: false,
             show_drill_end: false,
@@ -215,6 +209,10 @@ impl Component for App {
                 self.show_run(source, result);
                 self.tick()
             }
+            Msg::Course(course) => {
+                self.course = Rc::new(course);
+                true
+            }
             Msg::Preferences => {
                 self.follow_preferences();
                 true
@@ -228,96 +226,7 @@ impl Component for App {
             let origin = location.and_then(|location| location.origin().ok()).unwrap_or_default();
             return html! { <NoSession {origin} /> };
         }
-        let act = ctx.link().callback(Msg::Act);
-        let summary = &self.summary;
-        let canvas_view = self.canvas_view.borrow();
-        let selected = canvas_view.selected;
-        let disabled_reason = self.disabled_reason();
-        let members = summary.current_members();
-        let class = classes!(
-            "lab",
-            self.drawer.then_some("drawer"),
-            self.embed.then_some("embed"),
-            summary.is_fogged().then_some("fogged"),
-            summary.moment_micros.is_some().then_some("past"),
-        );
-        let leader = summary.leader.map(|(no, _)| no);
-        let recovering = self.recovering.unwrap_or(true) && !summary.recovery.is_empty();
-        // A lesson or drill has its own card that says what to do next. Without a lesson or drill,
-        // the `Now` card says it, and stays visible while the rest of the column scrolls.
-        let guided = summary.lesson.is_some() || summary.drill.is_some();
-        let store = self.store.borrow();
-        let run =
-            store.playback.as_ref().map_or(&summary.run, |playback| &playback.head.name).clone();
-        let (title, text) = headline(summary);
-        let now = html! { <Now {title} {text} /> };
-        html! {
-            <div {class}>
-                <Top scenario={summary.scenario.as_ref().map(|scenario| scenario.title.clone())}
-                    {run} engine={summary.engine} drill={summary.drill.clone()} cluster={summary.cluster} theme={canvas_view.theme}
-                    connection={summary.connection} may_command={summary.may_command}
-                    past={summary.moment_micros.is_some()} keys={self.keys}
-                    drawer={self.drawer} terminal={self.terminal} on_action={act.clone()} />
-                <aside class="left" aria-label="What to do">
-                    if !guided {
-                        {now.clone()}
-                    }
-                    {summary.scenario.as_ref().map(scenario::render_buttons)}
-                    <div class="left-rest">
-                        {summary.scenario.as_ref().filter(|_| !guided).map(scenario::render_card)}
-                        if let Some(lesson) = summary.lesson.clone() {
-                            <Lesson {lesson} members={members.clone()} disabled_reason={self.connection_problem()}
-                                on_action={act.clone()} />
-                        }
-                        if let Some(drill) = summary.drill.clone() {
-                            <Drill {drill} {disabled_reason} on_action={act.clone()} />
-                        }
-                        if guided && !summary.is_fogged() {
-                            {now}
-                        }
-                        if self.can_close_file() {
-                            {recording::render(self.fragment_to_go_on().is_some(), &act)}
-                        }
-                        {branches::render(&summary.branches, summary.is_fogged(), &act)}
-                        <BreakPanel members={summary.members.clone()} {selected} {disabled_reason} {leader}
-                            has_faults={summary.has_faults} editing={self.editing_partition} group={self.group}
-                            refused={summary.refused.clone()} on_action={act.clone()} />
-                        if self.group == ActionGroup::Break {
-                            <Faults members={members.clone()} {selected} {disabled_reason}
-                                active={summary.active_faults.clone()} on_action={act.clone()} />
-                            if !summary.is_fogged() {
-                                <Step step={summary.step.clone()}
-                                    workload={summary.workload.clone()} {disabled_reason}
-                                    on_action={act.clone()} />
-                            }
-                        }
-                        if summary.may_command && summary.pace.is_some() && summary.scenario.is_none() {
-                            {twins::render_choices(summary.twins.is_some(), &act)}
-                        }
-                        <Clients {members} workload={summary.workload.clone()}
-                            results={summary.results.clone()} {disabled_reason} on_action={act.clone()} />
-                        {backups::render(summary.backup_millis, disabled_reason.is_some(), &act)}
-                    </div>
-                </aside>
-                <Stage summary={summary.clone()} {selected} terminal={self.terminal} {recovering}
-                    {disabled_reason} pointer_callbacks={self.pointer_callbacks.clone()} on_action={act.clone()} />
-                <Right summary={summary.clone()} {selected} {disabled_reason} on_action={act.clone()} />
-                if self.keys {
-                    <Keys on_action={act.clone()} />
-                }
-                if self.sharing {
-                    {share::render(summary, &act)}
-                }
-                <TapeBar label={summary.tape_label.clone()} moment_micros={summary.moment_micros}
-                    now_micros={self.tape_times.now_micros} oldest_micros={self.tape_times.oldest_micros}
-                    landmarks={self.tape_times.landmarks} pace={summary.pace} branching={summary.branching}
-                    newest_step={summary.newest_step.clone()} end_micros={self.tape_times.end_micros}
-                    connection={summary.connection}
-                    span_seconds={canvas_view.tape_span_micros / 1_000_000}
-                    pointer_callbacks={self.pointer_callbacks.clone()} on_action={act} />
-                <p class="seen-by-readers" aria-live="polite" id="speech">{self.announcement.clone()}</p>
-            </div>
-        }
+        self.render(&ctx.link().callback(Msg::Act))
     }
 
     fn rendered(&mut self, ctx: &Context<Self>, first_render: bool) {
@@ -351,6 +260,8 @@ impl App {
         self.embed = search.contains("embed=1");
         self.follow_preferences();
         self.open_first_run(ctx, window.location().hash().unwrap_or_default());
+        let link = ctx.link().clone();
+        spawn_local(async move { link.send_message(Msg::Course(course::read().await)) });
         let link = ctx.link().clone();
         let tick = Closure::new(move |_: web_sys::Event| link.send_message(Msg::Tick));
         window
@@ -393,17 +304,18 @@ impl App {
 
     /// Applies the preferred theme and motion.
     fn follow_preferences(&self) {
-        let Some(window) = web_sys::window() else { return };
-        self.canvas_view.borrow_mut().theme = theme_of(&window);
-        self.store.borrow_mut().flights.reduced_motion = media_matches(&window, REDUCED_MOTION);
+        self.canvas_view.borrow_mut().theme = settings::theme();
+        self.store.borrow_mut().flights.reduced_motion = settings::media_matches(REDUCED_MOTION);
     }
 
     /// Returns why commands other than a lesson's predictions are disabled.
     fn disabled_reason(&self) -> Option<&'static str> {
         let lesson = self.summary.lesson.as_ref();
         let must_predict = lesson.is_some_and(|lesson| lesson.guesses.is_none());
+        let is_running = lesson.is_some() && self.summary.drill.is_none() && !self.tour.has_ended;
         self.connection_problem()
             .or(must_predict.then_some("first answer the lesson's questions, or skip them"))
+            .or(is_running.then_some("the lesson runs: try it yourself after its end"))
     }
 
     /// Returns why all commands are disabled, a lesson's predictions too.
@@ -413,6 +325,9 @@ impl App {
                 Some("this is the past: go back to now to change anything")
             }
             (Connection::Live, true) => None,
+            (Connection::Live, false) if self.summary.is_viewer => {
+                Some("you watch the teacher's lab: nothing can be changed")
+            }
             (Connection::Live, false) => Some("this is a recording: nothing can be changed"),
             (Connection::NoRun, _) => Some("no run is open"),
             (Connection::Connecting, _) => Some("the lab has not answered yet"),
@@ -425,21 +340,33 @@ impl App {
     /// Updates the summary; returns whether the page must be rendered again.
     fn tick(&mut self) -> bool {
         self.use_address();
+        self.feed.iter().for_each(Feed::notice_silence);
         self.follow_playback();
+        self.follow_tour();
         let store = self.store.borrow();
         let page_millis = page_millis();
         let now = store.clock.now(page_millis);
         let mut changed = false;
         if store.version != self.summary_version {
             self.summary_version = store.version;
+            let (tour, class) = (TourSummary::of(&store), store.class.clone().map(Rc::new));
+            changed |= tour != self.tour || class != self.class;
+            (self.tour, self.class) = (tour, class);
             let summary = Summary::of(&store, &self.summary);
             if *self.summary != summary {
                 // A drill needs the terminal, so the terminal opens with the drill.
                 self.terminal |= summary.drill.is_some() && self.summary.drill.is_none();
+                // In a drill, the first snapshot file opens the recovery view.
+                self.recovering |= summary.drill.is_some() && self.summary.recovery.is_empty();
                 let ended = |summary: &Summary| {
                     summary.drill.as_ref().is_some_and(|drill| drill.end.is_some())
                 };
                 self.show_drill_end |= ended(&summary) && !ended(&self.summary);
+                if let (Some(scenario), Some(points)) = (&summary.scenario, won_points(&store))
+                    && self.show_drill_end
+                {
+                    course::save_result(&scenario.name, Achieved { score: points, of: 100 });
+                }
                 self.summary = Rc::new(summary);
                 changed = true;
             }
@@ -467,7 +394,9 @@ impl App {
         self.tape_times = tape_times;
         drop((store, canvas_view));
         if self.summary.moment_micros.is_none() {
-            changed |= self.announce_story();
+            // The card of a lesson announces its own texts.
+            changed |=
+                (self.summary.lesson.is_none() || self.tour.has_ended) && self.announce_story();
             self.type_next_line();
         }
         if let Some(frames) = self.frames.borrow().as_ref() {
@@ -564,9 +493,21 @@ impl App {
                 self.group = group;
                 true
             }
-            Action::ToggleTheme => {
-                self.toggle_theme();
+            Action::ApplySettings => {
+                self.follow_preferences();
                 true
+            }
+            Action::GoOn => {
+                self.store.borrow_mut().continue_tour(page_millis());
+                self.tick()
+            }
+            Action::SkipMoments => {
+                self.store.borrow_mut().skip_tour();
+                self.tick()
+            }
+            Action::Class(request) => {
+                self.feed.iter().for_each(|feed| feed.send(&ClientFrame::Class(request.clone())));
+                false
             }
             Action::ToggleDrawer => {
                 self.drawer = !self.drawer;
@@ -614,7 +555,7 @@ impl App {
                 false
             }
             Action::CloseFile => {
-                runs::start_again("");
+                runs::start_again("lab");
                 false
             }
             Action::ShowKeys(open) => {
@@ -644,7 +585,7 @@ impl App {
                 true
             }
             Action::ShowRecovery(shown) => {
-                self.recovering = Some(shown);
+                self.recovering = shown;
                 true
             }
             Action::TapeSpan(seconds) => {
@@ -662,55 +603,13 @@ impl App {
             _ => Command::SetLink { link, condition: LinkCondition::Open },
         }
     }
-
-    fn toggle_theme(&mut self) {
-        let mut canvas_view = self.canvas_view.borrow_mut();
-        let (theme, name) = match canvas_view.theme {
-            Theme::Light => (Theme::Dark, "dark"),
-            Theme::Dark => (Theme::Light, "light"),
-        };
-        canvas_view.theme = theme;
-        let Some(window) = web_sys::window() else { return };
-        let root = window.document().and_then(|document| document.document_element());
-        if let Some(root) = root {
-            root.set_attribute("data-theme", name).ok(); // The name is valid.
-        }
-        if let Ok(Some(storage)) = window.local_storage() {
-            storage.set_item(THEME_KEY, name).ok(); // If this fails, the choice is not saved.
-        }
-    }
 }
 
-#[derive(Clone, PartialEq, Properties)]
-struct NowProps {
-    title: String,
-    text: String,
-}
-
-/// The card with the headline: how the cluster is now, and what to do next.
-#[component]
-fn Now(props: &NowProps) -> Html {
-    html! {
-        <section class="card now" aria-label="Now">
-            <p class="question">{highlighted(&props.title)}</p>
-            <p class="sub">{highlighted(&props.text)}</p>
-        </section>
-    }
-}
-
-fn theme_of(window: &Window) -> Theme {
-    let saved = window.local_storage().ok().flatten();
-    let saved = saved.and_then(|storage| storage.get_item(THEME_KEY).ok().flatten());
-    match saved.as_deref() {
-        Some("dark") => Theme::Dark,
-        Some("light") => Theme::Light,
-        _ if media_matches(window, DARK_MODE) => Theme::Dark,
-        _ => Theme::Light,
-    }
-}
-
-fn media_matches(window: &Window, query: &str) -> bool {
-    window.match_media(query).ok().flatten().is_some_and(|list| list.matches())
+/// Returns the points of a drill that the user has won.
+fn won_points(store: &Store) -> Option<u32> {
+    let score =
+        store.state.as_ref().filter(|_| store.may_command)?.drill.as_ref()?.score.as_ref()?;
+    score.won.then_some(score.points)
 }
 
 fn find(selector: &str) -> Option<web_sys::Element> {

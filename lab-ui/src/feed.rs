@@ -29,6 +29,9 @@ const FIRST_PAUSE_MILLIS: i32 = 250;
 /// Longest pause between retries.
 const LONGEST_PAUSE_MILLIS: i32 = 4_000;
 
+/// A lab sends a frame at least once a second. After this time without one, it counts as lost.
+const SILENCE_MILLIS: f64 = 3_000.0;
+
 /// The callback for a message of the lab.
 type OnMessage = Closure<dyn FnMut(MessageEvent)>;
 
@@ -49,6 +52,10 @@ struct Inner {
     ticket: u64,
     /// Called if the server shows a recording.
     on_replay: Rc<dyn Fn()>,
+    /// The page's time at the last frame.
+    received_millis: f64,
+    /// The page's time at the last call of [`Feed::notice_silence`].
+    checked_millis: f64,
     /// The page no longer shows this lab.
     stopped: bool,
 }
@@ -79,26 +86,27 @@ pub fn page_millis() -> f64 {
 }
 
 impl Feed {
-    /// Exchanges the token, if the address has one, then connects. If the server shows a
-    /// recording, the feed stops and calls `on_replay`.
+    /// Connects. If the server shows a recording, the feed stops and calls `on_replay`.
     pub fn start(store: Rc<RefCell<Store>>, on_replay: Rc<dyn Fn()>) -> Self {
         let (socket, simulated) = (None, None);
         let pause_millis = FIRST_PAUSE_MILLIS;
-        let inner =
-            Inner { store, socket, simulated, pause_millis, ticket: 0, on_replay, stopped: false };
+        let inner = Inner {
+            store,
+            socket,
+            simulated,
+            pause_millis,
+            ticket: 0,
+            on_replay,
+            received_millis: 0.0,
+            checked_millis: 0.0,
+            stopped: false,
+        };
         let feed = Self { inner: Rc::new(RefCell::new(inner)) };
         if has_no_server() {
             feed.start_worker();
             return feed;
         }
-        let starting = feed.clone();
-        spawn_local(async move {
-            if let Some(token) = take_token() {
-                // If the token is refused, the socket is refused too, and `handle_close` finds out.
-                post_session(&token).await.ok();
-            }
-            starting.open();
-        });
+        feed.open();
         feed
     }
 
@@ -118,6 +126,21 @@ impl Feed {
     /// Requests the whole state, because a hidden page can miss events.
     pub fn resync(&self) {
         self.send(&ClientFrame::Resync);
+    }
+
+    /// Reports a lost connection if the socket is open but the lab sends nothing, for example
+    /// because its process was stopped. The next frame makes the connection live again.
+    pub fn notice_silence(&self) {
+        let (mut inner, now) = (self.inner.borrow_mut(), page_millis());
+        // If the page itself did not run, frames may be waiting for it.
+        if now - std::mem::replace(&mut inner.checked_millis, now) > 1_000.0 {
+            inner.received_millis = now;
+        }
+        let mut store = inner.store.borrow_mut();
+        let is_silent = inner.socket.is_some() && now - inner.received_millis > SILENCE_MILLIS;
+        if is_silent && store.connection == Connection::Live {
+            store.disconnect(now);
+        }
     }
 
     /// Closes the connection for ever, or ends the simulated lab.
@@ -188,6 +211,7 @@ impl Feed {
         let Ok(buffer) = event.data().dyn_into::<ArrayBuffer>() else { return };
         let bytes = Uint8Array::new(&buffer).to_vec();
         let mut inner = self.inner.borrow_mut();
+        inner.received_millis = page_millis();
         let reaction = match ServerFrame::decode(&bytes) {
             Ok(frame) => inner.store.borrow_mut().receive(frame, page_millis()),
             // Most likely the lab has another version.
@@ -213,20 +237,13 @@ impl Feed {
     /// Handles a closed or refused socket: reconnects, or finds out that the lab refuses this
     /// browser.
     fn handle_close(&self) {
-        let was_connected = {
+        {
             let mut inner = self.inner.borrow_mut();
-            let store = Rc::clone(&inner.store);
             inner.detach();
-            let mut store = store.borrow_mut();
-            let was_connected = store.connection != Connection::Connecting;
-            store.disconnect(page_millis());
-            was_connected
-        };
-        if was_connected {
-            self.reconnect_later();
-            return;
+            inner.store.borrow_mut().disconnect(page_millis());
         }
-        // The browser does not report why a socket was refused, so send a plain request.
+        // The browser does not report why a socket was refused, so send a plain request. A lab
+        // that was started again has another token.
         let feed = self.clone();
         spawn_local(async move {
             if is_without_session().await && !feed.inner.borrow().stopped {
@@ -291,15 +308,28 @@ pub fn has_no_server() -> bool {
     root.is_some_and(|root| root.has_attribute("data-simulated"))
 }
 
-/// Removes `#token=…` from the address and returns the token.
-fn take_token() -> Option<String> {
+/// Exchanges the token for a cookie, if the address has one.
+pub async fn sign_in() {
+    if let Some(token) = take_token() {
+        // If the token is refused, the socket is refused too, and `handle_close` finds out.
+        post_session(&token).await.ok();
+    }
+}
+
+/// Changes the fragment of the address. The browser's history gets no new entry.
+pub fn replace_fragment(fragment: &str) -> Option<()> {
     let window = web_sys::window()?;
     let location = window.location();
-    let hash = location.hash().ok()?;
+    let sign = if fragment.is_empty() { "" } else { "#" };
+    let url = format!("{}{}{sign}{fragment}", location.pathname().ok()?, location.search().ok()?);
+    window.history().ok()?.replace_state_with_url(&JsValue::NULL, "", Some(&url)).ok()
+}
+
+/// Removes `#token=…` from the address and returns the token.
+fn take_token() -> Option<String> {
+    let hash = web_sys::window()?.location().hash().ok()?;
     let token = fragment::value(&hash, "token")?.to_owned();
-    let clean = format!("{}{}", location.pathname().ok()?, location.search().ok()?);
-    let history = window.history().ok()?;
-    history.replace_state_with_url(&JsValue::NULL, "", Some(&clean)).ok()?;
+    replace_fragment(&fragment::with(&hash, "token", ""))?;
     Some(token)
 }
 

@@ -1,5 +1,5 @@
 //! Starts the page in the browser.
 
 fn main() {
-    yew::Renderer::<lab_ui::app::App>::new().render();
+    wasm_bindgen_futures::spawn_local(lab_ui::start::start());
 }

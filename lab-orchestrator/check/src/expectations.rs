@@ -16,8 +16,7 @@
 
 use lab_protocol::{CheckResult, EngineKind, Event, Numbered, ReportKind};
 use lab_scenario::{
-    ClusterSettings, Condition, Expectation, Owed, Quantity, Scenario, Span, THE_END,
-    TimeUnitLengths, When,
+    ClusterSettings, Condition, Expectation, Owed, Quantity, Scenario, Span, TimeUnitLengths, When,
 };
 
 use crate::condition::{are_faults_tolerable, holds, measure};
@@ -195,7 +194,8 @@ impl ExpectationState {
     ) -> Option<Self> {
         // An expectation without a condition, or with two, is refused when the file is read.
         let (when, condition) = from.timed_condition()?;
-        let steps = period(from, scenario);
+        let steps =
+            scenario.period(from.during.as_deref(), from.from.as_deref(), from.until.as_deref());
         let micros =
             |span: Span| u64::try_from(span.duration(unit_lengths).as_micros()).unwrap_or(u64::MAX);
         Some(Self {
@@ -389,26 +389,6 @@ impl ExpectationState {
             )),
         }
     }
-}
-
-/// Returns the number of the first step of an expectation's period, and the number of the first
-/// step after the period. If the period begins at the end of the scenario, no step comes after it,
-/// and the second number is `u32::MAX`.
-fn period(expectation: &Expectation, scenario: &Scenario) -> (u32, u32) {
-    let end_step = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX - 1) + 1;
-    let step_number = |name: &str| {
-        if name == THE_END {
-            return Some(end_step);
-        }
-        let at = scenario.steps.iter().position(|step| step.name.as_deref() == Some(name))?;
-        u32::try_from(at + 1).ok()
-    };
-    if let Some(first) = expectation.during.as_deref().and_then(step_number) {
-        return (first, if first == end_step { u32::MAX } else { first + 1 });
-    }
-    let first = expectation.from.as_deref().and_then(step_number).unwrap_or(1);
-    let until = expectation.until.as_deref().and_then(step_number).unwrap_or(end_step);
-    (first, if first == end_step { u32::MAX } else { until })
 }
 
 /// Returns the measured values of a condition, such as `; elections: 3`.

@@ -1,5 +1,4 @@
-//! Measures the answers to a lesson's questions from the journal of the run, and grades the
-//! reader's predictions.
+//! Takes the named measurements of a lesson, such as `writes lost`, from the journal of the run.
 //!
 //! A question has no answer if:
 //! - the run did not reach its steps; or
@@ -12,10 +11,10 @@ use std::time::Duration;
 
 use lab_protocol::node_protocol::{ClusterId, Role, TraceEvent};
 use lab_protocol::{
-    Command, CommandSource, Event, Grade, Guess, Judgement, LessonResult, MemberNo, Numbered, OpId,
-    Outcome, Prediction, Process, QuestionKind, QuestionResult,
+    Command, CommandSource, Event, Grade, Guess, Judgement, MemberNo, Numbered, OpId, Outcome,
+    Prediction, Process, QuestionKind, QuestionResult,
 };
-use lab_scenario::{Learn, Measure, Predict};
+use lab_scenario::{Measure, Predict, Range};
 use lab_state::LabState;
 
 use crate::{AckedNotLost, Check, LostWrites};
@@ -55,7 +54,7 @@ enum Value {
 
 /// All measurements of a lesson's run.
 #[derive(Clone, Debug)]
-pub struct LessonMeasurements {
+pub(crate) struct Measurements {
     state: LabState,
     step: u32,
     /// By step number.
@@ -78,7 +77,7 @@ pub struct LessonMeasurements {
     lost_writes: LostWrites,
 }
 
-impl Default for LessonMeasurements {
+impl Default for Measurements {
     fn default() -> Self {
         Self {
             state: LabState::default(),
@@ -98,9 +97,9 @@ impl Default for LessonMeasurements {
     }
 }
 
-impl LessonMeasurements {
+impl Measurements {
     /// Takes the next event of the journal.
-    pub fn observe(&mut self, numbered: &Numbered) {
+    pub(crate) fn observe(&mut self, numbered: &Numbered) {
         self.acked_not_lost.observe(numbered);
         self.lost_writes.observe(numbered);
         let (seq, at_micros) = (numbered.seq, numbered.at_micros);
@@ -186,7 +185,7 @@ impl LessonMeasurements {
     }
 
     /// Measures the answer to one question.
-    fn measure(&self, predict: &Predict, election_timeout: Duration) -> Measurement {
+    fn measure(&self, measure: Measure, predict: &Predict) -> Measurement {
         let last = self.step_starts.keys().last().copied().unwrap_or(0);
         let (from, to) = predict.steps.unwrap_or((1, last.max(1)));
         let inside = |observation: &Observation| (from..=to).contains(&observation.step);
@@ -198,7 +197,7 @@ impl LessonMeasurements {
         let Some(before) = self.step_starts.get(&from) else {
             return not_measured(&format!("step {from} did not begin"));
         };
-        match predict.measure {
+        match measure {
             Measure::LeaderAtEnd => {
                 let leader = self.state.leader();
                 let because = match leader {
@@ -248,7 +247,7 @@ impl LessonMeasurements {
                 Some(count) => counted(*count, "members without a leader", Vec::new()),
                 None => not_measured(&format!("step {to} did not end")),
             },
-            Measure::LongestGap => self.longest_gap(before.at_micros, to, election_timeout),
+            Measure::LongestGap => self.longest_gap(before.at_micros, to),
             Measure::WritesAcknowledged => count(&self.acknowledged, "writes acknowledged"),
             Measure::WritesUnknown => count(&self.unknown, "writes with an unknown outcome"),
             Measure::WritesLost => {
@@ -281,8 +280,8 @@ impl LessonMeasurements {
     }
 
     /// The longest time between two acknowledged writes, or from the last one to the end of the
-    /// steps, in thousandths of an election timeout.
-    fn longest_gap(&self, from_micros: u64, to: u32, election_timeout: Duration) -> Measurement {
+    /// steps, in milliseconds.
+    fn longest_gap(&self, from_micros: u64, to: u32) -> Measurement {
         let next = self.step_starts.get(&(to + 1)).map(|start| start.at_micros);
         let until = next.or(self.ended_at_micros).unwrap_or(self.state.at_micros);
         let times =
@@ -295,38 +294,32 @@ impl LessonMeasurements {
         let Some(((began, first), (ended, second))) = longest else {
             return not_measured("no write was acknowledged");
         };
-        let micros = ended - began;
-        let timeout = u64::try_from(election_timeout.as_micros()).unwrap_or(u64::MAX).max(1);
-        let was = i64::try_from(micros * 1_000 / timeout).unwrap_or(i64::MAX);
+        let millis = (ended - began) / 1_000;
         Measurement {
-            was: Some(Value::Thousandths(was)),
-            because: format!(
-                "{} ms without an acknowledged write; an election timeout is {} ms",
-                micros / 1_000,
-                timeout / 1_000
-            ),
+            was: Some(Value::Thousandths(i64::try_from(millis).unwrap_or(i64::MAX))),
+            because: format!("{millis} ms without an acknowledged write"),
             evidence: [first, second].into_iter().filter(|seq| *seq > 0).collect(),
         }
     }
 
-    /// Compares the guesses with the measured answers.
-    pub fn reveal(
+    /// Compares a guess with the result of a measurement.
+    pub(crate) fn reveal(
         &self,
-        learn: &Learn,
-        guesses: &[Guess],
+        measure: Measure,
+        predict: &Predict,
+        guess: Guess,
         election_timeout: Duration,
-    ) -> LessonResult {
-        let answers = learn.predict.iter().zip(guesses).map(|(predict, guess)| {
-            let Measurement { was, because, evidence } = self.measure(predict, election_timeout);
-            let was = was.and_then(|was| answer(predict, was));
-            let grade = grade(predict, guess.prediction, was);
-            QuestionResult { id: predict.id.clone(), guess: *guess, was, because, evidence, grade }
-        });
-        LessonResult {
-            answers: answers.collect(),
-            explain: learn.explain.clone(),
-            misconception: learn.misconception.clone(),
-        }
+    ) -> QuestionResult {
+        // The file's unit, in thousandths of the measurement's unit.
+        let file_unit = match measure {
+            Measure::LongestGap => i64::try_from(election_timeout.as_millis()).unwrap_or(1).max(1),
+            _ => 1_000,
+        };
+        let Measurement { was, because, evidence } = self.measure(measure, predict);
+        let was = was.and_then(|was| answer(predict, was, file_unit));
+        let tolerance = predict.number.map_or(0, |number| number.tolerance.0);
+        let grade = grade(guess.prediction, was, tolerance.saturating_mul(file_unit) / 1_000);
+        QuestionResult { id: predict.id.clone(), guess, was, because, evidence, grade }
     }
 }
 
@@ -346,31 +339,29 @@ fn not_measured(why: &str) -> Measurement {
 }
 
 /// Converts a measured value to the kind of answer that the question expects.
-fn answer(predict: &Predict, was: Value) -> Option<Prediction> {
+fn answer(predict: &Predict, was: Value, file_unit: i64) -> Option<Prediction> {
     match (predict.kind(), was) {
         (QuestionKind::Member, Value::Member(member)) => Some(Prediction::Member(member)),
         (QuestionKind::Number(_), Value::Thousandths(was)) => Some(Prediction::Thousandths(was)),
         (QuestionKind::Choice(_), Value::Thousandths(was)) => {
+            let fits = |when: &Range| when.contains(was / file_unit);
             let position =
-                predict.choices.iter().position(|choice| choice.when.contains(was / 1_000))?;
+                predict.choices.iter().position(|choice| choice.when.as_ref().is_some_and(fits))?;
             Some(Prediction::Choice(u32::try_from(position).ok()?))
         }
         _ => None,
     }
 }
 
-/// Grades a prediction by its distance from the measured answer.
-fn grade(predict: &Predict, predicted: Prediction, was: Option<Prediction>) -> Grade {
-    let tolerance = predict.number.map_or(0, |number| number.tolerance.0);
+/// Grades a prediction. `tolerance` is the largest error of a right number, in thousandths.
+pub(crate) fn grade(predicted: Prediction, was: Option<Prediction>, tolerance: i64) -> Grade {
     match (predicted, was) {
         (Prediction::Skipped, _) => Grade::Skipped,
         (_, None) => Grade::Unknown,
-        (Prediction::Thousandths(predicted), Some(Prediction::Thousandths(was))) => {
-            match predicted.abs_diff(was) {
-                distance if distance <= tolerance.unsigned_abs() => Grade::Right,
-                distance if distance <= 2 * tolerance.unsigned_abs() => Grade::Close,
-                _ => Grade::Wrong,
-            }
+        (Prediction::Thousandths(predicted), Some(Prediction::Thousandths(was)))
+            if predicted.abs_diff(was) <= tolerance.unsigned_abs() =>
+        {
+            Grade::Right
         }
         (predicted, Some(was)) if predicted == was => Grade::Right,
         _ => Grade::Wrong,
@@ -380,7 +371,7 @@ fn grade(predict: &Predict, predicted: Prediction, was: Option<Prediction>) -> G
 #[cfg(test)]
 mod tests {
     use lab_protocol::Call;
-    use lab_scenario::{Choice, NumberQuestion, Range, Thousandths};
+    use lab_scenario::{Choice, NumberQuestion, Thousandths};
 
     use super::*;
     use crate::script::{Script, follow_m1, follows};
@@ -388,8 +379,7 @@ mod tests {
     const ET: Duration = Duration::from_millis(100);
 
     fn predict(measure: Measure) -> Predict {
-        let (id, ask) = (String::new(), String::new());
-        Predict { id, ask, measure, steps: None, choices: Vec::new(), number: None }
+        Predict { measure: Some(measure), ..Predict::default() }
     }
 
     fn number_question(measure: Measure, tolerance: i64) -> Predict {
@@ -400,37 +390,32 @@ mod tests {
     fn choice_question(measure: Measure, when: &[&str]) -> Predict {
         let choice = |text: &&str| Choice {
             say: (*text).to_owned(),
-            when: Range::try_from((*text).to_owned()).expect("a range"),
+            when: Some(Range::try_from((*text).to_owned()).expect("a range")),
+            ..Choice::default()
         };
         Predict { choices: when.iter().map(choice).collect(), ..predict(measure) }
     }
 
-    fn measure(script: &Script) -> LessonMeasurements {
-        let mut measures = LessonMeasurements::default();
+    fn measure(script: &Script) -> Measurements {
+        let mut measures = Measurements::default();
         script.events.iter().for_each(|event| measures.observe(event));
         measures
     }
 
     /// The revealed answer to one question, and its grade.
     fn reveal(
-        run: &LessonMeasurements,
-        predict: Predict,
+        run: &Measurements,
+        predict: &Predict,
         prediction: Prediction,
     ) -> (QuestionResult, Grade) {
-        let learn = Learn {
-            hook: String::new(),
-            predict: vec![predict],
-            explain: "e".into(),
-            misconception: "m".into(),
-        };
         let guess = Guess { prediction, confidence_percent: 50 };
-        let answer = run.reveal(&learn, &[guess], ET).answers.remove(0);
+        let answer = run.reveal(predict.measure.expect("a measure"), &predict, guess, ET);
         let grade = answer.grade;
         (answer, grade)
     }
 
     /// m1 leads and crashes, `winner` becomes leader, and all members are read back.
-    fn leader_fails(winner: u8) -> LessonMeasurements {
+    fn leader_fails(winner: u8) -> Measurements {
         let put = |script: Script, op, revision| {
             script.put(op, 2, &format!("k{op}"), "v").ok(op, revision, None)
         };
@@ -453,30 +438,29 @@ mod tests {
         for winner in [2, 3] {
             let run = leader_fails(winner);
             let guess = Prediction::Member(Some(MemberNo(2)));
-            let (answer, grade) = reveal(&run, predict(Measure::LeaderAtEnd), guess);
+            let (answer, grade) = reveal(&run, &predict(Measure::LeaderAtEnd), guess);
             assert_eq!(answer.was, Some(Prediction::Member(Some(MemberNo(winner)))));
             assert_eq!(grade == Grade::Right, winner == 2, "{answer:?}");
             assert!(!answer.evidence.is_empty());
             let changed = choice_question(Measure::LeaderChanged, &["no", "yes"]);
-            assert_eq!(reveal(&run, changed, Prediction::Choice(1)).1, Grade::Right);
+            assert_eq!(reveal(&run, &changed, Prediction::Choice(1)).1, Grade::Right);
         }
     }
 
     #[test]
-    fn numbers_are_right_close_or_wrong() {
+    fn a_gap_is_asked_in_seconds_and_is_never_close() {
         let run = leader_fails(2);
         let gap = |thousandths| {
             let question = number_question(Measure::LongestGap, 1_000);
-            reveal(&run, question, Prediction::Thousandths(thousandths))
+            reveal(&run, &question, Prediction::Thousandths(thousandths))
         };
         let (answer, _) = gap(0);
         let Some(Prediction::Thousandths(was)) = answer.was else { panic!("{answer:?}") };
-        assert!((3_000..3_500).contains(&was), "{answer:?}");
-        assert_eq!(gap(was + 900).1, Grade::Right);
-        assert_eq!(gap(was + 1_900).1, Grade::Close);
-        assert_eq!(gap(was + 2_100).1, Grade::Wrong);
+        assert!((300..350).contains(&was), "{answer:?}");
+        assert_eq!(gap(was + 90).1, Grade::Right);
+        assert_eq!(gap(was + 110).1, Grade::Wrong);
         assert_eq!(
-            reveal(&run, number_question(Measure::Elections, 0), Prediction::Skipped).1,
+            reveal(&run, &number_question(Measure::Elections, 0), Prediction::Skipped).1,
             Grade::Skipped
         );
     }
@@ -487,7 +471,7 @@ mod tests {
         let counted = |measure, steps| {
             let kinds = ["0", "1", "2 or more"];
             let question = Predict { steps, ..choice_question(measure, &kinds) };
-            let (answer, _) = reveal(&run, question, Prediction::Choice(0));
+            let (answer, _) = reveal(&run, &question, Prediction::Choice(0));
             let Some(Prediction::Choice(position)) = answer.was else { panic!("{answer:?}") };
             kinds[position as usize]
         };
@@ -504,11 +488,11 @@ mod tests {
         let run = Script::new(1).up(&[1]).step(1).put(1, 1, "k", "v").ok(1, 2, None);
         let lost_writes = || choice_question(Measure::WritesLost, &["0", "1 or more"]);
         let gone = measure(&run.clone().read_back(1, 2, &[]));
-        let (answer, grade) = reveal(&gone, lost_writes(), Prediction::Choice(1));
+        let (answer, grade) = reveal(&gone, &lost_writes(), Prediction::Choice(1));
         assert_eq!(grade, Grade::Right, "{answer:?}");
         let not_read_back = measure(&run);
-        assert_eq!(reveal(&not_read_back, lost_writes(), Prediction::Choice(1)).1, Grade::Unknown);
+        assert_eq!(reveal(&not_read_back, &lost_writes(), Prediction::Choice(1)).1, Grade::Unknown);
         let nothing = measure(&Script::new(1).invoke(1, 1, Call::Delete { key: "k".into() }));
-        assert_eq!(reveal(&nothing, lost_writes(), Prediction::Choice(0)).1, Grade::Unknown);
+        assert_eq!(reveal(&nothing, &lost_writes(), Prediction::Choice(0)).1, Grade::Unknown);
     }
 }

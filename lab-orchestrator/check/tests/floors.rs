@@ -8,6 +8,7 @@ fn no_import_goes_upward() {
         "lab_check",
         &[
             ("suite", 4),
+            ("lesson", 4),
             ("score", 3),
             ("expectations", 3),
             ("condition", 2),

@@ -1,7 +1,7 @@
 //! A lesson: a person predicts the result of a run, watches the run, and sees the answers.
 //!
 //! ```text
-//!  Opened ── Command::Predict ──► Began ── the run ──► Revealed
+//!  Opened ── Command::Predict ──► Began ── Moment, Moment, … ──► Reviewed, Revealed
 //! ```
 //!
 //! The answers are computed from the journal of the run, never from the scenario file.
@@ -19,6 +19,61 @@ pub enum LessonEvent {
     Began,
     /// The run ended. Contains the predictions and the correct answers.
     Revealed(Box<LessonResult>),
+    /// The run had a decisive moment, shortly before this event.
+    Moment(Box<KeyMoment>),
+    /// The reasons and the last question. `Revealed` follows.
+    Reviewed(Box<LessonReview>),
+}
+
+/// A decisive moment of a run. The page holds its picture and explains it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyMoment {
+    /// The moment, microseconds of the run.
+    pub at_micros: u64,
+    /// The explanation.
+    pub text: String,
+    /// The member that the explanation points at, or [`MemberNo::CLIENTS`].
+    pub beside: Option<MemberNo>,
+}
+
+/// The texts that follow the answers of a lesson.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LessonReview {
+    /// One entry for each question, in their order.
+    pub questions: Vec<QuestionReview>,
+    /// A question about the same idea in another situation.
+    pub transfer: Option<Transfer>,
+    /// An experiment that the person can do by hand.
+    pub experiment: Option<String>,
+}
+
+/// The reasons that belong to one question.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuestionReview {
+    /// For each choice, why it is true or false; empty if the lesson gives no reason.
+    pub reasons: Vec<String>,
+    /// A moment that shows the answer, microseconds of the run.
+    pub at_micros: Option<u64>,
+}
+
+/// A question about a situation that the run does not contain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transfer {
+    /// The text.
+    pub ask: String,
+    /// The choices. One of them is right.
+    pub choices: Vec<TransferChoice>,
+}
+
+/// A choice of a [`Transfer`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransferChoice {
+    /// The text.
+    pub say: String,
+    /// The reason why it is right or wrong.
+    pub why: String,
+    /// Whether it is the right one.
+    pub right: bool,
 }
 
 /// The introduction and the questions of a lesson.
@@ -150,7 +205,7 @@ pub struct QuestionResult {
 pub enum Grade {
     /// Within the tolerance.
     Right,
-    /// Within twice the tolerance.
+    /// Within twice the tolerance. Only old recordings have this grade.
     Close,
     /// Wrong.
     Wrong,

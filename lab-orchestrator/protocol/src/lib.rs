@@ -41,8 +41,8 @@ pub use fault::{
     Damage, Fault, FaultPlace, HeldOrder, LinkCondition, Mangling, MemberFile, MessageKinds,
 };
 pub use lesson::{
-    Grade, Guess, LessonBrief, LessonEvent, LessonResult, Prediction, Question, QuestionKind,
-    QuestionResult,
+    Grade, Guess, KeyMoment, LessonBrief, LessonEvent, LessonResult, LessonReview, Prediction,
+    Question, QuestionKind, QuestionResult, QuestionReview, Transfer, TransferChoice,
 };
 pub use mix::{Endpoints, MixSpec, Shares};
 pub use operation::{Answer, Call, ClientNo, OpId, Outcome};

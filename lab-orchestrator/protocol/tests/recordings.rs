@@ -451,6 +451,19 @@ fn lessons() -> Vec<Event> {
             }],
             compacted: Some(4),
         })),
+        lesson(LessonEvent::Moment(Box::new(KeyMoment {
+            at_micros: 5,
+            text: "t".into(),
+            beside: Some(M1),
+        }))),
+        lesson(LessonEvent::Reviewed(Box::new(LessonReview {
+            questions: vec![QuestionReview { reasons: vec!["r".into()], at_micros: Some(5) }],
+            transfer: Some(Transfer {
+                ask: "a".into(),
+                choices: vec![TransferChoice { say: "s".into(), why: "w".into(), right: true }],
+            }),
+            experiment: Some("e".into()),
+        }))),
     ]
 }
 

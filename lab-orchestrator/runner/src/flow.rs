@@ -52,7 +52,8 @@ enum Due {
 }
 
 impl Runner<'_> {
-    /// Waits for the cluster to form, starts the workload, and performs all steps.
+    /// Waits for the cluster to form, starts the workload, and performs all steps. In a lesson the
+    /// clients already run while the person predicts.
     pub(crate) async fn perform_all_steps(
         &mut self,
         scenario: &Scenario,
@@ -69,6 +70,7 @@ impl Runner<'_> {
                 self.submit(Command::SetWatches { count: workload.watches }).await?;
             }
         }
+        self.wait_for_predictions().await?;
         self.perform_steps(0, &scenario.steps).await
     }
 
@@ -229,7 +231,7 @@ impl Runner<'_> {
                 (None, None) => return Ok(()),
                 (None, Some(next)) if waits => {
                     // A timeout is not an error here: the loop checks all lists again.
-                    self.session.lab.wait_for_change(next).await?;
+                    self.session.wait_for_change(next).await?;
                 }
                 (None, Some(next)) => self.session.wait_until_time(next).await?,
             }

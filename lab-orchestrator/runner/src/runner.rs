@@ -7,17 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use lab_check::{CheckSuite, LessonMeasurements, RunCounters, Scorer};
+use lab_check::{CheckSuite, LessonObserver, RunCounters, Scorer};
 use lab_protocol::{
-    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, LessonEvent, MemberNo,
-    Score, Verdict,
+    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, MemberNo, Score, Verdict,
 };
 use lab_scenario::{Condition, Drill, Learn, Scenario, THE_END};
 
 use crate::connection::{LabConnection, LabFailure};
 use crate::draws::Draws;
 use crate::observed::Observed;
-use crate::session::{ActionError, CALL_DEADLINE, JournalSession};
+use crate::session::{ActionError, CALL_DEADLINE, JournalSession, SessionChecks};
 
 /// Time for a healed cluster to converge, in addition to ten election timeouts.
 const CONVERGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -30,9 +29,6 @@ const STATUS_AGE: Duration = Duration::from_secs(2);
 
 /// Time between two updates of the goals that a person sees in a drill.
 const GOALS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Maximum length of one wait for a person's predictions. The waits are repeated without end.
-const PREDICTIONS_WAIT: Duration = Duration::from_secs(60);
 
 /// Prints a line of progress for the user.
 pub type Progress<'a> = &'a mut (dyn FnMut(&str) + Send);
@@ -84,7 +80,8 @@ pub struct Runner<'a> {
     /// Duration of the current action in milliseconds, if it is undone afterwards.
     pub(crate) lasts: Option<u64>,
     progress: Progress<'a>,
-    lesson: Option<Learn>,
+    /// The lesson, if a person takes it.
+    pub(crate) lesson: Option<Learn>,
 }
 
 impl<'a> Runner<'a> {
@@ -99,6 +96,7 @@ impl<'a> Runner<'a> {
             JournalSession::new(lab, RunCounters::of(scenario), CheckSuite::of(scenario));
         session.stop_if.clone_from(&scenario.stop_if);
         session.checks.scorer = scenario.drill.as_ref().map(Scorer::new);
+        session.checks.lesson = LessonObserver::of(scenario);
         Self {
             session,
             failed_steps: Vec::new(),
@@ -112,45 +110,6 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Turns the run into a lesson: the scenario begins when a person has made the predictions.
-    pub fn with_lesson(mut self, learn: Learn) -> Self {
-        self.session.checks.measurements = Some(LessonMeasurements::default());
-        self.lesson = Some(learn);
-        self
-    }
-
-    /// Asks for the predictions of a lesson, and waits for them.
-    async fn wait_for_predictions(&mut self, title: &str) -> Result<(), LabFailure> {
-        let Some(learn) = &self.lesson else { return Ok(()) };
-        let opened = LessonEvent::Opened(Box::new(learn.brief(title)));
-        self.append_lesson_event(opened).await?;
-        let has_predictions = |observed: &Observed| {
-            observed.counters.state.lesson.as_ref().is_some_and(|lesson| lesson.guesses.is_some())
-        };
-        while !self.session.follow_for(PREDICTIONS_WAIT, has_predictions).await? {}
-        self.append_lesson_event(LessonEvent::Began).await
-    }
-
-    /// Shows the measured answers of a lesson beside the predictions.
-    async fn reveal_answers(&mut self) -> Result<(), LabFailure> {
-        let counters = &self.session.observed.counters;
-        let election_timeout = counters.unit_lengths.election_timeout;
-        let (Some(learn), Some(measurements)) = (&self.lesson, &self.session.checks.measurements)
-        else {
-            return Ok(());
-        };
-        let lesson = counters.state.lesson.as_ref();
-        let Some(guesses) = lesson.and_then(|lesson| lesson.guesses.clone()) else {
-            return Ok(());
-        };
-        let reveal = measurements.reveal(learn, &guesses, election_timeout);
-        self.append_lesson_event(LessonEvent::Revealed(Box::new(reveal))).await
-    }
-
-    async fn append_lesson_event(&self, event: LessonEvent) -> Result<(), LabFailure> {
-        self.session.lab.append(Event::Lesson(event)).await
-    }
-
     /// Performs the scenario to its end, whatever happens, and judges it.
     ///
     /// # Errors
@@ -161,7 +120,7 @@ impl<'a> Runner<'a> {
         scenario: &Scenario,
         play: &Play,
     ) -> Result<(Verdict, Option<Score>), LabFailure> {
-        self.wait_for_predictions(&scenario.title).await?;
+        self.ask_for_predictions(&scenario.title).await?;
         let mut performed = self.perform_all_steps(scenario).await;
         if let (Ok(()), Some(drill)) = (&performed, &scenario.drill) {
             performed = self.play_solution(drill, play, scenario.steps.len()).await;
@@ -181,7 +140,9 @@ impl<'a> Runner<'a> {
         self.finish(end, scenario.workload.is_some()).await?;
         self.reveal_answers().await?;
         let verdict = self.verdict(name);
-        self.append_results(verdict).await
+        let results = self.append_results(verdict).await?;
+        self.resume_clients(scenario).await;
+        Ok(results)
     }
 
     /// Performs a drill with a person: the steps that damage the cluster, the person's repairs, and
@@ -205,7 +166,7 @@ impl<'a> Runner<'a> {
             hints: u32::try_from(drill.hints.len()).unwrap_or(u32::MAX),
             hint_points: drill.harm.hint,
         };
-        self.wait_for_predictions(&scenario.title).await?;
+        self.ask_for_predictions(&scenario.title).await?;
         self.append_drill_event(DrillEvent::Told(Box::new(brief))).await?;
         let mut performed = self.perform_all_steps(scenario).await;
         if performed.is_ok() {
@@ -391,7 +352,9 @@ impl<'a> Runner<'a> {
     /// Returns the verdict of the steps and the checks so far.
     fn verdict(&self, name: &str) -> Verdict {
         let results = self.failed_steps.iter().cloned();
-        Verdict::of(name, results.chain(self.session.checks.suite.results()).collect())
+        let SessionChecks { suite, lesson, .. } = &*self.session.checks;
+        let of_lesson = lesson.iter().flat_map(LessonObserver::results);
+        Verdict::of(name, results.chain(suite.results()).chain(of_lesson).collect())
     }
 
     pub(crate) fn say(&mut self, line: &str) {

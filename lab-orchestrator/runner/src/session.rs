@@ -10,10 +10,8 @@ use std::fmt;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lab_check::{
-    Baseline, CheckSuite, LessonMeasurements, RunCounters, Scorer, convergence, holds,
-};
-use lab_protocol::{Call, Command, MemberNo, Verdict, WorkloadSpec};
+use lab_check::{Baseline, CheckSuite, LessonObserver, RunCounters, Scorer, convergence, holds};
+use lab_protocol::{Call, Command, Event, LessonEvent, MemberNo, Verdict, WorkloadSpec};
 use lab_scenario::{Condition, TimeUnitLengths};
 use lab_state::LabState;
 
@@ -50,8 +48,8 @@ pub(crate) struct SessionChecks {
     pub(crate) suite: CheckSuite,
     /// Computes the score of a drill.
     pub(crate) scorer: Option<Scorer>,
-    /// Measures the answers to the questions of a lesson.
-    pub(crate) measurements: Option<LessonMeasurements>,
+    /// Finds the answers and the decisive moments of a lesson.
+    pub(crate) lesson: Option<LessonObserver>,
 }
 
 /// A client of a running lab that reads every event of its journal.
@@ -84,7 +82,7 @@ impl JournalSession {
         Self {
             lab,
             observed: Box::new(Observed::new(counters)),
-            checks: Box::new(SessionChecks { suite, scorer: None, measurements: None }),
+            checks: Box::new(SessionChecks { suite, scorer: None, lesson: None }),
             open_calls: 0,
             since: Baseline::default(),
             began: Baseline::default(),
@@ -121,15 +119,31 @@ impl JournalSession {
             let events = self.lab.take_events(BATCH)?;
             for event in &events {
                 self.observed.observe(event);
-                let SessionChecks { suite, scorer, measurements } = &mut *self.checks;
+                let SessionChecks { suite, scorer, lesson } = &mut *self.checks;
                 suite.observe(event);
                 scorer.iter_mut().for_each(|scorer| scorer.observe(event));
-                measurements.iter_mut().for_each(|measured| measured.observe(event));
+                lesson.iter_mut().for_each(|lesson| lesson.observe(event));
             }
             if events.len() < BATCH {
                 return Ok(());
             }
         }
+    }
+
+    /// Puts the decisive moments that the events so far contain into the journal.
+    pub(crate) async fn append_moments(&mut self) -> Result<(), LabFailure> {
+        let found = self.checks.lesson.as_mut().map(LessonObserver::take_moments);
+        for moment in found.unwrap_or_default() {
+            self.lab.append(Event::Lesson(LessonEvent::Moment(Box::new(moment)))).await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`LabConnection::wait_for_change`]. First reports the decisive moments of a lesson, so
+    /// that the page holds its picture without delay.
+    pub(crate) async fn wait_for_change(&mut self, deadline: LabTime) -> Result<bool, LabFailure> {
+        self.append_moments().await?;
+        self.lab.wait_for_change(deadline).await
     }
 
     /// Like [`ask`](Self::ask), for an action of a scenario: if the command is refused, the run is
@@ -176,7 +190,7 @@ impl JournalSession {
             if enough(&self.observed) {
                 return Ok(true);
             }
-            if !self.lab.wait_for_change(deadline).await? {
+            if !self.wait_for_change(deadline).await? {
                 return Ok(false);
             }
         }
@@ -217,7 +231,7 @@ impl JournalSession {
             if self.holds(condition) {
                 return Ok(());
             }
-            if !self.lab.wait_for_change(deadline).await? {
+            if !self.wait_for_change(deadline).await? {
                 return Err(self.timeout_error(condition, within));
             }
         }
@@ -227,7 +241,7 @@ impl JournalSession {
     pub(crate) async fn wait_until_time(&mut self, at: LabTime) -> Result<(), ActionError> {
         loop {
             self.check()?;
-            if !self.lab.wait_for_change(at).await? {
+            if !self.wait_for_change(at).await? {
                 return Ok(());
             }
         }

@@ -9,6 +9,7 @@ fn no_import_goes_upward() {
         &[
             ("flow", 5),
             ("verbs", 4),
+            ("lesson", 4),
             ("faults", 4),
             ("runner", 3),
             ("session", 2),

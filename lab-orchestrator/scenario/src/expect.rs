@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Span};
+use super::{Condition, Scenario, Span};
 
 /// An expectation. It has exactly one of the fields from `always` to `at_end`:
 ///
@@ -89,6 +89,32 @@ pub enum When {
     Stays,
     AtStart,
     AtEnd,
+}
+
+impl Scenario {
+    /// Returns the number of the first step of a period, and that of the first step after it. The
+    /// time after the last step is one more step, with the name [`THE_END`].
+    pub fn period(
+        &self,
+        during: Option<&str>,
+        from: Option<&str>,
+        until: Option<&str>,
+    ) -> (u32, u32) {
+        let end_step = u32::try_from(self.steps.len()).unwrap_or(u32::MAX - 1) + 1;
+        let step_number = |name: &str| {
+            if name == THE_END {
+                return Some(end_step);
+            }
+            let at = self.steps.iter().position(|step| step.name.as_deref() == Some(name))?;
+            u32::try_from(at + 1).ok()
+        };
+        if let Some(first) = during.and_then(step_number) {
+            return (first, if first == end_step { u32::MAX } else { first + 1 });
+        }
+        let first = from.and_then(step_number).unwrap_or(1);
+        let until = until.and_then(step_number).unwrap_or(end_step);
+        (first, if first == end_step { u32::MAX } else { until })
+    }
 }
 
 impl Expectation {

@@ -1,21 +1,22 @@
 //! Lessons: questions before the run, which the run itself answers.
 //!
 //! ```text
-//!   hook ─► predict, predict, … ─► the run ─► answers measured from its journal ─► explain
+//!   hook ─► predict, … ─► the run, held at each moment ─► answers ─► explain ─► transfer ─► try
 //! ```
 //!
-//! A file does not contain the answers. It says what is *measured*, and for each choice the
-//! measured numbers that make it true. So a run that takes a rare path is still judged correctly.
-
-use std::fmt;
+//! A file does not contain the answers to the predictions. It gives the condition that makes each
+//! choice true. So a run that takes a rare path is still graded correctly.
 
 use serde::{Deserialize, Serialize};
 
-use super::{did_you_mean, usual_spelling};
-use lab_protocol::{LessonBrief, Question, QuestionKind};
+use super::{AnswerKind, Condition, Measure, NumberQuestion, Range, Target, Template, When};
+use lab_protocol::{LessonBrief, Question, QuestionKind, Transfer, TransferChoice};
+
+/// In a lesson, the name of the members that ask for votes at the moment.
+pub const CANDIDATE: &str = "candidate";
 
 /// The part of a scenario that makes it a lesson.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Learn {
@@ -23,14 +24,23 @@ pub struct Learn {
     pub hook: String,
     /// The questions before the run.
     pub predict: Vec<Predict>,
+    /// The moments at which the page holds the picture.
+    #[serde(default, rename = "moment")]
+    pub moments: Vec<HoldAt>,
     /// The explanation after the run.
     pub explain: String,
     /// A common misconception about the topic.
     pub misconception: String,
+    /// A last question, about the same idea in another situation.
+    #[serde(default)]
+    pub transfer: Option<TransferQuestion>,
+    /// An experiment that the person can do by hand after the run.
+    #[serde(default, rename = "try")]
+    pub experiment: Option<String>,
 }
 
-/// A question.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A question before the run. It is answered by the conditions of its choices, or by a `measure`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Predict {
@@ -38,213 +48,127 @@ pub struct Predict {
     pub id: String,
     /// The text.
     pub ask: String,
-    /// The measurement that answers it.
-    pub measure: Measure,
-    /// The first and the last measured step, from 1; the whole run when left out.
-    #[serde(default)]
-    pub steps: Option<(u32, u32)>,
-    /// The choices.
+    /// The choices. The first one that is true is the answer.
     #[serde(default)]
     pub choices: Vec<Choice>,
-    /// The tolerance of a number.
+    /// Name of the only step that counts.
+    #[serde(default)]
+    pub during: Option<String>,
+    /// Name of the first step that counts.
+    #[serde(default)]
+    pub from: Option<String>,
+    /// Name of the first step that no longer counts.
+    #[serde(default)]
+    pub until: Option<String>,
+    /// One sentence with the measured values, such as `The longest pause was {gap}.`
+    #[serde(default)]
+    pub measured: Option<Template>,
+    /// The measurement that answers the question, if the choices have no conditions.
+    #[serde(default)]
+    pub measure: Option<Measure>,
+    /// With `measure`: the first and the last measured step, from 1; all steps when left out.
+    #[serde(default)]
+    pub steps: Option<(u32, u32)>,
+    /// With `measure`: asks for a number instead of a choice.
     #[serde(default)]
     pub number: Option<NumberQuestion>,
 }
 
-/// A choice.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A choice. It has exactly one of `at_end`, `sometimes`, `never` and `when`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Choice {
     /// The text.
     pub say: String,
-    /// The measured numbers that make it true.
-    pub when: Range,
-}
-
-/// A question for a number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "NumberWish"))]
-#[serde(deny_unknown_fields)]
-pub struct NumberQuestion {
-    /// The maximum error of a right answer, in the unit of the measurement.
+    /// The reason why this choice is true or false.
     #[serde(default)]
-    pub tolerance: Thousandths,
+    pub why: String,
+    /// The choice is true if this holds at the end of the question's steps.
+    #[serde(default)]
+    pub at_end: Option<Condition>,
+    /// The choice is true if this holds at some moment of the question's steps.
+    #[serde(default)]
+    pub sometimes: Option<Condition>,
+    /// The choice is true if this holds at no moment of the question's steps.
+    #[serde(default)]
+    pub never: Option<Condition>,
+    /// The choice is true if the question's `measure` is one of these numbers.
+    #[serde(default)]
+    pub when: Option<Range>,
 }
 
-/// A number with up to three decimals.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(try_from = "f64", into = "f64")]
-pub struct Thousandths(pub i64);
-
-impl TryFrom<f64> for Thousandths {
-    type Error = String;
-
-    fn try_from(number: f64) -> Result<Self, String> {
-        match (0.0..=1e9).contains(&number) {
-            true => Ok(Self((number * 1_000.0).round() as i64)),
-            false => Err(format!("a tolerance is a number from 0 to 1000000000, not {number}")),
-        }
-    }
-}
-
-impl From<Thousandths> for f64 {
-    fn from(number: Thousandths) -> Self {
-        number.0 as f64 / 1_000.0
-    }
-}
-
-/// A range of whole numbers.
+/// A moment at which the page holds the picture and explains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(try_from = "String", into = "String")]
-pub struct Range {
-    text: String,
-    from: i64,
-    to: i64,
+#[serde(deny_unknown_fields)]
+pub struct HoldAt {
+    /// The picture is held when this holds for the first time.
+    pub when: Condition,
+    /// The explanation, such as `{old_leader} still says that it leads.`
+    pub say: Template,
+    /// The member that the explanation points at, or `clients`.
+    #[serde(default)]
+    pub beside: Option<Target>,
+    /// Name of the only step that counts.
+    #[serde(default)]
+    pub during: Option<String>,
+    /// Name of the first step that counts.
+    #[serde(default)]
+    pub from: Option<String>,
+    /// Name of the first step that no longer counts.
+    #[serde(default)]
+    pub until: Option<String>,
+    /// Whether some runs do not have this moment.
+    #[serde(default)]
+    pub rare: bool,
 }
 
-impl Range {
-    /// Whether the range contains a number.
-    pub fn contains(&self, number: i64) -> bool {
-        (self.from..=self.to).contains(&number)
-    }
+/// A question about a situation that the run does not contain. So the file has its answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TransferQuestion {
+    /// The text.
+    pub ask: String,
+    /// The choices.
+    pub choices: Vec<TransferAnswer>,
 }
 
-impl TryFrom<String> for Range {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let number = |word: &str| word.trim().parse::<u32>().ok().map(i64::from);
-        let range = match usual_spelling(&text).as_str() {
-            "no" => Some((0, 0)),
-            "yes" => Some((1, i64::MAX)),
-            words => number(words)
-                .map(|only| (only, only))
-                .or_else(|| Some((number(words.strip_suffix("or more")?)?, i64::MAX)))
-                .or_else(|| Some((0, number(words.strip_prefix("at most")?)?)))
-                .or_else(|| {
-                    let (from, to) = words.split_once(" to ")?;
-                    Some((number(from)?, number(to)?))
-                }),
-        };
-        match range.filter(|(from, to)| from <= to) {
-            Some((from, to)) => Ok(Self { text, from, to }),
-            None => Err(format!(
-                "in `{text}`: say a number, `3 or more`, `at most 3`, `2 to 4`, `yes` or `no`"
-            )),
-        }
-    }
+/// A choice of a [`TransferQuestion`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TransferAnswer {
+    /// The text.
+    pub say: String,
+    /// The reason why it is right or wrong.
+    pub why: String,
+    /// Whether it is the right one.
+    #[serde(default)]
+    pub right: bool,
 }
 
-impl From<Range> for String {
-    fn from(range: Range) -> Self {
-        range.text
-    }
-}
-
-/// The kind of answer of a measurement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AnswerKind {
-    /// A member, or none.
-    Member,
-    /// A number with this unit.
-    Number(&'static str),
-    /// 1 for yes, 0 for no.
-    YesOrNo,
-}
-
-macro_rules! measures {
-    ($($(#[$doc:meta])* $name:ident $words:literal: $answer_kind:expr,)*) => {
-        /// A measurement of the run's journal.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-        #[serde(try_from = "String", into = "String")]
-        pub enum Measure {
-            $($(#[$doc])* $name,)*
-        }
-
-        impl Measure {
-            /// The words for all measurements in scenario files.
-            pub const WORDS: &[&str] = &[$($words),*];
-
-            /// The words for it.
-            pub fn words(self) -> &'static str {
-                match self {
-                    $(Self::$name => $words,)*
-                }
-            }
-
-            /// The kind of its answer.
-            pub fn answer_kind(self) -> AnswerKind {
-                match self {
-                    $(Self::$name => $answer_kind,)*
-                }
-            }
-        }
-
-        impl TryFrom<String> for Measure {
-            type Error = String;
-
-            fn try_from(words: String) -> Result<Self, String> {
-                match usual_spelling(&words).as_str() {
-                    $($words => Ok(Self::$name),)*
-                    _ => {
-                        let known = Self::WORDS.join("`, `");
-                        let near = did_you_mean(&words, Self::WORDS);
-                        Err(format!("`{words}` is not a measure; {near}measures are `{known}`"))
-                    }
-                }
-            }
-        }
-    };
-}
-
-measures! {
-    /// The leader at the end.
-    LeaderAtEnd "leader at the end": AnswerKind::Member,
-    /// Whether the leader changed since the first step.
-    LeaderChanged "leader changed": AnswerKind::YesOrNo,
-    /// The increase of the highest term.
-    TermsRisen "terms risen": AnswerKind::Number("terms"),
-    /// The number of elections that had a winner.
-    Elections "elections": AnswerKind::Number("elections"),
-    /// The highest number of members that reported to be leader at the same time.
-    LeadersAtOnce "leaders at once": AnswerKind::Number("members"),
-    /// Members without a leader at the end of the last measured step.
-    WithoutLeader "members without a leader": AnswerKind::Number("members"),
-    /// The longest time without an acknowledged write.
-    LongestGap "longest gap": AnswerKind::Number("election timeouts"),
-    /// Acknowledged writes.
-    WritesAcknowledged "writes acknowledged": AnswerKind::Number("writes"),
-    /// Writes with an unknown outcome.
-    WritesUnknown "writes unknown": AnswerKind::Number("writes"),
-    /// Acknowledged writes that are missing at the end.
-    WritesLost "writes lost": AnswerKind::Number("writes"),
-    /// Members at the end that belong to the first cluster of the run.
-    OldIdentities "members of the old cluster": AnswerKind::Number("members"),
-}
-
-impl From<Measure> for String {
-    fn from(measure: Measure) -> Self {
-        measure.words().to_owned()
-    }
-}
-
-impl fmt::Display for Measure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.words())
+impl Choice {
+    /// Returns the conditions that the file gives, each with its time.
+    pub fn conditions(&self) -> impl Iterator<Item = (When, &Condition)> {
+        [
+            (When::AtEnd, &self.at_end),
+            (When::Sometimes, &self.sometimes),
+            (When::Never, &self.never),
+        ]
+        .into_iter()
+        .filter_map(|(when, condition)| Some((when, condition.as_ref()?)))
     }
 }
 
 impl Predict {
     /// The kind of answer.
     pub fn kind(&self) -> QuestionKind {
-        match (self.measure.answer_kind(), self.number) {
-            (AnswerKind::Member, _) => QuestionKind::Member,
-            (AnswerKind::Number(unit), Some(_)) => QuestionKind::Number(unit.to_owned()),
-            (AnswerKind::Number(_) | AnswerKind::YesOrNo, _) => {
+        match (self.measure.map(Measure::answer_kind), self.number) {
+            (Some(AnswerKind::Member), _) => QuestionKind::Member,
+            (Some(AnswerKind::Number(unit)), Some(_)) => QuestionKind::Number(unit.to_owned()),
+            (Some(AnswerKind::Number(_) | AnswerKind::YesOrNo) | None, _) => {
                 QuestionKind::Choice(self.choices.iter().map(|choice| choice.say.clone()).collect())
             }
         }
@@ -253,19 +177,51 @@ impl Predict {
     /// Returns a mistake in the question, if there is one. `steps` is the number of steps in the
     /// scenario.
     fn complaint(&self, steps: usize) -> Option<String> {
-        let (measure, answer_kind) = (self.measure, self.measure.answer_kind());
-        let given = (answer_kind, self.choices.len(), self.number.is_some());
-        let why = match given {
-            (AnswerKind::Member, 0, false) | (AnswerKind::Number(_), 0, true) => None,
-            (AnswerKind::Number(_) | AnswerKind::YesOrNo, 2.., false) => None,
+        match self.measure {
+            Some(measure) => self.complaint_with(measure, steps),
+            None => self.complaint_without_measure().map(str::to_owned),
+        }
+    }
+
+    fn complaint_without_measure(&self) -> Option<&'static str> {
+        let is_unclear =
+            |choice: &Choice| choice.conditions().count() != 1 || choice.when.is_some();
+        if self.steps.is_some() || self.number.is_some() {
+            Some("`steps` and `number` belong to a `measure`; name steps with `from` and `until`")
+        } else if self.choices.len() < 2 {
+            Some("give at least two `choices`, or a `measure`")
+        } else if self.choices.iter().any(is_unclear) {
+            Some("without a `measure`, each choice has one of `at_end`, `sometimes` and `never`")
+        } else if self.choices.iter().any(|choice| choice.why.trim().is_empty()) {
+            Some("give each choice its reason: `why = \"…\"`")
+        } else if self.measured.is_none() {
+            Some("say what was measured: `measured = \"The longest pause was {gap}.\"`")
+        } else {
+            None
+        }
+    }
+
+    fn complaint_with(&self, measure: Measure, steps: usize) -> Option<String> {
+        let is_unclear = |choice: &Choice| choice.conditions().count() > 0 || choice.when.is_none();
+        let names_steps = [&self.during, &self.from, &self.until].iter().any(|name| name.is_some());
+        let why = match (measure.answer_kind(), self.choices.len(), self.number.is_some()) {
+            _ if self.choices.iter().any(is_unclear) => {
+                Some("is compared with `when`: give it in each choice, and no condition")
+            }
+            _ if names_steps || self.measured.is_some() => {
+                Some("has `steps = [FIRST, LAST]`, and no `during`, `from`, `until` or `measured`")
+            }
+            (AnswerKind::Member, 0, false)
+            | (AnswerKind::Number(_), 0, true)
+            | (AnswerKind::Number(_) | AnswerKind::YesOrNo, 2.., false) => None,
             (AnswerKind::Member, ..) => {
-                Some("is a member: it has neither `choices` nor a `number`".to_owned())
+                Some("is a member: it has neither `choices` nor a `number`")
             }
             (AnswerKind::YesOrNo, ..) => {
-                Some("is yes or no: give at least two `choices`, and no `number`".to_owned())
+                Some("is yes or no: give at least two `choices`, and no `number`")
             }
             (AnswerKind::Number(_), ..) => {
-                Some("is a number: give either a `number` or at least two `choices`".to_owned())
+                Some("is a number: give either a `number` or at least two `choices`")
             }
         };
         if let Some(why) = why {
@@ -277,6 +233,17 @@ impl Predict {
             )),
             _ => None,
         }
+    }
+}
+
+impl TransferQuestion {
+    /// Returns the question as the journal has it.
+    pub fn for_journal(&self) -> Transfer {
+        let choice = |answer: &TransferAnswer| {
+            let TransferAnswer { say, why, right } = answer.clone();
+            TransferChoice { say, why, right }
+        };
+        Transfer { ask: self.ask.clone(), choices: self.choices.iter().map(choice).collect() }
     }
 }
 
@@ -310,6 +277,12 @@ impl Learn {
             }
             found.extend(predict.complaint(steps).map(|why| (predict.id.clone(), why)));
         }
+        if let Some(TransferQuestion { ask, choices }) = &self.transfer
+            && (choices.len() < 2 || choices.iter().filter(|choice| choice.right).count() != 1)
+        {
+            let why = "a transfer question has two or more choices, and one has `right = true`";
+            found.push((ask.clone(), why.to_owned()));
+        }
         found
     }
 }
@@ -317,27 +290,10 @@ impl Learn {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Thousandths;
 
     fn predict(text: &str) -> Predict {
         toml::from_str(&format!("id = \"i\"\nask = \"a\"\n{text}")).expect(text)
-    }
-
-    #[test]
-    fn ranges_are_read() {
-        for (text, inside, outside) in [
-            ("0", 0, 1),
-            ("3 or more", 4, 2),
-            ("at most 3", 0, 4),
-            ("2 to 4", 4, 5),
-            ("yes", 1, 0),
-            ("no", 0, 1),
-        ] {
-            let range = Range::try_from(text.to_owned()).expect(text);
-            assert!(range.contains(inside) && !range.contains(outside), "{text}");
-        }
-        for text in ["", "some", "4 to 2", "-1", "more"] {
-            assert!(Range::try_from(text.to_owned()).is_err(), "{text}");
-        }
     }
 
     #[test]
@@ -346,7 +302,7 @@ mod tests {
         assert_eq!((who.kind(), who.complaint(3)), (QuestionKind::Member, None));
         let gap =
             predict("measure = \"longest gap\"\nnumber = { tolerance = 0.5 }\nsteps = [2, 3]");
-        assert_eq!(gap.kind(), QuestionKind::Number("election timeouts".into()));
+        assert_eq!(gap.kind(), QuestionKind::Number("seconds".into()));
         assert_eq!(gap.number.map(|number| number.tolerance), Some(Thousandths(500)));
         assert_eq!(gap.complaint(3), None);
         assert!(gap.complaint(2).expect("too few").contains("no steps 2 to 3"));
@@ -362,13 +318,23 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_measure_is_an_error_with_a_suggestion() {
-        let error = Measure::try_from("writes lots".to_owned()).expect_err("no");
-        assert!(error.contains("did you mean `writes lost`?"), "{error}");
-        let capitals = Measure::try_from("Writes Lost".to_owned());
-        assert_eq!(capitals, Ok(Measure::WritesLost));
-        for words in Measure::WORDS {
-            assert_eq!(Measure::try_from((*words).to_owned()).expect(words).words(), *words);
+    fn a_question_with_conditions_needs_reasons_and_measured_values() {
+        let complaint = |first: &str, rest: &str| {
+            let second = "{ say = 'b', never = 'no leader', why = 'w' }";
+            predict(&format!("choices = [{{ say = 'a', {first} }}, {second}]\n{rest}")).complaint(3)
+        };
+        let (good, measured) = ("at_end = 'gap < 1s', why = 'w'", "measured = '{gap}'");
+        assert_eq!(complaint(good, measured), None);
+        for (first, rest, part) in [
+            ("at_end = 'gap < 1s'", measured, "its reason"),
+            ("why = 'w'", measured, "one of `at_end`"),
+            ("when = '0', why = 'w'", measured, "one of `at_end`"),
+            (good, "", "what was measured"),
+            (good, "steps = [1, 2]", "belong to a `measure`"),
+            (good, "measure = 'elections'", "compared with `when`"),
+        ] {
+            let why = complaint(first, rest).expect(part);
+            assert!(why.contains(part), "{why}");
         }
     }
 }

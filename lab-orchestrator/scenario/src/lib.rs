@@ -27,12 +27,14 @@ mod drill;
 mod endpoints;
 mod expect;
 mod learn;
+mod measure;
 mod nearest;
 mod only_the_lab;
 mod quantity;
 mod span;
 mod spelling;
 mod target;
+mod template;
 mod variant;
 
 pub use action::{
@@ -45,13 +47,15 @@ pub use checks::{
 pub use condition::Condition;
 pub use drill::{Deductions, Drill, OtherSolution, WrongSolution};
 pub use expect::{Expectation, Owed, THE_END, When};
-pub use learn::{AnswerKind, Choice, Learn, Measure, NumberQuestion, Predict, Range, Thousandths};
+pub use learn::{CANDIDATE, Choice, HoldAt, Learn, Predict, TransferAnswer, TransferQuestion};
+pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};
 pub use nearest::{did_you_mean, nearest};
 pub use only_the_lab::OnlyTheLab;
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
 pub use span::{Span, TimeUnit, TimeUnitLengths};
 pub use spelling::{normal_width, usual_spelling};
 pub use target::Target;
+pub use template::{Template, TemplatePart};
 pub use variant::Variant;
 
 use std::collections::{BTreeMap, BTreeSet};

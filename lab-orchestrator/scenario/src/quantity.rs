@@ -233,7 +233,7 @@ pub(super) const ALLOWED: &[&str] = &[
     "max",
 ];
 
-fn parse_quantity(text: &str) -> Result<Quantity, String> {
+pub(super) fn parse_quantity(text: &str) -> Result<Quantity, String> {
     let (what, of) = match text.split_once(" of ") {
         Some((what, of)) => (what.trim(), Some(of.trim())),
         None => (text.trim(), None),

@@ -157,7 +157,7 @@ impl FramedLab {
             ClientFrame::Share { at_micros } => self.send_address(at_micros),
             // Acknowledgements are not needed: the page is in the same browser and reads all
             // frames.
-            ClientFrame::Seen { .. } => {}
+            ClientFrame::Seen { .. } | ClientFrame::Class(_) => {}
         }
     }
 

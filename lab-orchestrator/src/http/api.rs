@@ -46,6 +46,11 @@ pub(super) async fn sign_in(State(app): SharedState, body: Bytes) -> Response {
     (StatusCode::NO_CONTENT, cookie).into_response()
 }
 
+/// `GET /api/run`: whether the page can start the lessons of the course.
+pub(super) async fn run() -> Response {
+    Json(json!({ "course": false, "scenario": null })).into_response()
+}
+
 /// The main fields of [`LabState`] as JSON, with the links as a list.
 #[derive(Serialize)]
 struct StateView<'a> {

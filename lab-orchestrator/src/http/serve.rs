@@ -151,6 +151,7 @@ fn routes(app: Arc<AppState>) -> Router {
     Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/api/session", get(api::session).post(api::sign_in))
+        .route("/api/run", get(api::run))
         .route("/api/state", get(api::state))
         .route("/api/events", get(api::events))
         .route("/api/recording", get(api::recording))

@@ -173,6 +173,7 @@ impl Viewer {
             | ClientFrame::Branch { .. }
             | ClientFrame::Switch { .. }
             | ClientFrame::SkipPlanned
+            | ClientFrame::Class(_)
             | ClientFrame::Share { .. } => Ok(()),
             ClientFrame::Command { ticket, command } => {
                 let refusal = match &self.app.served.lab {

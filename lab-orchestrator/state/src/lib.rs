@@ -11,12 +11,14 @@
 //! Everything here is data and pure functions over it: no socket, file, clock or random source,
 //! and it builds for wasm.
 
+mod class;
 mod lab_state;
 mod past;
 mod run_file;
 mod socket;
 mod step;
 
+pub use class::{ClassRequest, ClassSummary, QuestionVotes};
 pub use lab_state::{
     ActiveFault, Applied, Configuration, LabState, LinkState, MemberState, Standing, backups,
     drill::DrillState, lesson::LessonState, recovery, story, tape, terminal,

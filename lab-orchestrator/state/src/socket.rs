@@ -7,11 +7,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::LabState;
+use crate::{ClassRequest, ClassSummary, LabState};
 use lab_protocol::{Command, MemberNo, Numbered, Verdict};
 
 /// The version of these types. With another version the page reloads itself.
-pub const LAB_PROTOCOL_VERSION: u32 = 9;
+pub const LAB_PROTOCOL_VERSION: u32 = 10;
 
 /// The speed of a simulated lab's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,9 +58,11 @@ pub struct BranchSummary {
     pub not_acknowledged: u64,
 }
 
-/// The scenario, lesson or drill of a simulated lab.
+/// The scenario, lesson or drill that a lab performs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScenarioSummary {
+    /// Name of its file, without folder and `.toml`.
+    pub name: String,
     /// Title, with the name of the variant.
     pub title: String,
     /// Summary in one or two sentences.
@@ -148,8 +150,11 @@ pub enum ServerFrame {
         /// Whole sentences.
         text: String,
     },
-    /// The scenario of a simulated lab, before each whole state and at the scenario's end.
+    /// The lab's scenario, before each whole state and at the scenario's end.
     Scenario(ScenarioSummary),
+    /// The class and its votes, before `Hello` and after each change. Only a lab that was opened to
+    /// a class sends it.
+    Class(ClassSummary),
 }
 
 /// A message from a browser.
@@ -191,6 +196,8 @@ pub enum ClientFrame {
         /// The moment, microseconds of the run. A time in the future means the present.
         at_micros: u64,
     },
+    /// A message about the class. A lab without a class ignores it.
+    Class(ClassRequest),
 }
 
 /// The bytes are not a frame of this version.

@@ -6,7 +6,7 @@ fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
         "lab_state",
-        &[("run_file", 2), ("step", 1), ("socket", 1), ("past", 1), ("lab_state", 0)],
+        &[("run_file", 2), ("step", 1), ("class", 0), ("socket", 1), ("past", 1), ("lab_state", 0)],
     );
 }
 

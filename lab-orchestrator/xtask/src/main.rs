@@ -27,12 +27,14 @@ mod catalogue;
 mod chromium;
 mod clients;
 mod command;
+mod course;
 mod crashes;
 mod deny;
 mod drills;
 mod gate;
 mod lab;
 mod licence;
+mod messages;
 mod namespaces;
 mod page;
 mod parallel;
@@ -70,7 +72,11 @@ enum Task {
         arguments: Vec<String>,
     },
     /// Build the page only.
-    Page,
+    Page {
+        /// Do not optimise it. A debug build of `raft-lab` serves the new page at once.
+        #[arg(long)]
+        quick: bool,
+    },
     /// Run all tests, or only the named steps.
     Test {
         /// Steps to run; all of them when none is named.
@@ -99,7 +105,8 @@ fn main() -> ExitCode {
     command::start_stopwatch();
     let outcome = match Arguments::parse().task {
         Task::Lab { arguments } => lab::run(&arguments),
-        Task::Page => page::build().map(|sizes| sizes.print()),
+        Task::Page { quick: false } => page::build().map(|sizes| sizes.print()),
+        Task::Page { quick: true } => page::build_with(page::Profile::Quick).map(drop),
         Task::Test { steps } => test::run(&steps),
         Task::Verify => verify::run(),
         Task::Tidy => verify::tidy(),

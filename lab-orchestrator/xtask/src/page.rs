@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  lab-ui ── cargo, profile `page` ──► lab-ui.wasm ── wasm-bindgen, `slim` ────┐
-//!  lab-ui/{index.html,style.css,boot.js,fonts/} ───────────────────────────────┤
+//!  lab-ui/{index.html,boot.js,style/,fonts/,course.toml,messages/} ────────────┤
 //!                                                          lab-orchestrator/page, each with .br
 //! ```
 //!
@@ -18,8 +18,8 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use wasm_bindgen_cli_support::Bindgen;
 
 use crate::command::{PlainCommand, say};
-use crate::places;
 use crate::slim::slim;
+use crate::{course, messages, places};
 
 /// The compile target of the page.
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
@@ -28,7 +28,30 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 pub(crate) const BUDGET_BYTES: usize = 320_000;
 
 /// Static files of the page, in addition to `fonts/`.
-const STATIC: [&str; 3] = ["index.html", "style.css", "boot.js"];
+const STATIC: [&str; 2] = ["index.html", "boot.js"];
+
+/// The files in `lab-ui/style` that make `style.css`. Later rules win.
+const STYLES: [&str; 9] =
+    ["base", "panels", "picture", "terminal", "drill", "words", "lesson", "course", "layout"];
+
+/// The way in which the page is compiled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Profile {
+    /// As it ships: optimised for size, and compressed.
+    Small,
+    /// For work on the page: built in seconds, but large and slow.
+    Quick,
+}
+
+impl Profile {
+    fn name(self) -> &'static str {
+        if self == Self::Small { "page" } else { "dev" }
+    }
+
+    fn folder(self) -> &'static str {
+        if self == Self::Small { "page" } else { "debug" }
+    }
+}
 
 /// The sizes of the page's files.
 #[derive(Debug, Default)]
@@ -85,29 +108,43 @@ pub(crate) fn provide_target() -> Result<()> {
 
 /// Builds the page into `lab-orchestrator/page`.
 pub(crate) fn build() -> Result<Sizes> {
+    build_with(Profile::Small)
+}
+
+/// Builds the page with a profile.
+pub(crate) fn build_with(profile: Profile) -> Result<Sizes> {
     provide_target()?;
-    PlainCommand::cargo("build -p lab-ui --bin lab-ui --profile page --target")
-        .with([WASM])
+    PlainCommand::cargo("build -p lab-ui --bin lab-ui --profile")
+        .with([profile.name(), "--target", WASM])
         .run()
         .context("build the page")?;
     let folder = places::page();
     fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
     let mut names = Vec::new();
-    let bound = bind("lab-ui")?;
+    let bound = bind("lab-ui", profile)?;
     copy_all(&bound, &folder, &mut names)?;
     copy_static(&places::ui(), &folder, &mut names)?;
+    let generated = [("style.css".to_owned(), style_sheet()?), course::file()?];
+    for (name, text) in generated.into_iter().chain(messages::files()?) {
+        write_changed(&folder.join(&name), text.as_bytes())?;
+        names.push(name.into());
+    }
     names.sort();
     for name in &names {
-        compress(&folder.join(name))?;
+        match profile {
+            Profile::Small => compress(&folder.join(name))?,
+            // The file is missing after an earlier quick build.
+            Profile::Quick => drop(fs::remove_file(with_suffix(&folder.join(name), ".br"))),
+        }
     }
     remove_others(&folder, &names)?;
-    sizes(&folder, &names)
+    if profile == Profile::Quick { Ok(Sizes::default()) } else { sizes(&folder, &names) }
 }
 
 /// Converts cargo's wasm of a program to `NAME.js`, `NAME_bg.wasm` and the JavaScript modules of
 /// dependencies, in a separate folder. Does nothing if the wasm has not changed.
-pub(crate) fn bind(name: &str) -> Result<PathBuf> {
-    let built = places::target().join(WASM).join("page").join(format!("{name}.wasm"));
+pub(crate) fn bind(name: &str, profile: Profile) -> Result<PathBuf> {
+    let built = places::target().join(WASM).join(profile.folder()).join(format!("{name}.wasm"));
     let bytes = fs::read(&built).with_context(|| format!("read {}", built.display()))?;
     let bound = places::target().join("xtask").join(format!("{name}-bound"));
     // A copy of the wasm of the last call, to see whether it has changed.
@@ -138,14 +175,21 @@ pub(crate) fn bind(name: &str) -> Result<PathBuf> {
         })
         .map_err(|error| anyhow!("{error:#}"))
         .with_context(|| format!("run wasm-bindgen over {name}"))?;
-    let generated = fs::read(&wasm).with_context(|| format!("read {}", wasm.display()))?;
-    let text = fs::read_to_string(&script).with_context(|| format!("read {}", script.display()))?;
-    let (short, text) =
-        slim(name, &generated, &text).with_context(|| format!("shorten the names in {name}"))?;
-    write_changed(&wasm, &short)?;
-    write_changed(&script, text.as_bytes())?;
+    if profile == Profile::Small {
+        shorten_names(name, &wasm, &script)?;
+    }
     write_changed(&last_input, &bytes)?;
     Ok(bound)
+}
+
+/// Shortens the names that the wasm and its script have in common.
+fn shorten_names(name: &str, wasm: &Path, script: &Path) -> Result<()> {
+    let generated = fs::read(wasm).with_context(|| format!("read {}", wasm.display()))?;
+    let text = fs::read_to_string(script).with_context(|| format!("read {}", script.display()))?;
+    let (short, text) =
+        slim(name, &generated, &text).with_context(|| format!("shorten the names in {name}"))?;
+    write_changed(wasm, &short)?;
+    write_changed(script, text.as_bytes())
 }
 
 /// Copies all files below a folder, and adds their names to `names`.
@@ -171,6 +215,15 @@ pub(crate) fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
     }
     found.sort();
     Ok(found)
+}
+
+/// Joins the style sheets, so that the page needs one request for them.
+fn style_sheet() -> Result<String> {
+    let read = |name: &&str| {
+        let path = places::ui().join(format!("style/{name}.css"));
+        fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))
+    };
+    STYLES.iter().map(read).collect()
 }
 
 /// Copies the static files and the fonts, and adds their names to `names`.

@@ -48,6 +48,11 @@ pub(crate) fn catalogue() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("catalogue"))
 }
 
+/// The lessons of the course, ordered by name.
+pub(crate) fn lessons() -> anyhow::Result<Vec<PathBuf>> {
+    files(&root().join("scenarios").join("lessons"))
+}
+
 /// The drills, ordered by name.
 pub(crate) fn drills() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("drills"))

@@ -48,7 +48,7 @@ pub(crate) fn build() -> Result<()> {
     let mut names = Vec::new();
     page::copy_all(&places::page(), &site, &mut names)?;
     for (name, _) in WORKERS {
-        page::copy_all(&page::bind(name)?, &site, &mut names)?;
+        page::copy_all(&page::bind(name, page::Profile::Small)?, &site, &mut names)?;
     }
     for name in ["worker.js", "copies.js"] {
         let path = places::root().join("lab-orchestrator/sim/worker").join(name);

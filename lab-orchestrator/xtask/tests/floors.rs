@@ -49,6 +49,8 @@ fn no_import_of_xtask_goes_upward() {
             ("verify", 3),
             ("namespaces", 3),
             ("page", 2),
+            ("course", 1),
+            ("messages", 1),
             ("site", 4),
             ("deny", 2),
             ("chromium", 2),

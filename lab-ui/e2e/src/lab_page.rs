@@ -62,7 +62,9 @@ impl LabPage {
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
         tab.set_appearance(Appearance::DESKTOP).await?;
-        tab.open(&lab.url).await?;
+        // Without `lab`, a lab that performs no scenario shows the start page.
+        let has_scenario = arguments.iter().any(|word| ["--lesson", "--drill"].contains(word));
+        tab.open(&format!("{}{}", lab.url, if has_scenario { "" } else { "&lab" })).await?;
         let lab_page = Self { lab, chromium, tab };
         lab_page.wait_for_page().await?;
         Ok(lab_page)

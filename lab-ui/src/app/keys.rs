@@ -4,7 +4,7 @@ use wasm_bindgen::JsCast as _;
 use web_sys::{Element, KeyboardEvent};
 
 use super::{App, button_selector, focus};
-use crate::view::{Action, MemberAction};
+use crate::view::{Action, MemberAction, menu};
 
 impl App {
     /// Handles a key; returns whether the page must be rendered again.
@@ -25,11 +25,12 @@ impl App {
             "ArrowLeft" | "ArrowUp" => self.select_neighbour(target.as_ref(), event, false),
             "ArrowRight" | "ArrowDown" => self.select_neighbour(target.as_ref(), event, true),
             // The space bar presses a button that has the focus.
-            " " if tag == "BUTTON" || tag == "SUMMARY" => false,
+            " " if tag == "BUTTON" || tag == "SUMMARY" || tag == "A" => false,
             "/" => {
                 event.prevent_default();
                 self.act(Action::ShowTerminal(true))
             }
+            "Escape" if menu::close() => false,
             "Escape" if self.sharing => self.act(Action::ShowShare(false)),
             "Escape" if self.keys => self.act(Action::ShowKeys(false)),
             "Escape" if self.terminal => self.act(Action::ShowTerminal(false)),

@@ -54,7 +54,7 @@ impl App {
         let source = RunSource {
             place: REPLAY_URL.into(),
             name: "the recording".to_owned(),
-            link: Some(fragment::with(&hash, "token", "")),
+            link: Some(hash),
         };
         let on_replay = move || link.send_message(Msg::Open(source.clone()));
         self.feed = Some(Feed::start(Rc::clone(&self.store), Rc::new(on_replay)));

@@ -74,6 +74,18 @@ impl App {
         store.show_tape(until);
     }
 
+    /// Holds a lesson at its next decisive moment, and ends the tape at the shown moment.
+    pub(super) fn follow_tour(&self) {
+        let mut store = self.store.borrow_mut();
+        store.follow_lesson(page_millis());
+        if let Some(moment) = store.moment.as_ref().filter(|_| store.is_touring()) {
+            let mut canvas_view = self.canvas_view.borrow_mut();
+            // The tape does not move while the user drags the time on it.
+            let until = canvas_view.tape_until.unwrap_or(0);
+            canvas_view.tape_until = Some(until.max(moment.at_micros));
+        }
+    }
+
     /// Sets the speed of a recording. At its end, *Play* begins again.
     fn set_playback_pace(&mut self, pace: Pace) {
         if !pace.paused && self.tape_times.end_micros == Some(self.tape_times.now_micros) {
@@ -144,7 +156,7 @@ impl App {
     /// Opens or closes the panel that shares the run. Requests the address of the shown moment.
     pub(super) fn show_share(&mut self, open: bool) -> bool {
         (self.sharing, self.keys) = (open, false);
-        self.next_focus = Some(if open { "#close-share" } else { "#open-share" }.to_owned());
+        self.next_focus = Some(if open { "#close-share" } else { "#open-menu" }.to_owned());
         let mut store = self.store.borrow_mut();
         store.saved.clear();
         store.version += 1;
@@ -169,6 +181,7 @@ impl App {
         };
         match (key, pace) {
             ("n" | "N", _) => Some(Action::ShowNow),
+            (" ", _) if is_past && store.is_touring() => Some(Action::GoOn),
             (" ", _) if is_past => Some(Action::ShowNow),
             (" ", Some(pace)) => Some(Action::SetPace(Pace { paused: !pace.paused, ..pace })),
             (" ", None) => {

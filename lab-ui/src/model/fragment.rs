@@ -5,6 +5,11 @@ pub fn value<'a>(fragment: &'a str, name: &str) -> Option<&'a str> {
     parts(fragment).filter_map(|part| value_of(part, name)).find(|value| !value.is_empty())
 }
 
+/// Returns whether the fragment consists of this word alone, such as `#course`.
+pub fn is(fragment: &str, word: &str) -> bool {
+    parts(fragment).collect::<String>().eq_ignore_ascii_case(word)
+}
+
 /// Returns the fragment with another value for a name, without `#`. An empty value removes the name.
 pub fn with(fragment: &str, name: &str, value: &str) -> String {
     let new = format!("{name}={value}");

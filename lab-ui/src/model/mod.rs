@@ -4,11 +4,14 @@
 //! time. A recording uses the same code as the past of a live lab.
 
 pub mod branches;
+pub mod catalog;
 pub mod clock;
+pub mod course;
 pub mod drill;
 pub mod flights;
 pub mod fog;
 pub mod fragment;
+pub mod glossary;
 pub mod headline;
 pub mod identity;
 pub mod lens;
@@ -19,6 +22,7 @@ pub mod recovery;
 pub mod step;
 pub mod store;
 pub mod summary;
+pub mod tour;
 pub mod twins;
 pub mod typing;
 pub mod wording;

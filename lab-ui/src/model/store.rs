@@ -4,7 +4,9 @@ use lab_protocol::MemberNo;
 use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame};
 
 use super::branches::{BranchList, KeptBranches};
-use super::{Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step};
+use super::{
+    Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step, tour::Tour,
+};
 
 /// Connection to the lab.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,7 +83,11 @@ pub struct Store {
     pub newest_step: String,
     /// Why the newest command was refused; empty if it was not.
     pub refused: String,
-    /// The scenario of a simulated lab.
+    /// The class, if the lab was opened to one.
+    pub class: Option<lab_state::ClassSummary>,
+    /// The way through the decisive moments of a lesson.
+    pub tour: Tour,
+    /// The lab's scenario.
     pub scenario: Option<lab_state::ScenarioSummary>,
     /// Grows with each change of the store, so that the panels are updated.
     pub version: u64,
@@ -96,11 +102,12 @@ impl Store {
                 if version != LAB_PROTOCOL_VERSION {
                     return Reaction::Reload;
                 }
-                if !may_command {
+                if !may_command && !self.is_viewer() {
                     self.connection = Connection::NoRun;
                     return Reaction::OpenRecording;
                 }
-                self.may_command = true;
+                self.may_command = may_command;
+                self.scenario = None;
                 self.pace = None;
                 self.connection = Connection::Live;
                 self.clock.reset();
@@ -109,9 +116,14 @@ impl Store {
             }
             ServerFrame::State { state } => {
                 let seq = state.seq;
+                if self.state.as_ref().is_some_and(|earlier| earlier.run != state.run) {
+                    self.show_now();
+                    self.tour = Tour::default();
+                }
                 if std::mem::take(&mut self.branching) {
                     self.show_now();
                     self.past.return_to(&state);
+                    self.tour = Tour::from_time(state.at_micros);
                 } else {
                     self.past.begin(&state);
                 }
@@ -190,6 +202,10 @@ impl Store {
                 self.scenario = Some(scenario);
                 Reaction::Nothing
             }
+            ServerFrame::Class(class) => {
+                self.class = Some(class);
+                Reaction::Nothing
+            }
             ServerFrame::Notice { text } => {
                 self.notice = text;
                 Reaction::Nothing
@@ -199,6 +215,11 @@ impl Store {
                 Reaction::Nothing
             }
         }
+    }
+
+    /// Returns whether this browser watches a teacher's lab.
+    pub fn is_viewer(&self) -> bool {
+        self.class.as_ref().is_some_and(|class| class.is_viewer)
     }
 
     fn pass_to_twin(&mut self, frame: ServerFrame, page_millis: f64) {
@@ -282,6 +303,7 @@ impl Store {
             twin.flights.drop_invisible(self.clock.shown(page_millis));
         }
         self.play(page_millis);
+        self.follow_lesson(page_millis);
         let newest = self.newest_index();
         self.lens.follow(newest, page_millis, !self.flights.reduced_motion);
     }
@@ -297,6 +319,7 @@ impl Store {
         let stands_still =
             self.past_micros().is_some() || self.pace.is_some_and(|pace| pace.paused);
         (self.connection == Connection::Live && !stands_still)
+            || self.tour.is_playing()
             || self.lens.moves(self.newest_index())
     }
 
@@ -327,6 +350,7 @@ impl Store {
     /// Shows a moment of the past, and the tape that ends at `tape_until`.
     pub fn show_moment(&mut self, at_micros: u64, tape_until: u64) {
         self.version += 1;
+        self.tour.pause();
         self.moment = Moment::of(&self.past, at_micros, self.flights.without_messages());
         if let (Some(playback), Some(moment)) = (&mut self.playback, &self.moment) {
             playback.seek(&self.past, moment.at_micros);
@@ -354,6 +378,7 @@ impl Store {
     /// Shows the present state again.
     pub fn show_now(&mut self) {
         self.version += 1;
+        self.tour.pause();
         self.moment = None;
         self.old_tape = None;
         if let Some((_, twin)) = &mut self.twin {
@@ -363,6 +388,10 @@ impl Store {
 
     /// Returns the state whose tape is shown.
     pub fn tape_state(&self) -> Option<&LabState> {
+        // The tape must not show how a lesson continues.
+        if self.is_touring() {
+            return self.shown_state();
+        }
         self.old_tape.as_ref().map(|(_, state)| state).or(self.state.as_ref())
     }
 

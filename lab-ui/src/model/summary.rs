@@ -78,7 +78,9 @@ pub struct Summary {
     pub refused: String,
     /// Time between two backups; 0 if none are taken.
     pub backup_millis: u64,
-    /// The scenario of a simulated lab.
+    /// This browser watches a teacher's lab.
+    pub is_viewer: bool,
+    /// The lab's scenario.
     pub scenario: Option<lab_state::ScenarioSummary>,
     /// Description of the ring for screen readers.
     pub ring_label: String,
@@ -241,6 +243,7 @@ impl Summary {
             leaders_in_a_term: tape.most_leaders_in_a_term,
             refused: store.refused.clone(),
             backup_millis: state.backups.every_millis,
+            is_viewer: store.is_viewer(),
             scenario: store.scenario.clone(),
             ring_label: wording::ring_label(state),
             tape_label: tape_label(state),

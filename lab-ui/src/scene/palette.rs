@@ -1,4 +1,4 @@
-//! Colours of the canvas, each with one meaning. `style.css` has the same names and values.
+//! Colours of the canvas, each with one meaning. `style/base.css` has the same names and values.
 
 /// Light or dark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_style_sheet_has_the_same_colours_and_no_others() {
-        let sheet = include_str!("../../style.css");
+        let sheet = include_str!("../../style/base.css");
         for (name, colour, light, dark) in TOKENS {
             assert_eq!((colour.css(Theme::Light), colour.css(Theme::Dark)), (light, dark));
             let count = |hex: &str| sheet.matches(&format!("--{name}: {hex};")).count();

@@ -120,6 +120,11 @@ pub fn highlighted(text: &str) -> Html {
         .collect()
 }
 
+/// Renders a text of a lesson or drill. The words of the glossary explain themselves.
+pub fn explained(text: &str) -> Html {
+    highlighted(text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

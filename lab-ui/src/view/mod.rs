@@ -7,7 +7,9 @@
 pub mod backups;
 pub mod branches;
 pub mod break_panel;
+pub mod class;
 pub mod clients;
+pub mod course;
 pub mod drill;
 pub mod faults;
 pub mod frames;
@@ -15,6 +17,8 @@ pub mod keys;
 pub mod lesson;
 pub mod links;
 pub mod marks;
+pub mod menu;
+pub mod now;
 pub mod recording;
 pub mod recovery;
 pub mod right;
@@ -31,7 +35,7 @@ pub mod top;
 pub mod twins;
 
 use lab_protocol::{Command, Link, MemberNo};
-use lab_state::{ClientFrame, Pace, Standing};
+use lab_state::{ClassRequest, ClientFrame, Pace, Standing};
 use node_protocol::Role;
 
 use crate::model::summary::{Condition, MemberSummary};
@@ -51,8 +55,14 @@ pub enum Action {
     EditPartition(bool),
     /// Show this group of buttons.
     Show(ActionGroup),
-    /// Switch between light and dark.
-    ToggleTheme,
+    /// Apply the theme and the text size, which the user has changed.
+    ApplySettings,
+    /// Play a lesson from the shown moment to its next decisive moment.
+    GoOn,
+    /// Leave out the remaining moments of a lesson.
+    SkipMoments,
+    /// Send a message about the class.
+    Class(ClassRequest),
     /// Open or close the right column on a screen of medium width.
     ToggleDrawer,
     /// Show the lab as it was at a moment.
@@ -108,6 +118,8 @@ impl Action {
             self,
             Self::ShowMoment { .. }
                 | Self::ShowNow
+                | Self::GoOn
+                | Self::SkipMoments
                 | Self::ShowLandmark { .. }
                 | Self::SetPace(_)
                 | Self::StepTime

@@ -1,8 +1,13 @@
-//! The scenario of a page without a server: its card, and the button that starts it again.
+//! The lab's scenario: its card, and the links that start it again or lead to the next one.
 
 use lab_protocol::Judgement;
 use lab_state::ScenarioSummary;
 use yew::prelude::*;
+
+use crate::{
+    feed::{has_no_server, replace_fragment},
+    model::course::Entry,
+};
 
 /// Renders the card of a scenario that is neither a lesson nor a drill.
 pub fn render_card(scenario: &ScenarioSummary) -> Html {
@@ -37,40 +42,56 @@ pub fn render_card(scenario: &ScenarioSummary) -> Html {
     }
 }
 
-/// Renders the button that starts the scenario again, and the shell line that runs it on real
-/// processes.
-pub fn render_buttons(scenario: &ScenarioSummary) -> Html {
-    let (class, text) = match scenario.result {
-        None | Some(Err(_)) => ("button", "Start again"),
-        Some(Ok(_)) => ("button strong", "Try again"),
+/// Renders the button that starts the scenario again, the link to the next entry of the course, and
+/// the shell line that runs a simulated scenario on real processes.
+pub fn render_buttons(scenario: &ScenarioSummary, next: Option<&Entry>) -> Html {
+    let (class, text) = match (&scenario.result, next) {
+        (None | Some(Err(_)), _) => ("button", "Start again"),
+        (Some(Ok(_)), Some(_)) => ("button", "Try again"),
+        (Some(Ok(_)), None) => ("button strong", "Try again"),
     };
     html! {
         <div class="scenario-acts">
-            <button type="button" {class} id="again" onclick={|_: MouseEvent| start_again()}>{text}</button>
-            <details>
-                <summary>{"On real processes"}</summary>
-                <code class="shell">{scenario.real_command.clone()}</code>
-            </details>
+            {render_again(&scenario.name, class, text)}
+            {next.map(|next| render_next(next, "Next"))}
+            if has_no_server() {
+                <details>
+                    <summary>{"On real processes"}</summary>
+                    <code class="shell" translate="no">{scenario.real_command.clone()}</code>
+                </details>
+            }
         </div>
     }
+}
+
+/// Renders the button that starts a scenario again.
+pub fn render_again(name: &str, class: &'static str, text: &'static str) -> Html {
+    let name = name.to_owned();
+    let onclick = move |_: MouseEvent| start_again(&name);
+    html! { <button type="button" {class} id="again" {onclick}>{text}</button> }
+}
+
+/// Renders the link to the next entry of the course.
+pub fn render_next(next: &Entry, text: &'static str) -> Html {
+    html! { <a class="button strong" id="next" href={next.link()} title={next.title.clone()}>{text}</a> }
 }
 
 /// Renders a text. Its parts between backticks become code that one click selects.
 pub fn with_code(text: &str) -> Html {
     let parts = text.split('`').enumerate().map(|(index, part)| match index % 2 {
         0 => Html::from(part.to_owned()),
-        _ => html! { <code class="shell">{part.to_owned()}</code> },
+        _ => html! { <code class="shell" translate="no">{part.to_owned()}</code> },
     });
     html! { <span>{for parts}</span> }
 }
 
 /// Loads the page again, without the commands and the moment of a shared run.
-fn start_again() {
+fn start_again(name: &str) {
     let Some(location) = web_sys::window().map(|window| window.location()) else { return };
     let fragment = location.hash().unwrap_or_default();
     let is_kept =
         |part: &&str| !matches!(part.split('=').next(), Some("commands" | "at" | "trace"));
     let kept: Vec<_> = fragment.trim_start_matches('#').split('&').filter(is_kept).collect();
-    // Both fail only while the window closes.
-    location.set_hash(&kept.join("&")).and_then(|()| location.reload()).ok();
+    replace_fragment(&if has_no_server() { kept.join("&") } else { format!("scenario={name}") });
+    location.reload().ok(); // Fails only while the window closes.
 }

@@ -22,6 +22,8 @@ pub struct StageProps {
     pub summary: Rc<Summary>,
     /// Selected member.
     pub selected: Option<MemberNo>,
+    /// The decisive moment of a lesson that the picture shows.
+    pub key_moment: Option<lab_protocol::KeyMoment>,
     /// The terminal is open.
     pub terminal: bool,
     /// The recovery is shown instead of the ring.
@@ -40,6 +42,7 @@ pub fn Stage(props: &StageProps) -> Html {
     let StageProps {
         summary,
         selected,
+        key_moment: _,
         terminal,
         recovering,
         disabled_reason,
@@ -76,7 +79,7 @@ pub fn Stage(props: &StageProps) -> Html {
         <main {class} id="stage" data-event-micros={summary.event_micros.to_string()}>
             if summary.connection == Connection::Lost {
                 <p class="banner" role="status"><b>{"No connection to the lab."}</b>
-                    {" This is the last received state. The page tries again by itself; if the lab was stopped, start it with cargo lab."}</p>
+                    {" This is the last received state. The page tries again by itself; if the lab was started again, open the link that it printed."}</p>
             }
             if !summary.notice.is_empty() {
                 <p class="banner notice" id="notice" role="alert">{super::scenario::with_code(&summary.notice)}

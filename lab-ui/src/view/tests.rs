@@ -25,13 +25,10 @@ use super::{
     terminal::{Terminal, TerminalProps},
     top::{Top, TopProps},
 };
-use crate::{
-    model::{
-        Connection,
-        recovery::{ClusterCard, FileCard, LostCard, MemberCard, MemberLook, RecoverySummary},
-        summary::{Condition, LinkSummary, MemberSummary, OperationState, ResultSummary},
-    },
-    scene::Theme,
+use crate::model::{
+    Connection,
+    recovery::{ClusterCard, FileCard, LostCard, MemberCard, MemberLook, RecoverySummary},
+    summary::{Condition, LinkSummary, MemberSummary, OperationState, ResultSummary},
 };
 
 /// Renders a component. A component never waits for input or output, so polling is enough and no
@@ -313,8 +310,8 @@ fn the_top_bar_shows_live_replay_or_reconnecting() {
             connection,
             may_command,
             past: false,
-            keys: false,
-            theme: Theme::Light,
+            menu: yew::Html::default(),
+            is_viewer: false,
             drawer: false,
             terminal: false,
             on_action: Callback::noop(),

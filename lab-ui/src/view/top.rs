@@ -9,17 +9,14 @@ use super::{
     Action,
     marks::{Badge, Logo},
 };
-use crate::{
-    model::{Connection, drill::DrillSummary},
-    scene::Theme,
-};
+use crate::model::{Connection, drill::DrillSummary};
 
 /// Properties of [`Top`].
 #[derive(Clone, PartialEq, Properties)]
 pub struct TopProps {
     /// Name of the run.
     pub run: String,
-    /// Title of the lesson or scenario of a simulated lab.
+    /// Title of the lesson or scenario that the lab performs.
     pub scenario: Option<String>,
     /// The current drill.
     pub drill: Option<Rc<DrillSummary>>,
@@ -33,10 +30,10 @@ pub struct TopProps {
     pub may_command: bool,
     /// A moment of the past is shown.
     pub past: bool,
-    /// The list of keys is open.
-    pub keys: bool,
-    /// Current theme.
-    pub theme: Theme,
+    /// The menu.
+    pub menu: Html,
+    /// This browser watches a teacher's lab.
+    pub is_viewer: bool,
     /// The right column is open, on a screen of medium width.
     pub drawer: bool,
     /// The terminal is open.
@@ -70,19 +67,21 @@ pub fn Top(props: &TopProps) -> Html {
         connection,
         may_command,
         past,
-        keys,
-        theme,
+        menu,
+        is_viewer,
         drawer,
         terminal,
         on_action,
     } = props;
     let (area, title) = match drill {
-        Some(drill) => ("Drills", format!("{} {}", drill.id, drill.title)),
+        Some(drill) => ("Drills", drill.title.clone()),
+        _ if *is_viewer => ("Class", scenario.clone().unwrap_or_default()),
         _ if *connection == Connection::Live && !may_command => ("Recording", run.clone()),
         None => scenario.clone().map_or(("Free lab", run.clone()), |title| ("Lessons", title)),
     };
     let (class, connection_text) = match (connection, may_command) {
         (Connection::Live, _) if *past => ("state muted", "Past"),
+        (Connection::Live, _) if *is_viewer => ("state live holds", "Watching"),
         (Connection::Live, true) => ("state live holds", "Live"),
         (Connection::Live, false) => ("state live muted", "Replay"),
         (Connection::NoRun, _) => ("state muted", "No run"),
@@ -90,19 +89,10 @@ pub fn Top(props: &TopProps) -> Html {
         (Connection::Lost, _) => ("state unknown", "Reconnecting"),
         (Connection::NoSession, _) => ("state unknown", "No session"),
     };
-    let toggle_theme = on_action.reform(|_: MouseEvent| Action::ToggleTheme);
-    let toggle_keys = {
-        let open = !keys;
-        on_action.reform(move |_: MouseEvent| Action::ShowKeys(open))
-    };
     let toggle_drawer = on_action.reform(|_: MouseEvent| Action::ToggleDrawer);
     let toggle_terminal = {
         let open = !terminal;
         on_action.reform(move |_: MouseEvent| Action::ShowTerminal(open))
-    };
-    let other_theme = match theme {
-        Theme::Light => "Dark",
-        Theme::Dark => "Light",
     };
     html! {
         <header class="top">
@@ -122,16 +112,13 @@ pub fn Top(props: &TopProps) -> Html {
             }
             <button class="button terminal-button" type="button" onclick={toggle_terminal}
                 id="open-terminal" aria-keyshortcuts="/" aria-pressed={terminal.to_string()}>{"Terminal"}</button>
-            <button class="button keys-button" type="button" onclick={toggle_keys} id="open-keys"
-                aria-keyshortcuts="?" aria-expanded={keys.to_string()}>{"Keys"}</button>
-            <button class="button share-button" type="button" id="open-share"
-                onclick={on_action.reform(|_: MouseEvent| Action::ShowShare(true))}>{"Share"}</button>
-            <a class="button lessons-button" href="lessons.html">{"Lessons"}</a>
+            if !is_viewer {
+                <a class="button course-button" href="#course">{"Course"}</a>
+            }
             <a class="button book" href="book/" target="_blank">{"Book"}</a>
-            <button class="button" type="button" onclick={toggle_theme}
-                aria-label={format!("{other_theme} theme")}>{other_theme}</button>
             <button class="button drawer-button" type="button" onclick={toggle_drawer}
                 aria-expanded={drawer.to_string()} aria-controls="right">{"Details"}</button>
+            {menu.clone()}
         </header>
     }
 }

@@ -34,6 +34,7 @@ impl PageScenario {
         let file = ScenarioFile::read(name, json, variant)?;
         let variant = file.variant.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         let summary = ScenarioSummary {
+            name: file.name.clone(),
             title: format!("{}{variant}", file.scenario.title),
             about: file.scenario.about.clone(),
             real_command: file.real_command(),
@@ -52,7 +53,7 @@ impl PageScenario {
 
 /// Returns the message for a scenario without a file.
 pub(super) fn not_found(name: &str) -> String {
-    format!("the scenario `{name}` was not found; the button Lessons lists all")
+    format!("the scenario `{name}` was not found; the page Course lists all")
 }
 
 /// The content of `scenarios/NAME.json`.
@@ -82,7 +83,7 @@ impl ScenarioFile {
             Some(number) => {
                 let index = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
                 Some(index.and_then(|index| variants.get(index)).ok_or_else(|| {
-                    format!("`{name}` has no variant `{number}`; the button Lessons lists all")
+                    format!("`{name}` has no variant `{number}`; the page Course lists all")
                 })?)
             }
         };

@@ -1,8 +1,11 @@
-//! Checks the expectations, covered statements and variants of a scenario.
+//! Checks the expectations, lesson, covered statements and variants of a scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_scenario::{Condition, Expectation, Owed, Scenario, THE_END, Variant, When, did_you_mean};
+use lab_scenario::{
+    CANDIDATE, Choice, Condition, Expectation, Learn, Owed, Scenario, THE_END, Target, Template,
+    TemplatePart, Variant, When, did_you_mean,
+};
 
 use super::complaints::Complaints;
 use super::names::Names;
@@ -13,6 +16,9 @@ const STATEMENTS: [(char, u32); 2] = [('R', 27), ('F', 39)];
 
 /// Maximum number of statements that one check can prove.
 const MAX_STATEMENTS_PER_CHECK: usize = 3;
+
+const ONLY_AT_END: &str =
+    "shares and durations of operations are known only at the end: use `at_end`";
 
 /// Checks the expectations, after all steps have given their names.
 pub(super) fn complaints(scenario: &Scenario, names: &Names, found: &mut Complaints) {
@@ -30,6 +36,9 @@ pub(super) fn complaints(scenario: &Scenario, names: &Names, found: &mut Complai
         if scenario.checks.names().contains(&name.as_str()) || !judged.insert(name.clone()) {
             found.add(&name, "each check and expectation has a name of its own");
         }
+    }
+    if let Some(learn) = &scenario.learn {
+        check_lesson(learn, &steps, names, found);
     }
     for condition in &scenario.stop_if {
         found.check(condition, names.check_condition(condition));
@@ -89,23 +98,8 @@ fn check_expectation(
         return;
     };
     found.check(condition, names.check_condition(condition));
-    for name in [&expectation.during, &expectation.from, &expectation.until].into_iter().flatten() {
-        if name != THE_END && !steps.contains(&name.as_str()) {
-            let why = format!(
-                "no step has the name `{name}`; {}named steps are [{}], and `{THE_END}` is the time \
-                 after the last step",
-                did_you_mean(name, steps),
-                steps.join(", ")
-            );
-            found.add(name, why);
-        }
-    }
-    if expectation.during.is_some() && (expectation.from.is_some() || expectation.until.is_some()) {
-        found.add(
-            &expectation.say,
-            "`during` is one step; `from` and `until` are for several steps",
-        );
-    }
+    let period = [&expectation.during, &expectation.from, &expectation.until];
+    check_period(&expectation.say, period, steps, found);
     if expectation.within.is_some()
         && when != When::Eventually
         && expectation.owed_when == Owed::Always
@@ -119,10 +113,71 @@ fn check_expectation(
         found.add(&expectation.say, "`for` belongs to `stays`");
     }
     if !matches!(when, When::AtStart | When::AtEnd) && is_known_only_at_end(condition) {
-        found.add(
-            condition,
-            "shares and durations of operations are known only at the end: use `at_end`",
+        found.add(condition, ONLY_AT_END);
+    }
+}
+
+/// Checks the names in `during`, `from` and `until`. `owner` is the text that errors point at.
+fn check_period(owner: &str, period: [&Option<String>; 3], steps: &[&str], found: &mut Complaints) {
+    let [during, from, until] = period;
+    for name in [during, from, until].into_iter().flatten() {
+        if name != THE_END && !steps.contains(&name.as_str()) {
+            let why = format!(
+                "no step has the name `{name}`; {}named steps are [{}], and `{THE_END}` is the time \
+                 after the last step",
+                did_you_mean(name, steps),
+                steps.join(", ")
+            );
+            found.add(name, why);
+        }
+    }
+    if during.is_some() && (from.is_some() || until.is_some()) {
+        found.add(owner, "`during` is one step; `from` and `until` are for several steps");
+    }
+}
+
+/// Checks the conditions, names and steps that the questions and moments of a lesson refer to.
+fn check_lesson(learn: &Learn, steps: &[&str], names: &Names, found: &mut Complaints) {
+    let names = names.with(CANDIDATE);
+    let check_members = |target: &Target| match target {
+        Target::Leader => Ok(()),
+        _ => names.check_fixed(target),
+    };
+    let check_text = |text: &Template, found: &mut Complaints| {
+        let checked = text.parts().iter().try_for_each(|part| match part {
+            TemplatePart::Words(_) => Ok(()),
+            TemplatePart::Members(target) => check_members(target),
+            TemplatePart::Quantity(quantity) => {
+                quantity.targets().into_iter().try_for_each(|target| names.check_fixed(target))
+            }
+        });
+        found.check(text.text(), checked);
+    };
+    let check_condition = |when, condition: &Condition, found: &mut Complaints| {
+        found.check(condition, names.check_condition(condition));
+        if when != When::AtEnd && is_known_only_at_end(condition) {
+            found.add(condition, ONLY_AT_END);
+        }
+    };
+    for predict in &learn.predict {
+        check_period(&predict.ask, [&predict.during, &predict.from, &predict.until], steps, found);
+        for (when, condition) in predict.choices.iter().flat_map(Choice::conditions) {
+            check_condition(when, condition, found);
+        }
+        predict.measured.iter().for_each(|text| check_text(text, found));
+    }
+    for moment in &learn.moments {
+        check_period(
+            moment.say.text(),
+            [&moment.during, &moment.from, &moment.until],
+            steps,
+            found,
         );
+        check_condition(When::Sometimes, &moment.when, found);
+        check_text(&moment.say, found);
+        for target in moment.beside.iter().filter(|target| **target != Target::Clients) {
+            found.check(target, check_members(target));
+        }
     }
 }
 

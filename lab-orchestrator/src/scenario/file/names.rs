@@ -80,6 +80,13 @@ impl Names {
         }
     }
 
+    /// Returns these names and one more name of members.
+    pub(super) fn with(&self, name: &str) -> Self {
+        let mut names = self.clone();
+        names.targets.insert(name.to_owned());
+        names
+    }
+
     /// Returns the message about a name that no action has given.
     fn unknown(&self, name: &str) -> String {
         let known_names: Vec<_> = self.targets.iter().map(String::as_str).collect();
@@ -264,7 +271,7 @@ impl Names {
     }
 
     /// Checks that the target always means the same members.
-    fn check_fixed(&self, target: &Target) -> Result<(), String> {
+    pub(super) fn check_fixed(&self, target: &Target) -> Result<(), String> {
         match target {
             Target::Member(_) | Target::Named(_) | Target::All | Target::Zone(_) => {
                 self.check_target(target, false)

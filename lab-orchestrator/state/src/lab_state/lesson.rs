@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use lab_protocol::{Command, CommandId, Event, Guess, LessonBrief, LessonEvent, LessonResult};
+use lab_protocol::{
+    Command, CommandId, Event, Guess, KeyMoment, LessonBrief, LessonEvent, LessonResult,
+    LessonReview,
+};
 
 /// A lesson that is or was taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +18,12 @@ pub struct LessonState {
     pub guesses: Option<Vec<Guess>>,
     /// The time when the run began.
     pub began_at_micros: Option<u64>,
+    /// The description of the current step.
+    pub step: String,
+    /// The decisive moments so far, oldest first.
+    pub moments: Vec<KeyMoment>,
+    /// The reasons and the last question. They are empty before the answers.
+    pub review: LessonReview,
     /// The answers.
     pub reveal: Option<LessonResult>,
 }
@@ -28,6 +37,9 @@ impl LessonState {
                 asked: None,
                 guesses: None,
                 began_at_micros: None,
+                step: String::new(),
+                moments: Vec::new(),
+                review: LessonReview::default(),
                 reveal: None,
             });
         }
@@ -45,6 +57,9 @@ impl LessonState {
             Event::Lesson(LessonEvent::Revealed(reveal)) => {
                 lesson.reveal = Some(reveal.as_ref().clone());
             }
+            Event::Step { text, .. } => lesson.step.clone_from(text),
+            Event::Lesson(LessonEvent::Moment(moment)) => lesson.moments.push((**moment).clone()),
+            Event::Lesson(LessonEvent::Reviewed(review)) => lesson.review = (**review).clone(),
             _ => {}
         }
     }

@@ -18,7 +18,9 @@ const LIST: &str = include_str!("../../../../lab-ui/site/lessons.html");
 /// Writes `scenarios/NAME.json` for each scenario, and `lessons.html`.
 pub(super) fn write(site: &Path) -> Result<()> {
     let mut list = LIST.to_owned();
-    for path in [places::scenarios()?, places::drills()?, places::catalogue()?].concat() {
+    for path in
+        [places::lessons()?, places::scenarios()?, places::drills()?, places::catalogue()?].concat()
+    {
         let read = || anyhow::Ok(toml::from_str::<Value>(&fs::read_to_string(&path)?)?);
         let scenario = read().with_context(|| format!("read {}", path.display()))?;
         let name = path.file_stem().unwrap_or_default().to_string_lossy();

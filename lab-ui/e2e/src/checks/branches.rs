@@ -41,6 +41,7 @@ pub(super) async fn branches(environment: &Environment) -> Result<()> {
     tab.wait("the second branch runs", &is_running(2), TEXT, TIMEOUT).await?;
     let planned = tab.text("document.querySelector('.planned').textContent").await?;
     ensure!(planned.contains("crash m1 at 2.00"), "see the next command in `{planned}`");
+    tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
     take_pictures(tab, environment, &axe, "branches").await?;
     tab.click("#copy-address").await?;
@@ -128,6 +129,7 @@ async fn run_until(tab: &Tab, seconds: f64) -> Result<()> {
 /// events.
 async fn address_at(tab: &Tab, tenths: u32) -> Result<String> {
     show(tab, tenths).await?;
+    tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
     let address = "document.querySelector('#address').value";
     let has_hash = format!("{address}.includes('&trace=')");

@@ -60,6 +60,7 @@ pub(super) async fn shared(environment: &Environment) -> Result<()> {
         wait_for_text(tab, "#notice", message).await?;
         wait_for_picture(tab, &truncated.picture).await?;
     }
+    tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
     let axe = axe_source(&environment.screenshots).await?;
     take_pictures(tab, environment, &axe, "file").await?;
@@ -125,6 +126,7 @@ pub(super) async fn save_file(tab: &Tab, folder: &Path) -> Result<PathBuf> {
     let mut downloads = SetDownloadBehaviorParams::new(SetDownloadBehaviorBehavior::Allow);
     downloads.download_path = Some(folder.display().to_string());
     tab.page().execute(downloads).await.context("allow downloads")?;
+    tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
     tab.click("#save-file").await?;
     wait_for_text(tab, "#saved", ".raftrun has").await?;
@@ -138,6 +140,7 @@ pub(super) async fn save_file(tab: &Tab, folder: &Path) -> Result<PathBuf> {
 }
 
 async fn choose_file(tab: &Tab, file: &Path) -> Result<()> {
+    tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
     let mut choice = SetFileInputFilesParams::new(vec![file.display().to_string()]);
     choice.backend_node_id = Some(tab.page().find_element("#open-file").await?.backend_node_id);

@@ -1,0 +1,47 @@
+//! A class: viewers who watch the teacher's lab and vote on the questions of a lesson.
+
+use serde::{Deserialize, Serialize};
+
+/// The class, as one browser may see it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClassSummary {
+    /// This browser is a viewer: it can vote, but it cannot change the lab.
+    pub is_viewer: bool,
+    /// For the teacher: the address that viewers open. Empty for a viewer.
+    pub link: String,
+    /// For a viewer: the name that it has given, or an empty text.
+    pub name: String,
+    /// Number of connected viewers.
+    pub viewers: u32,
+    /// The votes on each question of the current lesson, in the order of the questions.
+    pub votes: Vec<QuestionVotes>,
+    /// The teacher shows the votes to everyone.
+    pub are_votes_shown: bool,
+}
+
+/// The votes on one question.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuestionVotes {
+    /// Number of viewers that have voted.
+    pub voted: u32,
+    /// Number of votes for each choice. Empty while the votes are hidden, also for the teacher.
+    pub by_choice: Vec<u32>,
+    /// For a viewer: its own choice, from 0.
+    pub own: Option<u32>,
+}
+
+/// A browser's message about the class.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClassRequest {
+    /// A viewer gives its name, for the teacher's table of answers.
+    Name(String),
+    /// A viewer votes. It can change its vote until the run begins.
+    Vote {
+        /// Position of the question, from 0.
+        question: u32,
+        /// Position of the choice, from 0.
+        choice: u32,
+    },
+    /// The teacher shows or hides the votes.
+    ShowVotes(bool),
+}

@@ -1,0 +1,42 @@
+// The browser's side of `course.rs`. A lab keeps the progress in a file, so that it does not depend
+// on the page's port. A page without a server keeps it in the browser.
+
+const PROGRESS_KEY = "raftlab.progress";
+
+const hasServer = () => !("simulated" in document.documentElement.dataset);
+
+const post = (path, body) =>
+  fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body), keepalive: true });
+
+async function allResults() {
+  try {
+    return (hasServer() ? await (await fetch("/api/progress")).json() : JSON.parse(localStorage.getItem(PROGRESS_KEY))) ?? {};
+  } catch {
+    return {};
+  }
+}
+
+export async function readCourse() {
+  return (await fetch("course.txt")).text();
+}
+
+export async function readProgress() {
+  return Object.entries(await allResults()).map(([name, result]) => `${name}\t${result?.score}\t${result?.of}`).join("\n");
+}
+
+export async function saveResult(name, score, of) {
+  if (hasServer()) return post("/api/progress", { name, score, of });
+  const all = await allResults();
+  if (!(all[name]?.score > score)) all[name] = { score, of };
+  localStorage.setItem(PROGRESS_KEY, JSON.stringify(all));
+}
+
+export async function readServed() {
+  const { course, scenario } = await (await fetch("/api/run")).json();
+  return course ? (scenario ?? "") : null;
+}
+
+export async function startRun(scenario) {
+  const response = await post("/api/run", { scenario: scenario ?? null });
+  if (!response.ok) throw (await response.json()).error;
+}

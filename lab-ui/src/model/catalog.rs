@@ -1,0 +1,1 @@
+//! A catalog of messages: English texts and their translations.

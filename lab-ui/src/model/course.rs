@@ -1,0 +1,130 @@
+//! The course and the user's progress in it. Both are read from lines with tabs between the fields.
+
+/// The tracks of the course, in order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Course {
+    /// The tracks.
+    pub tracks: Vec<Track>,
+}
+
+/// Lessons and drills about one topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Track {
+    /// Title.
+    pub title: String,
+    /// Summary in one sentence.
+    pub about: String,
+    /// Lessons and drills, in order.
+    pub entries: Vec<Entry>,
+}
+
+/// A lesson or a drill.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Name of its scenario file.
+    pub name: String,
+    /// Title.
+    pub title: String,
+    /// Whether it is a drill.
+    pub is_drill: bool,
+    /// Difficulty, from 1 to 4.
+    pub level: u32,
+    /// Usual time that a learner needs.
+    pub minutes: u32,
+}
+
+/// The result of a lesson (right answers) or of a drill that was won (points).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Achieved {
+    /// The result.
+    pub score: u32,
+    /// The best possible result.
+    pub of: u32,
+}
+
+/// The best result of each finished lesson and drill.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress(Vec<(String, Achieved)>);
+
+impl Entry {
+    /// Returns the address that starts it.
+    pub fn link(&self) -> String {
+        format!("#scenario={}", self.name)
+    }
+}
+
+impl Course {
+    /// Reads the file that `xtask` writes. Other lines are ignored.
+    pub fn parse(text: &str) -> Self {
+        let mut tracks: Vec<Track> = Vec::new();
+        for line in text.lines() {
+            match (&line.split('\t').collect::<Vec<_>>()[..], tracks.last_mut()) {
+                (&["track", title, about], _) => {
+                    tracks.push(Track {
+                        title: title.into(),
+                        about: about.into(),
+                        entries: vec![],
+                    });
+                }
+                (&[kind, name, title, level, minutes], Some(track)) => track.entries.push(Entry {
+                    name: name.into(),
+                    title: title.into(),
+                    is_drill: kind == "drill",
+                    level: level.parse().unwrap_or(1),
+                    minutes: minutes.parse().unwrap_or(0),
+                }),
+                _ => {}
+            }
+        }
+        Self { tracks }
+    }
+
+    /// Returns all lessons and drills, in order.
+    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.tracks.iter().flat_map(|track| &track.entries)
+    }
+
+    /// Returns the entry that follows the one with this name.
+    pub fn after(&self, name: &str) -> Option<&Entry> {
+        self.entries().skip_while(|entry| entry.name != name).nth(1)
+    }
+
+    /// Returns the first entry that is not finished.
+    pub fn first_open(&self, progress: &Progress) -> Option<&Entry> {
+        self.entries().find(|entry| progress.of(&entry.name).is_none())
+    }
+}
+
+impl Progress {
+    /// Reads lines with a name and two numbers. Other lines are ignored.
+    pub fn parse(text: &str) -> Self {
+        let result = |line: &str| {
+            let [name, score, of] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
+            Some((name.to_owned(), Achieved { score: score.parse().ok()?, of: of.parse().ok()? }))
+        };
+        Self(text.lines().filter_map(result).collect())
+    }
+
+    /// Returns the result of a lesson or drill, if it is finished.
+    pub fn of(&self, name: &str) -> Option<Achieved> {
+        self.0.iter().find(|(known, _)| known == name).map(|(_, result)| *result)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_entry_can_be_in_the_next_track() {
+        let course = Course::parse(
+            "track\tOne\ta\nlesson\tx\tX\t1\t2\n<html>\ntrack\tTwo\tb\ndrill\ty\tY\t2\t10\n",
+        );
+        let next = course.after("x").expect("the drill");
+        assert_eq!((next.link().as_str(), next.is_drill, next.minutes), ("#scenario=y", true, 10));
+        assert_eq!((course.after("y"), course.after("other")), (None, None));
+        let progress = Progress::parse("x\t1\t2\ny\tundefined\tundefined");
+        assert_eq!(progress.of("x"), Some(Achieved { score: 1, of: 2 }));
+        assert_eq!(course.first_open(&progress), Some(next));
+    }
+}

@@ -1,0 +1,1 @@
+//! The words of the glossary that explain themselves on the page.

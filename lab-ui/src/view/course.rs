@@ -1,0 +1,114 @@
+//! The start page: the first lesson, the free lab, and all tracks of the course.
+
+use yew::prelude::*;
+
+use super::{marks::Logo, menu::Menu};
+use crate::{
+    feed::has_no_server,
+    model::course::{Achieved, Course, Entry, Progress, Track},
+};
+
+/// Properties of [`StartPage`].
+#[derive(Clone, PartialEq, Properties)]
+pub struct StartPageProps {
+    /// The course.
+    pub course: Course,
+    /// The user's results.
+    pub progress: Progress,
+    /// Why the run that the address names has not started.
+    pub problem: Option<String>,
+}
+
+/// The start page.
+#[component]
+pub fn StartPage(props: &StartPageProps) -> Html {
+    let StartPageProps { course, progress, problem } = props;
+    let (first, open) = (course.entries().next(), course.first_open(progress));
+    let started = open.filter(|open| Some(*open) != first);
+    let drill = course.entries().find(|it| it.is_drill && progress.of(&it.name).is_none());
+    let members = match has_no_server() {
+        true => {
+            "The members run their real code in this browser, with simulated time, network and disks."
+        }
+        false => "The members are real processes on this machine, each with its own disk.",
+    };
+    html! {
+        <div class="start">
+            <header class="top">
+                <Logo />
+                <span class="space"></span>
+                <a class="button book" href="book/">{"Book"}</a>
+                <Menu />
+            </header>
+            <main>
+                if let Some(problem) = problem {
+                    <p class="banner" role="alert"><b>{"The run did not start."}</b>{" "}{problem.clone()}</p>
+                }
+                <h1>{"Break a Raft cluster, and see how it recovers"}</h1>
+                <p class="lead">{"Predict what a failure will do. Then watch it happen, and compare."}{" "}{members}</p>
+                <nav class="ways" aria-label="Ways to begin">
+                    {started.map(|entry| render_way("continue", &entry.link(), "Continue", &entry.title))}
+                    {first.map(|entry| render_way("first", &entry.link(), "See it fail", "Kill a leader while clients write. Two minutes."))}
+                    {drill.or(course.entries().find(|it| it.is_drill)).map(|entry| render_way("drill", &entry.link(), "Practise a recovery", &entry.title))}
+                    {render_way("lab", "#lab", "Free lab", "Break whatever you like.")}
+                </nav>
+                if course.tracks.is_empty() {
+                    <p role="alert">{"The course could not be loaded. Reload the page."}</p>
+                }
+                <div class="tracks">{for course.tracks.iter().map(|track| render_track(track, progress))}</div>
+                <p class="more">
+                    <a href="book/teaching.html">{"For teachers: plans, worksheets and votes in class"}</a>
+                    if has_no_server() {
+                        <a href="lessons.html" id="all-scenarios">{"All scenarios"}</a>
+                    }
+                </p>
+            </main>
+        </div>
+    }
+}
+
+/// Renders one of the large links at the top.
+fn render_way(id: &'static str, link: &str, title: &'static str, text: &str) -> Html {
+    html! {
+        <a class="card" data-way={id} href={link.to_owned()}>
+            <b>{title}</b><span>{text.to_owned()}</span>
+        </a>
+    }
+}
+
+fn render_track(track: &Track, progress: &Progress) -> Html {
+    let Track { title, about, entries } = track;
+    let done = entries.iter().filter(|entry| progress.of(&entry.name).is_some()).count();
+    let minutes: u32 = entries.iter().map(|entry| entry.minutes).sum();
+    html! {
+        <section class="track card">
+            <h2>{title.clone()}</h2>
+            <p class="sub">{about.clone()}</p>
+            <p class="track-progress">
+                <progress value={done.to_string()} max={entries.len().to_string()} aria-hidden="true" />
+                {format!("{done} of {} done, {minutes} minutes in all", entries.len())}
+            </p>
+            <ol>{for entries.iter().map(|entry| render_entry(entry, progress.of(&entry.name)))}</ol>
+        </section>
+    }
+}
+
+fn render_entry(entry: &Entry, result: Option<Achieved>) -> Html {
+    let Entry { name, title, is_drill, level, minutes } = entry;
+    let facts = match result {
+        Some(Achieved { score, .. }) if *is_drill => format!("won, {score} points"),
+        Some(Achieved { score, of }) => format!("done, {score} of {of} right"),
+        None => format!("level {level}, {minutes} min"),
+    };
+    html! {
+        <li class={result.map(|_| "done")}>
+            <a href={entry.link()} data-entry={name.clone()}>
+                <span class="entry-title">{title.clone()}</span>
+                if *is_drill {
+                    <span class="entry-kind">{"Drill"}</span>
+                }
+                <span class="entry-facts">{facts}</span>
+            </a>
+        </li>
+    }
+}

@@ -1,0 +1,232 @@
+//! The end of a lesson, one page at a time: each answer with its reason, the explanation, the
+//! transfer question, and the ways to go on.
+
+use lab_protocol::{Grade, LessonResult, Prediction, QuestionKind, Transfer};
+use yew::prelude::*;
+
+use super::{LessonProps, button, card, choice, focus};
+use crate::{
+    course,
+    model::course::Achieved,
+    view::{Action, class, marks::explained, scenario},
+};
+
+/// A page of the card.
+#[derive(Clone, Copy, PartialEq)]
+enum Page<'a> {
+    /// The answer to the question at this position.
+    Answer(usize),
+    Why,
+    Transfer(&'a Transfer),
+    End,
+}
+
+/// The user's answer to the transfer question.
+#[derive(Clone, Copy, PartialEq)]
+enum TransferAnswer {
+    Open(Option<usize>),
+    Checked(usize),
+}
+
+/// The card after the run.
+#[component]
+pub(super) fn Answers(props: &LessonProps) -> Html {
+    let LessonProps { lesson, name, next, is_drill, on_action, .. } = props;
+    let position = use_state(|| 0_usize);
+    let transfer = use_state(|| TransferAnswer::Open(None));
+    let (index, is_in_drill) = (*position, *is_drill);
+    // At the end of a drill, its own card has the focus first.
+    use_effect_with(index, move |index| {
+        if *index > 0 || !is_in_drill {
+            focus("#lesson-focus");
+        }
+    });
+    let Some(reveal) = &lesson.reveal else { return Html::default() };
+    let count = reveal.answers.len();
+    let mut pages: Vec<_> = (0..count).map(Page::Answer).chain([Page::Why]).collect();
+    pages.extend(lesson.review.transfer.iter().map(Page::Transfer));
+    pages.extend((!is_drill).then_some(Page::End));
+    let result = achieved(props, reveal, *transfer);
+    let go_to = |index: usize| {
+        let (position, on_action) = (position.clone(), on_action.clone());
+        let finished = name.clone().filter(|_| pages.get(index) == Some(&Page::End));
+        Callback::from(move |_: MouseEvent| {
+            finished.iter().for_each(|name| course::save_result(name, result));
+            // The user may have looked at the moment of an answer.
+            on_action.emit(Action::ShowNow);
+            position.set(index);
+        })
+    };
+    let page = pages[index.min(pages.len() - 1)];
+    let (title, body) = match page {
+        Page::Answer(at) => {
+            (format!("Answer {} of {count}", at + 1), render_answer(props, reveal, at))
+        }
+        Page::Why => ("Why".to_owned(), render_why(reveal)),
+        Page::Transfer(question) => {
+            ("One more question".to_owned(), render_transfer(question, &transfer))
+        }
+        Page::End => ("Finished".to_owned(), render_end(props, result)),
+    };
+    let main = match (page, *transfer) {
+        (Page::Transfer(_), TransferAnswer::Open(chosen)) => {
+            let transfer = transfer.clone();
+            let check = |at| Callback::from(move |_| transfer.set(TransferAnswer::Checked(at)));
+            button("check", "Check", true, chosen.map(check))
+        }
+        (Page::End, _) => html! {
+            <>
+                {next.as_ref().map(|next| scenario::render_next(next, if next.is_drill { "Next: a drill" } else { "Next lesson" }))}
+                {name.as_ref().map(|name| scenario::render_again(name, "button", "Again"))}
+            </>
+        },
+        _ if index + 1 < pages.len() => button("next", "Next", true, Some(go_to(index + 1))),
+        _ => Html::default(),
+    };
+    let back = (index > 0).then(|| button("back", "Back", false, Some(go_to(index - 1))));
+    let body = html! { <div id="lesson-focus" tabindex="-1">{body}</div> };
+    card(lesson, title, body, html! { <>{main}{back}</> })
+}
+
+/// Returns this user's prediction and its grade. The journal has only those of the teacher.
+fn own_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> (Prediction, Grade) {
+    let answer = &reveal.answers[index];
+    let Some(class) = props.class.as_ref().filter(|class| class.is_viewer) else {
+        return (answer.guess.prediction, answer.grade);
+    };
+    match (class.votes.get(index).and_then(|votes| votes.own).map(Prediction::Choice), answer.was) {
+        (None, _) => (Prediction::Skipped, Grade::Skipped),
+        (Some(own), None) => (own, Grade::Unknown),
+        (Some(own), Some(was)) => (own, if own == was { Grade::Right } else { Grade::Wrong }),
+    }
+}
+
+/// Counts the right answers. A question that the run does not answer is left out.
+fn achieved(props: &LessonProps, reveal: &LessonResult, transfer: TransferAnswer) -> Achieved {
+    let measured = (0..reveal.answers.len()).filter(|index| reveal.answers[*index].was.is_some());
+    let predictions = measured.map(|index| own_answer(props, reveal, index).1 == Grade::Right);
+    let last = props.lesson.review.transfer.iter().map(
+        |question| matches!(transfer, TransferAnswer::Checked(at) if question.choices[at].right),
+    );
+    predictions.chain(last).fold(Achieved { score: 0, of: 0 }, |sum, is_right| Achieved {
+        score: sum.score + u32::from(is_right),
+        of: sum.of + 1,
+    })
+}
+
+fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Html {
+    let LessonProps { lesson, class, on_action, .. } = props;
+    let (answer, review) = (&reveal.answers[index], lesson.review.questions.get(index));
+    let Some(question) = lesson.brief.questions.get(index) else { return Html::default() };
+    let (own, grade) = own_answer(props, reveal, index);
+    let entry = |label, class, prediction: Prediction| {
+        let reason = match (prediction, review) {
+            (Prediction::Choice(at), Some(review)) => review.reasons.get(at as usize),
+            _ => None,
+        };
+        render_verdict(label, class, &prediction.words(&question.kind), reason.map_or("", |it| it))
+    };
+    let was = answer.was.map(|was| entry("What happened", "holds", was));
+    let (word, entries) = match grade {
+        Grade::Right if answer.was == Some(own) => ("right", entry("You were right", "holds", own)),
+        Grade::Right => ("right", html! { <>{entry("You were right", "holds", own)}{was}</> }),
+        Grade::Wrong | Grade::Close => {
+            ("wrong", html! { <>{entry("You said, but it was not so", "fault", own)}{was}</> })
+        }
+        Grade::Skipped => ("skipped", was.unwrap_or_default()),
+        Grade::Unknown => {
+            ("not measured", entry("This run does not show whether you were right", "unknown", own))
+        }
+    };
+    let show = review.and_then(|review| review.at_micros).map(|at_micros| {
+        on_action.reform(move |_| Action::ShowMoment { at_micros, near_micros: 0 })
+    });
+    let votes = class.as_ref().and_then(|class| class.votes.get(index));
+    html! {
+        <div data-revealed={question.id.clone()} data-grade={word}>
+            <h2 class="question">{explained(&question.ask)}</h2>
+            {entries}
+            <p class="measured"><b>{"Measured in this run"}</b><span>{explained(&answer.because)}</span>
+                {show.map(|show| button("show", "Show the moment", false, Some(show)))}
+            </p>
+            if let (Some(class), Some(votes), QuestionKind::Choice(choices)) = (class, votes, &question.kind) {
+                {class::render_count(class, index, on_action)}
+                {for choices.iter().zip(&votes.by_choice).enumerate().map(|(at, (text, _))| html! {
+                    <p class="sub">{text.clone()}{class::render_bar(votes, at)}</p>
+                })}
+            }
+        </div>
+    }
+}
+
+/// Renders a choice with a label and its reason.
+fn render_verdict(label: &'static str, class: &'static str, choice: &str, reason: &str) -> Html {
+    html! {
+        <div class={classes!("verdict", class)}>
+            <p class="verdict-label">{label}</p>
+            <p><b>{choice.to_owned()}</b></p>
+            <p>{explained(reason)}</p>
+        </div>
+    }
+}
+
+fn render_why(reveal: &LessonResult) -> Html {
+    html! {
+        <>
+            <p class="lesson-text" id="explanation">{explained(&reveal.explain)}</p>
+            <h2 class="heading">{"Many believe"}</h2>
+            <p>{explained(&reveal.misconception)}</p>
+        </>
+    }
+}
+
+fn render_transfer(question: &Transfer, answer: &UseStateHandle<TransferAnswer>) -> Html {
+    let option = |(at, option): (usize, &lab_protocol::TransferChoice)| {
+        let (is_chosen, answer) = (**answer == TransferAnswer::Open(Some(at)), answer.clone());
+        let onchange = Callback::from(move |_| answer.set(TransferAnswer::Open(Some(at))));
+        choice("transfer", &option.say, is_chosen, onchange, Html::default())
+    };
+    let verdicts = |own: usize| {
+        let (own, right) = (&question.choices[own], question.choices.iter().find(|it| it.right));
+        match right.filter(|_| !own.right) {
+            None => render_verdict("Right", "holds", &own.say, &own.why),
+            Some(right) => html! {
+                <>
+                    {render_verdict("Not right", "fault", &own.say, &own.why)}
+                    {render_verdict("The right answer", "holds", &right.say, &right.why)}
+                </>
+            },
+        }
+    };
+    html! {
+        <fieldset data-question="transfer">
+            <legend class="question">{explained(&question.ask)}</legend>
+            if let TransferAnswer::Open(_) = **answer {
+                {for question.choices.iter().enumerate().map(option)}
+            }
+            <div role="status">
+                if let TransferAnswer::Checked(own) = **answer {
+                    {verdicts(own)}
+                }
+            </div>
+        </fieldset>
+    }
+}
+
+fn render_end(props: &LessonProps, result: Achieved) -> Html {
+    let Achieved { score, of } = result;
+    let experiment = props.lesson.review.experiment.as_ref().filter(|_| props.name.is_some());
+    html! {
+        <div id="lesson-end">
+            <h2 class="question">{format!("Finished: {score} of {of} right")}</h2>
+            if let Some(experiment) = experiment {
+                <h3 class="heading">{"Try it yourself, with the buttons below"}</h3>
+                <p>{explained(experiment)}</p>
+            }
+            if let Some(next) = &props.next {
+                <h3 class="heading">{"Next in the course"}</h3>
+                <p>{next.title.clone()}</p>
+            }
+        </div>
+    }
+}

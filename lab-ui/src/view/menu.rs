@@ -1,0 +1,79 @@
+//! The menu in the top bar: text size, theme and language, and the buttons of the page around it.
+
+use wasm_bindgen::JsCast as _;
+use yew::prelude::*;
+
+use crate::{language, scene::Theme, settings};
+
+/// The values of the setting `text`, each with its name.
+const TEXT_SIZES: [(&str, &str); 3] =
+    [("", "Normal"), ("large", "Large"), ("projector", "Projector")];
+
+/// The values of the setting `theme`, each with its name.
+const THEMES: [(&str, &str); 2] = [("light", "Light"), ("dark", "Dark")];
+
+/// Properties of [`Menu`].
+#[derive(Clone, PartialEq, Properties)]
+pub struct MenuProps {
+    /// Is called after a setting has changed.
+    #[prop_or_default]
+    pub on_change: Callback<()>,
+    /// More buttons. Each closes the menu.
+    #[prop_or_default]
+    pub children: Html,
+}
+
+/// The menu.
+#[component]
+pub fn Menu(props: &MenuProps) -> Html {
+    let update = use_force_update();
+    let choices = |setting: &'static str, label, values: &[(&'static str, &'static str)], now| {
+        let buttons = values.iter().map(|&(value, name)| {
+            let (update, on_change) = (update.clone(), props.on_change.clone());
+            let onclick = move |_: MouseEvent| {
+                match setting {
+                    "language" => language::choose(value),
+                    _ => settings::set(setting, value),
+                }
+                update.force_update();
+                on_change.emit(());
+            };
+            // The name of a language is in that language.
+            let lang = (setting == "language").then_some(value);
+            html! {
+                <button type="button" class="segment" {onclick} {lang} translate={lang.map(|_| "no")}
+                    data-setting={format!("{setting}={value}")} aria-pressed={(value == now).to_string()}>{name}</button>
+            }
+        });
+        let label: &'static str = label;
+        html! {
+            <>
+                <p class="heading" aria-hidden="true">{label}</p>
+                <span class="segments" role="group" aria-label={label}>{for buttons}</span>
+            </>
+        }
+    };
+    let theme = if settings::theme() == Theme::Dark { "dark" } else { "light" };
+    let text = settings::get("text");
+    html! {
+        <details class="menu">
+            <summary class="button" id="open-menu">{"Menu"}</summary>
+            <div class="menu-items">
+                <div class="acts" onclick={|_: MouseEvent| _ = close()}>{props.children.clone()}</div>
+                {choices("text", "Text size", &TEXT_SIZES, text.as_str())}
+                {choices("theme", "Theme", &THEMES, theme)}
+                {choices("language", "Language", &language::LANGUAGES, language::current())}
+            </div>
+        </details>
+    }
+}
+
+/// Closes the menu, and gives the focus to its button. Returns whether it was open.
+pub fn close() -> bool {
+    let find = || web_sys::window()?.document()?.query_selector(".menu[open]").ok()?;
+    let Some(menu) = find() else { return false };
+    menu.remove_attribute("open").ok(); // The name is valid.
+    let button = menu.first_element_child().and_then(|it| it.dyn_into().ok());
+    button.iter().for_each(|button: &web_sys::HtmlElement| drop(button.focus()));
+    true
+}
