@@ -20,6 +20,7 @@ fn main() -> io::Result<()> {
     // A debug build embeds nothing: it reads the folder when it runs.
     if env::var_os("PROFILE").is_none_or(|profile| profile != "debug") {
         println!("cargo::rerun-if-changed=page");
+        println!("cargo::rerun-if-changed=../scenarios");
     }
     println!("cargo::rerun-if-changed=build.rs");
     Ok(())

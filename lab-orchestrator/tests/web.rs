@@ -51,9 +51,9 @@ impl Web {
         let address = listening.address();
         let token = Token::new();
         let ended = CancellationToken::new();
-        let served = ServedRun { journal: journal.clone(), lab: None, recording: None };
+        let served = ServedRun::of(journal.clone());
         let mut serving = JoinSet::new();
-        serving.spawn(listening.serve(served, token.clone(), ended.clone()));
+        serving.spawn(listening.serve(served.into(), token.clone(), ended.clone()));
         Self { address, token, journal, writer, ended, serving }
     }
 
@@ -318,7 +318,17 @@ async fn connect(web: &Web) -> Socket {
     socket(web, &[("authorization", bearer)]).await.expect("it opens")
 }
 
+/// Returns the next frame that is not an empty batch.
 async fn receive(socket: &mut Socket) -> ServerFrame {
+    loop {
+        match receive_any(socket).await {
+            ServerFrame::Events { events, .. } if events.is_empty() => {}
+            frame => return frame,
+        }
+    }
+}
+
+async fn receive_any(socket: &mut Socket) -> ServerFrame {
     loop {
         let message = timeout(Duration::from_secs(10), socket.next()).await;
         match message.expect("a message in time").expect("it is open").expect("a message") {
@@ -374,6 +384,16 @@ async fn a_browser_gets_the_state_and_then_all_events() {
 }
 
 #[tokio::test]
+async fn a_lab_without_events_sends_empty_batches() {
+    let web = Web::open().await;
+    let mut socket = connect(&web).await;
+    receive_first_state(&mut socket).await;
+    let frame = receive_any(&mut socket).await;
+    assert!(matches!(frame, ServerFrame::Events { events, .. } if events.is_empty()));
+    web.close().await;
+}
+
+#[tokio::test]
 async fn a_browser_that_does_not_acknowledge_gets_two_batches_and_later_the_state() {
     let mut web = Web::open().await;
     let mut socket = connect(&web).await;
@@ -387,7 +407,7 @@ async fn a_browser_that_does_not_acknowledge_gets_two_batches_and_later_the_stat
         last = events.last().expect("not empty").seq;
     }
     append_notes(&mut web.writer, 25_000);
-    let silent = timeout(Duration::from_millis(300), socket.next()).await;
+    let silent = timeout(Duration::from_millis(300), receive(&mut socket)).await;
     assert!(silent.is_err(), "no third batch is sent before an acknowledgement");
     send(&mut socket, &ClientFrame::Seen { seq: last }).await;
     let ServerFrame::State { state } = receive(&mut socket).await else {

@@ -59,10 +59,8 @@ pub async fn attach(endpoints: &[String], runs: Option<PathBuf>, page: PageOptio
         up::say(&format!("  {member}   {}", now.plan.client_url));
     }
     up::say(&format!("\n  the page     {}\n  end          Ctrl-C\n", up::url(address, &token)));
-    let served =
-        ServedRun { journal: handle.journal().clone(), lab: Some(handle.clone()), recording: None };
     let mut serving = JoinSet::new();
-    serving.spawn(listening.serve(served, token, interrupted.clone()));
+    serving.spawn(listening.serve(ServedRun::of_lab(&handle).into(), token, interrupted.clone()));
     interrupted.cancelled().await;
     // Close the browsers' connections before the journal ends.
     while let Some(served) = serving.join_next().await {

@@ -12,6 +12,7 @@ use lab_state::{LabState, LinkState};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::stall::STALL_REFUSAL;
 use super::state::AppState;
 use crate::handle::SubmitError;
 
@@ -46,11 +47,6 @@ pub(super) async fn sign_in(State(app): SharedState, body: Bytes) -> Response {
     (StatusCode::NO_CONTENT, cookie).into_response()
 }
 
-/// `GET /api/run`: whether the page can start the lessons of the course.
-pub(super) async fn run() -> Response {
-    Json(json!({ "course": false, "scenario": null })).into_response()
-}
-
 /// The main fields of [`LabState`] as JSON, with the links as a list.
 #[derive(Serialize)]
 struct StateView<'a> {
@@ -70,7 +66,8 @@ struct StateView<'a> {
 
 /// `GET /api/state`.
 pub(super) async fn state(State(app): SharedState) -> Response {
-    let state = app.served.journal.state();
+    let journal = app.served().journal;
+    let state = journal.state();
     let LabState {
         seq,
         at_micros,
@@ -87,7 +84,7 @@ pub(super) async fn state(State(app): SharedState) -> Response {
     let view = StateView {
         seq: *seq,
         at_micros: *at_micros,
-        now_micros: app.served.journal.clock().now_micros(),
+        now_micros: journal.clock().now_micros(),
         run,
         seed: *seed,
         engine,
@@ -115,7 +112,7 @@ pub(super) async fn events(
     State(app): SharedState,
     Query(EventQuery { after }): Query<EventQuery>,
 ) -> Response {
-    match app.served.journal.events_after(after, MAX_EVENTS) {
+    match app.served().journal.events_after(after, MAX_EVENTS) {
         Ok(events) => {
             let mut lines = String::new();
             for event in events {
@@ -131,22 +128,26 @@ pub(super) async fn events(
 
 /// `GET /api/recording`: the journal file of the recording that is shown.
 pub(super) async fn recording(State(app): SharedState) -> Response {
-    match &app.served.recording {
-        Some(file) => file.clone().into_response(),
+    match app.served().recording {
+        Some(file) => file.into_response(),
         None => error_response(StatusCode::NOT_FOUND, "only `raft-lab replay` has a recording"),
     }
 }
 
 /// `POST /api/command`: a [`Command`] as JSON; answers when it has been carried out.
 pub(super) async fn command(State(app): SharedState, body: Bytes) -> Response {
-    let running = app.served.journal.with_state(|state| state.workload.clone());
+    if app.stalls.has_just_stalled() {
+        return error_response(StatusCode::SERVICE_UNAVAILABLE, STALL_REFUSAL);
+    }
+    let served = app.served();
+    let running = served.journal.with_state(|state| state.workload.clone());
     let command = match parse(&body, &running.unwrap_or_else(WorkloadSpec::idle)) {
         Ok(command) => command,
         Err(error) => {
             return error_response(StatusCode::BAD_REQUEST, &format!("not a command: {error}"));
         }
     };
-    let Some(lab) = &app.served.lab else {
+    let Some(lab) = &served.lab else {
         return error_response(StatusCode::CONFLICT, "this is a recording; it takes no commands");
     };
     match lab.submit(CommandSource::Call, command).await {
@@ -174,7 +175,7 @@ pub(super) async fn output(State(app): SharedState, Path(member): Path<String>) 
         Ok(member) => member,
         Err(why) => return error_response(StatusCode::NOT_FOUND, &why),
     };
-    let output = app.served.lab.as_ref().and_then(|lab| lab.output(member));
+    let output = app.served().lab.and_then(|lab| lab.output(member));
     match output {
         Some(text) => ([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response(),
         None => {
@@ -187,11 +188,12 @@ pub(super) async fn output(State(app): SharedState, Path(member): Path<String>) 
 pub(super) async fn unknown() -> Response {
     error_response(
         StatusCode::NOT_FOUND,
-        "there are /api/session, state, events, recording, command, members/{member}/output and \
-         socket",
+        "there are /api/session, run, progress, state, events, recording, command, \
+         members/{member}/output, class/answers.csv and socket",
     )
 }
 
-fn error_response(status: StatusCode, why: &str) -> Response {
+/// Returns an answer with the reason as JSON.
+pub(super) fn error_response(status: StatusCode, why: &str) -> Response {
     (status, Json(json!({ "error": why }))).into_response()
 }

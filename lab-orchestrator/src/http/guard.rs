@@ -7,18 +7,24 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header}
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use super::hosts::Origin;
-use super::session::Credential;
-use super::state::AppState;
+use super::hosts::{AllowedHosts, Origin};
+use super::session::{Credential, Session};
+
+/// The names and secrets that one listener accepts.
+#[derive(Debug)]
+pub(super) struct Access {
+    pub(super) hosts: AllowedHosts,
+    pub(super) session: Arc<Session>,
+}
 
 /// Answer to a request that is refused.
 type Refusal = (StatusCode, &'static str);
 
 /// Returns why a request to `/api` is refused; `None` if it is allowed.
-fn api_refusal(app: &AppState, request: &Request) -> Option<Refusal> {
+fn api_refusal(access: &Access, request: &Request) -> Option<Refusal> {
     let headers = request.headers();
-    let credential = app.session.credential(headers);
-    let origin = app.hosts.origin(headers);
+    let credential = access.session.credential(headers);
+    let origin = access.hosts.origin(headers);
     let unsafe_method = match *request.method() {
         Method::GET | Method::HEAD => false,
         Method::POST => true,
@@ -64,14 +70,14 @@ fn is_json(headers: &HeaderMap) -> bool {
 
 /// Refuses a request or passes it on; adds the security headers to every answer.
 pub(super) async fn guard(
-    State(app): State<Arc<AppState>>,
+    State(access): State<Arc<Access>>,
     request: Request,
     next: Next,
 ) -> Response {
-    let refusal = if !app.hosts.names_us(request.headers(), request.uri()) {
+    let refusal = if !access.hosts.names_us(request.headers(), request.uri()) {
         Some((StatusCode::MISDIRECTED_REQUEST, "this lab does not accept that host name"))
     } else if request.uri().path().starts_with("/api/") || request.uri().path() == "/api" {
-        api_refusal(&app, &request)
+        api_refusal(&access, &request)
     } else if matches!(*request.method(), Method::GET | Method::HEAD) {
         None
     } else {

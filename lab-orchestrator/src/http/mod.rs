@@ -17,14 +17,19 @@
 
 mod api;
 mod assets;
+mod course;
 mod guard;
 mod hosts;
+mod progress;
 mod serve;
 mod session;
 mod socket;
+mod stall;
 mod state;
+mod websocket;
 
 pub use hosts::AllowedHosts;
+pub use progress::ProgressFile;
 pub use serve::{ListenError, Listening, listen};
 pub use session::Token;
-pub use state::ServedRun;
+pub use state::{OpenPages, RUN_REQUESTS_CAPACITY, RunRefusal, RunRequest, ServedRun, Site};

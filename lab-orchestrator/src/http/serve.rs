@@ -21,11 +21,12 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tower::{Layer, ServiceExt};
 
-use super::guard::guard;
+use super::guard::{Access, guard};
 use super::hosts::{AllowedHosts, loopback_only};
 use super::session::{Session, Token};
-use super::state::{AppState, MAX_SOCKETS, ServedRun};
-use super::{api, assets, socket};
+use super::stall::StallWatch;
+use super::state::{AppState, Site};
+use super::{api, assets, course, socket};
 
 /// Maximum size of a request's body, in bytes.
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -85,18 +86,22 @@ impl Listening {
     }
 
     /// Serves until `ended` is cancelled, then closes all connections.
-    pub async fn serve(self, served: ServedRun, token: Token, ended: CancellationToken) {
+    pub async fn serve(self, site: Site, token: Token, ended: CancellationToken) {
         let port = self.address.port();
-        let app = Arc::new(AppState {
-            hosts: AllowedHosts::loopback(port),
-            session: Session::new(token, port),
-            served,
-            sockets: Arc::new(Semaphore::new(MAX_SOCKETS)),
-            ended: ended.clone(),
-        });
+        let session = Arc::new(Session::new(token, port));
+        let access = Access { hosts: AllowedHosts::loopback(port), session: session.clone() };
+        let app =
+            Arc::new(AppState { session, site, stalls: StallWatch::new(), ended: ended.clone() });
+        tokio::select! {
+            () = self.serve_routes(routes(app.clone()), access, &ended) => {}
+            never = app.stalls.run() => match never {},
+        }
+    }
+
+    async fn serve_routes(self, routes: Router, access: Access, ended: &CancellationToken) {
         // The guard is around the router, not inside it, so a request is checked before it is
         // routed.
-        let router = middleware::from_fn_with_state(app.clone(), guard).layer(routes(app));
+        let router = middleware::from_fn_with_state(Arc::new(access), guard).layer(routes);
         // Without TLS browsers speak HTTP/1 only.
         let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
         builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_DEADLINE);
@@ -151,7 +156,8 @@ fn routes(app: Arc<AppState>) -> Router {
     Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/api/session", get(api::session).post(api::sign_in))
-        .route("/api/run", get(api::run))
+        .route("/api/run", get(course::run).post(course::change_run))
+        .route("/api/progress", get(course::progress).post(course::save_progress))
         .route("/api/state", get(api::state))
         .route("/api/events", get(api::events))
         .route("/api/recording", get(api::recording))

@@ -1,18 +1,24 @@
 //! The state that the web server's routes share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::Bytes;
-use tokio::sync::Semaphore;
+use lab_state::ScenarioSummary;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::hosts::AllowedHosts;
+use super::progress::ProgressFile;
 use super::session::Session;
+use super::stall::StallWatch;
 use crate::handle::LabHandle;
 use crate::journal::Journal;
 
 /// Maximum number of connected browsers; more are refused.
 pub(super) const MAX_SOCKETS: usize = 64;
+
+/// Capacity of the queue of requests for another run. When it is full, the requests wait.
+pub const RUN_REQUESTS_CAPACITY: usize = 4;
 
 /// The lab or recording that is served.
 #[derive(Clone, Debug)]
@@ -23,16 +29,107 @@ pub struct ServedRun {
     pub lab: Option<LabHandle>,
     /// The journal file of a recording, which the page plays itself; `None` for a lab.
     pub recording: Option<Bytes>,
+    /// The lesson or drill that the lab performs. It changes when it gets its result.
+    pub scenario: Option<watch::Receiver<ScenarioSummary>>,
 }
 
-/// The state that all routes share.
+impl ServedRun {
+    /// A run that has only a journal.
+    pub fn of(journal: Journal) -> Self {
+        Self { journal, lab: None, recording: None, scenario: None }
+    }
+
+    /// A lab without a scenario.
+    pub fn of_lab(lab: &LabHandle) -> Self {
+        Self { lab: Some(lab.clone()), ..Self::of(lab.journal().clone()) }
+    }
+}
+
+/// Everything that the owner's listener serves.
+#[derive(Debug)]
+pub struct Site {
+    /// The run that is shown. When it changes, all websockets are closed, and the pages reconnect.
+    pub shown: watch::Receiver<ServedRun>,
+    /// Queue of requests for another run; `None` if the run cannot be changed.
+    pub run_requests: Option<mpsc::Sender<RunRequest>>,
+    /// The user's results in the course; `None` if they are not kept.
+    pub progress: Option<ProgressFile>,
+    /// The owner's connected pages.
+    pub pages: OpenPages,
+}
+
+impl Site {
+    /// A site without a course.
+    pub fn showing(shown: watch::Receiver<ServedRun>) -> Self {
+        Self { shown, run_requests: None, progress: None, pages: OpenPages::default() }
+    }
+}
+
+impl From<ServedRun> for Site {
+    fn from(served: ServedRun) -> Self {
+        Self::showing(watch::channel(served).1)
+    }
+}
+
+/// A request to show another run.
+#[derive(Debug)]
+pub struct RunRequest {
+    /// Name of the lesson or drill of which a new run starts; `None` for the free lab.
+    pub scenario: Option<String>,
+    /// Receives the result when the run is shown.
+    pub reply: oneshot::Sender<Result<(), RunRefusal>>,
+}
+
+/// Why the requested run is not shown.
+#[derive(Debug, thiserror::Error)]
+pub enum RunRefusal {
+    /// No scenario has the name.
+    #[error("the course has no lesson or drill with this name")]
+    Unknown,
+    /// The scenario cannot be read, or its lab cannot be started.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Counts the websockets of the owner's pages. Clones share the count.
+#[derive(Clone, Debug)]
+pub struct OpenPages {
+    permits: Arc<Semaphore>,
+    has_any_connected: Arc<AtomicBool>,
+}
+
+impl Default for OpenPages {
+    fn default() -> Self {
+        Self { permits: Arc::new(Semaphore::new(MAX_SOCKETS)), has_any_connected: Arc::default() }
+    }
+}
+
+impl OpenPages {
+    /// Whether a page is connected, or has been.
+    pub fn has_any_connected(&self) -> bool {
+        self.has_any_connected.load(Ordering::Relaxed)
+    }
+
+    /// Counts one more page until the permit is dropped; `None` if there are too many.
+    pub(super) fn admit(&self) -> Option<OwnedSemaphorePermit> {
+        self.has_any_connected.store(true, Ordering::Relaxed);
+        self.permits.clone().try_acquire_owned().ok()
+    }
+}
+
+/// The state that all routes of the owner's listener share.
 #[derive(Debug)]
 pub(super) struct AppState {
-    pub(super) hosts: AllowedHosts,
-    pub(super) session: Session,
-    pub(super) served: ServedRun,
-    /// One permit for each browser, [`MAX_SOCKETS`] in all.
-    pub(super) sockets: Arc<Semaphore>,
+    pub(super) session: Arc<Session>,
+    pub(super) site: Site,
+    pub(super) stalls: StallWatch,
     /// Cancelled when the server ends.
     pub(super) ended: CancellationToken,
+}
+
+impl AppState {
+    /// The run that is shown now.
+    pub(super) fn served(&self) -> ServedRun {
+        self.site.shown.borrow().clone()
+    }
 }

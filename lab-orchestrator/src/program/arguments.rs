@@ -92,8 +92,8 @@ pub(super) struct Up {
     pub(super) members: Option<u8>,
     #[command(flatten)]
     pub(super) page: Page,
-    /// Directory of the cluster; an existing cluster is resumed. By default everything is
-    /// temporary.
+    /// Directory of the free lab's cluster; an existing cluster is resumed. By default everything
+    /// is temporary. Lessons and drills always have a temporary cluster, because they damage it.
     #[arg(long)]
     pub(super) dir: Option<PathBuf>,
     /// Delete the cluster in --dir and start a new one.
@@ -111,21 +111,22 @@ pub(super) struct Up {
     #[arg(long)]
     pub(super) no_workload: bool,
     /// Play this drill, such as scenarios/drills/DR-02-two-disks.toml: something happens to the
-    /// cluster, and you recover it, on the page or with commands of your own.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["members", "dir", "workload"])]
+    /// cluster, and you recover it, on the page or with commands of your own. If it has questions,
+    /// Enter skips them; without a terminal, they are skipped unless a page connects within 10 s.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["members", "workload"])]
     pub(super) drill: Option<PathBuf>,
-    /// Take this lesson, such as scenarios/leader-failure.toml: predict on the page what will
+    /// Take this lesson, such as scenarios/lessons/leader-dies.toml: predict on the page what will
     /// happen, watch it happen, and see which predictions were right.
     #[arg(
         long,
         value_name = "FILE",
-        conflicts_with_all = ["members", "dir", "workload", "drill", "backups"]
+        conflicts_with_all = ["members", "workload", "drill", "backups"]
     )]
     pub(super) lesson: Option<PathBuf>,
     /// Take a backup at this interval, such as 30s, and test each by restoring it.
     #[arg(long, value_name = "EVERY", value_parser = interval)]
     pub(super) backups: Option<Duration>,
-    /// Record the run in a new folder below this one; with --dir, the default is `runs` in it.
+    /// Record each run in a new folder below this one; with --dir, the default is `runs` in it.
     #[arg(long, value_name = "DIR")]
     pub(super) runs: Option<PathBuf>,
 }
@@ -257,6 +258,7 @@ mod tests {
             "up --engine etcd --etcd /opt/etcd",
             "up --drill scenarios/drills/DR-02-two-disks.toml --backups 1s",
             "up --lesson scenarios/leader-failure.toml",
+            "up --lesson scenarios/leader-failure.toml --dir lab",
             "attach --endpoints http://a:1,http://b:1 --runs runs --port 0 --no-open",
             "drill a.toml b.toml --seed 1 --runs out --json --junit report.xml",
             "drill a.toml --play nothing --variant other --engine etcd --etcd etcd",

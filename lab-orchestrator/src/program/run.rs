@@ -7,10 +7,9 @@ use anyhow::{Context, Result};
 use tracing_subscriber::EnvFilter;
 
 use super::arguments::{self, Attach, Check, Command, Env, Replay, Up};
-use crate::cli::{Outcome, draw_seed};
-use crate::lab::LabPlan;
-use crate::up::{self, LoadedScenario, StartActivities};
-use crate::{attach, bench, doctor, env, list, scenario, trials, workload};
+use crate::cli::Outcome;
+use crate::up::{self, ScenarioFile, UpOptions};
+use crate::{attach, bench, doctor, env, list, scenario, trials};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
@@ -84,29 +83,10 @@ async fn perform(command: Command) -> Result<ExitCode> {
 async fn up(args: Up) -> Result<()> {
     let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
     let Up { backups, drill, lesson, runs, .. } = args;
-    if let Some(file) = drill.as_ref().or(lesson.as_ref()) {
-        let read = scenario::read_scenario(file);
-        let (name, scenario) = read.with_context(|| format!("read {}", file.display()))?;
-        let seed = seed.or(scenario.seed).unwrap_or_else(draw_seed);
-        let plan = scenario::plan(&node, &scenario, seed)?;
-        let loaded = Some(Box::new(LoadedScenario { name, scenario, seed }));
-        let (drill, lesson) = if drill.is_some() { (loaded, None) } else { (None, loaded) };
-        let activities = StartActivities { backups, drill, lesson, runs, workload: false };
-        return up::up(plan, page.into(), activities).await;
-    }
-    let seed = seed.unwrap_or_else(draw_seed);
-    let plan = LabPlan {
-        members,
-        dir,
-        fresh,
-        engine: node.engine,
-        node_args: node.node_args.clone(),
-        clients: Some(workload::make_clients()),
-        ..LabPlan::of(node.member()?, seed)
-    };
-    let activities =
-        StartActivities { workload: !no_workload, backups, runs, ..StartActivities::default() };
-    up::up(plan, page.into(), activities).await
+    let file = drill.map(ScenarioFile::Drill).or(lesson.map(ScenarioFile::Lesson));
+    let workload = !no_workload;
+    let options = UpOptions { node, seed, members, dir, fresh, workload, backups, file, runs };
+    Box::pin(up::up(options, page.into())).await
 }
 
 fn cores() -> usize {

@@ -82,6 +82,11 @@ pub fn read_scenario(path: &Path) -> Result<(String, Scenario), FileError> {
     Ok((name, scenario))
 }
 
+/// Checks the contents of a scenario file. The path is only for the places of mistakes.
+pub(super) fn parse_scenario(path: &Path, bytes: &[u8]) -> Result<Scenario, FileError> {
+    parse(path, bytes).map(|(scenario, _)| scenario)
+}
+
 /// Returns the warnings about a scenario file, with their places.
 pub(super) fn scenario_warnings(path: &Path) -> Result<Vec<(Place, String)>, FileError> {
     parse(path, &read(path)?).map(|(_, warnings)| warnings)

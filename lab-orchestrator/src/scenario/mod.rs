@@ -9,6 +9,7 @@
 //!
 //! The runner is in the package `lab-runner`, because the simulated lab uses it too.
 
+mod embedded;
 mod file;
 mod history_file;
 mod junit;
@@ -21,12 +22,13 @@ mod run;
 mod simulated;
 mod ways;
 
+pub use embedded::read_embedded;
 pub use file::{FileError, read_scenario};
 pub use history_file::judge_history;
 pub use lab_runner::{Play, Progress, Runner};
 pub use language::{LanguageArgs, language, schema};
 pub use matrix::{MatrixArgs, matrix};
-pub use performance::plan;
+pub use performance::{held_back, plan};
 pub use recheck::{CheckFileArgs, check_files, judge_recording};
 pub use report::Report;
 pub use run::{RunArgs, run};

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use lab_protocol::recording::About;
-use lab_protocol::{CheckResult, Judgement, Numbered, Score, Verdict};
+use lab_protocol::{CheckResult, Judgement, MemberNo, Numbered, Score, Verdict};
 use lab_scenario::{Scenario, Span, Target, Variant};
 
 use super::junit::{JUnitFile, JUnitRun};
@@ -314,15 +314,6 @@ pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan
         node_args.push("--strict-reconfig-check=false".into());
     }
     node_args.extend(cluster.flags.iter().map(OsString::from));
-    let hold_back: BTreeSet<_> = cluster
-        .hold_back
-        .iter()
-        .filter_map(|target| match target {
-            Target::Member(member) => Some(*member),
-            // Impossible: a file with another target here was refused when it was read.
-            _ => None,
-        })
-        .collect();
     let is_raft_node = node.engine == EngineName::RaftNode;
     let program = match is_raft_node && (cluster.training || cluster.bug.is_some()) {
         true => node.training()?,
@@ -332,11 +323,21 @@ pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan
         members: Some(cluster.members),
         engine: node.engine,
         node_args,
-        hold_back,
+        hold_back: held_back(scenario),
         clients: Some(workload::make_clients()),
         power: cluster.training && is_raft_node,
         ..LabPlan::of(program, seed)
     })
+}
+
+/// Returns the members whose process does not start with the lab.
+pub fn held_back(scenario: &Scenario) -> BTreeSet<MemberNo> {
+    let member = |target: &Target| match target {
+        Target::Member(member) => Some(*member),
+        // Impossible: a file with another target here was refused when it was read.
+        _ => None,
+    };
+    scenario.cluster.hold_back.iter().filter_map(member).collect()
 }
 
 #[cfg(test)]

@@ -15,6 +15,9 @@ use super::{DirectoryError, LabDirectory, MARKER};
 /// Name of the file in the lab's directory; it exists while the lab runs.
 const FILE: &str = "running.json";
 
+/// Name of the file that marks a free lab while its page shows a lesson or drill.
+const HIDDEN: &str = "hidden";
+
 /// The version of [`RunningLab`].
 const SCHEMA: u32 = 1;
 
@@ -67,6 +70,16 @@ impl RunningLab {
         directory.write_secret(FILE, &text).map(|_| ())
     }
 
+    /// Hides a temporary lab from [`find`] without a directory, or shows it again.
+    pub fn set_hidden(directory: &LabDirectory, is_hidden: bool) {
+        let path = directory.root().join(HIDDEN);
+        // If this fails, `find` asks for the directory.
+        match is_hidden && directory.is_temporary() {
+            true => fs::write(path, "").ok(),
+            false => fs::remove_file(path).ok(),
+        };
+    }
+
     /// Deletes the file at the end of the lab.
     pub fn delete(directory: &LabDirectory) {
         // If this fails, readers of the old file still see that no lab runs, because the lock is
@@ -106,7 +119,7 @@ pub fn find(dir: Option<&Path>) -> Result<RunningLab, FindError> {
                 .filter(|entry| entry.file_name().to_string_lossy().starts_with(TEMPORARY))
                 .map(|entry| entry.path())
                 .filter(|path| fs::symlink_metadata(path).is_ok_and(|found| found.is_dir()))
-                .filter(|path| has_running_lab(path))
+                .filter(|path| has_running_lab(path) && !is_file(&path.join(HIDDEN)))
                 .collect();
             running.sort();
             match running.as_slice() {

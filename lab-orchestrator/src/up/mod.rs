@@ -1,0 +1,25 @@
+//! `raft-lab up` and `raft-lab replay`: serve the page of a lab or of a recording, until a signal.
+//!
+//! ```text
+//!  page ─ POST /api/run ─► labs ─┬─► the free lab, with its workload
+//!    ▲                       │   └─► the lab of one lesson or drill, with its runner
+//!    └──── the shown lab ◄───┘
+//! ```
+//!
+//! Invariants: the server, its port and its token outlive every lab. Each run of a lesson or drill
+//! has a new temporary lab, so it never damages the free lab's data. All labs end with the command.
+
+mod command;
+mod console;
+mod free;
+mod hosted;
+mod labs;
+mod options;
+mod page;
+mod play;
+
+pub use command::{replay, up};
+pub(crate) use console::say;
+pub use options::{ScenarioFile, UpOptions};
+pub use page::{DEFAULT_PORT, PageOptions};
+pub(crate) use page::{bind, interrupted, url};

@@ -1,0 +1,208 @@
+//! A `raft-lab up` process, and a program's requests and websockets to it.
+
+use std::io::{BufRead, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use lab_state::{ClientFrame, LabState, ServerFrame};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
+use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
+
+/// Time limit of each wait. It is long because the machine can be busy.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A lab that has printed its addresses.
+pub(crate) struct Up {
+    process: Child,
+    output: BufReader<std::process::ChildStdout>,
+    /// Its output up to `end          Ctrl-C`.
+    pub(crate) greeting: String,
+    /// `127.0.0.1:PORT` of the page.
+    pub(crate) address: String,
+    pub(crate) token: String,
+}
+
+impl Up {
+    pub(crate) fn start(arguments: &[&str]) -> Self {
+        Self::start_with(&[], arguments)
+    }
+
+    /// Starts the lab with more variables. `RAFTLAB_PROGRAM` names another build of `raft-lab`.
+    pub(crate) fn start_with(variables: &[(&str, &Path)], arguments: &[&str]) -> Self {
+        let program = std::env::var_os("RAFTLAB_PROGRAM");
+        let program =
+            PathBuf::from(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_raft-lab").into()));
+        let node = program.with_file_name("raft-node");
+        assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+        let mut process = Command::new(program)
+            .args(["up", "--no-open", "--port=0", "--node"])
+            .arg(node)
+            .args(arguments)
+            .envs(variables.iter().copied())
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("it starts");
+        let mut output = BufReader::new(process.stdout.take().expect("piped"));
+        let mut greeting = String::new();
+        while !greeting.contains("Ctrl-C") {
+            let read = output.read_line(&mut greeting).expect("text");
+            assert!(read > 0, "it ended after: {greeting}");
+        }
+        let page = greeting.split("http://").nth(1).expect("an address");
+        let page = page.split_whitespace().next().expect("an address");
+        let (address, token) = page.split_once("/#token=").expect("a token");
+        let (address, token) = (address.to_owned(), token.to_owned());
+        Self { process, output, greeting, address, token }
+    }
+
+    pub(crate) fn get(&self, path: &str) -> String {
+        self.request("GET", path, "")
+    }
+
+    /// Sends a request and returns the whole response.
+    pub(crate) fn request(&self, method: &str, path: &str, body: &str) -> String {
+        let Self { address, token, .. } = self;
+        let mut stream = TcpStream::connect(address).expect("it listens");
+        let length = body.len();
+        let text = format!(
+            "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\
+             Authorization: Bearer {token}\r\nContent-Type: application/json\r\n\
+             Content-Length: {length}\r\n\r\n{body}"
+        );
+        stream.write_all(text.as_bytes()).expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("text");
+        answer
+    }
+
+    /// Opens the owner's websocket.
+    pub(crate) fn page(&self) -> Page {
+        let bearer = format!("Bearer {}", self.token);
+        Page::connect(&self.address, &[("authorization", &bearer)]).expect("it opens")
+    }
+
+    pub(crate) fn pid(&self) -> Pid {
+        Pid::from_child(&self.process)
+    }
+
+    /// Ends the lab as Ctrl-C does. Returns its output after `greeting`.
+    pub(crate) fn end(mut self) -> String {
+        kill_process(self.pid(), Signal::INT).expect("it runs");
+        let mut rest = String::new();
+        self.output.read_to_string(&mut rest).expect("text");
+        assert!(self.process.wait().expect("waited").success(), "{rest}");
+        rest
+    }
+}
+
+impl Drop for Up {
+    fn drop(&mut self) {
+        // Fails if the lab has already ended.
+        self.process.kill().ok();
+        self.process.wait().ok();
+    }
+}
+
+pub(crate) fn wait_until(what: &str, holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds() {
+        assert!(Instant::now() < deadline, "not seen: {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Returns the body of a response as JSON.
+pub(crate) fn json(response: &str) -> Value {
+    let (_, body) = response.split_once("\r\n\r\n").expect("a body");
+    serde_json::from_str(body).unwrap_or_else(|_| panic!("not JSON: {response}"))
+}
+
+/// Returns the status of a response.
+pub(crate) fn status(response: &str) -> u16 {
+    response.split(' ').nth(1).and_then(|word| word.parse().ok()).expect(response)
+}
+
+/// A websocket that keeps the lab's state, as a page does.
+pub(crate) struct Page {
+    socket: WebSocket<TcpStream>,
+    pub(crate) state: LabState,
+}
+
+impl Page {
+    /// Connects with these headers. Returns the status if the server refuses.
+    pub(crate) fn connect(address: &str, headers: &[(&'static str, &str)]) -> Result<Self, u16> {
+        let mut request =
+            format!("ws://{address}/api/socket").into_client_request().expect("a URL");
+        for (name, value) in headers {
+            request.headers_mut().insert(*name, value.parse().expect("a value"));
+        }
+        let stream = TcpStream::connect(address).expect("it listens");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        match tungstenite::client(request, stream) {
+            Ok((socket, _)) => Ok(Self { socket, state: LabState::default() }),
+            Err(tungstenite::HandshakeError::Failure(tungstenite::Error::Http(response))) => {
+                Err(response.status().as_u16())
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    pub(crate) fn send(&mut self, frame: &ClientFrame) {
+        // If the lab has closed the connection, the next `receive` shows it.
+        self.socket.send(Message::Binary(frame.encode().into())).ok();
+    }
+
+    /// Returns the next frame; `None` if the lab has closed the connection.
+    pub(crate) fn receive(&mut self) -> Option<ServerFrame> {
+        let frame = loop {
+            match self.socket.read().ok()? {
+                Message::Binary(bytes) => break ServerFrame::decode(&bytes).expect("a frame"),
+                Message::Close(_) => return None,
+                _ => {}
+            }
+        };
+        match &frame {
+            ServerFrame::State { state } => self.state = LabState::clone(state),
+            ServerFrame::Events { events, unsent_messages, .. } => {
+                for event in events {
+                    let applied = self
+                        .state
+                        .apply(event, *unsent_messages == 0 && event.seq != events[0].seq);
+                    assert_eq!(applied, lab_state::Applied::Yes);
+                }
+            }
+            _ => return Some(frame),
+        }
+        self.send(&ClientFrame::Seen { seq: self.state.seq });
+        Some(frame)
+    }
+
+    /// Receives frames until `find` returns something.
+    pub(crate) fn until<T>(
+        &mut self,
+        what: &str,
+        mut find: impl FnMut(ServerFrame, &LabState) -> Option<T>,
+    ) -> T {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            assert!(Instant::now() < deadline, "not seen: {what}");
+            let frame = self.receive().unwrap_or_else(|| panic!("closed before: {what}"));
+            if let Some(found) = find(frame, &self.state) {
+                return found;
+            }
+        }
+    }
+
+    /// Receives frames until the lab closes the connection.
+    pub(crate) fn until_closed(mut self) {
+        let deadline = Instant::now() + TIMEOUT;
+        while self.receive().is_some() {
+            assert!(Instant::now() < deadline, "the connection stays open");
+        }
+    }
+}
