@@ -153,3 +153,37 @@ at_end = "starts of m1 = 2"
     let [(judgement, checks)] = &verdicts(&output)[..] else { panic!("one run") };
     assert_eq!(judgement, "valid", "{checks:#}");
 }
+
+/// The simulated terminal did not cancel a call when its command timed out. So the old leader sent
+/// the write to the new leader after the network had healed, which no real member does.
+#[test]
+fn a_write_whose_command_has_timed_out_is_not_sent_again() {
+    let scenario = r#"
+        title = "t"
+        about = "a"
+        checks = { members_equal = {} }
+        [[step]]
+        say = "m1 leads"
+        do = ["transfer leadership to m1"]
+        wait_until = "m1 lead"
+        [[step]]
+        say = "m1 is cut off, and a write to it times out"
+        do = ["isolate m1", "type in vain raft-ctl --endpoints $M1 --command-timeout 1s put x old"]
+        wait_until = "m2, m3 lead"
+        [[step]]
+        say = "the majority writes, and the network heals"
+        do = ["type raft-ctl --endpoints $M2 put x new", "undo faults"]
+        wait_until = "all agree"
+        hold = "2s"
+        [[step]]
+        say = "the newer value stays"
+        do = ["type raft-ctl --endpoints $M1 get x"]
+        wait_until = 'said "new" and leader'
+    "#;
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("late.toml");
+    std::fs::write(&file, scenario).expect("written");
+    let output = run(&[file.to_str().expect("UTF-8")], &["--seed", "1"]);
+    let (judgement, checks) = verdicts(&output).remove(0);
+    assert_eq!(judgement, "valid", "{checks:#}");
+}

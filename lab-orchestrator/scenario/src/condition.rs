@@ -138,6 +138,12 @@ impl FromStr for Condition {
             format!("`{written}` is not a condition; {near}conditions are {ALL_PHRASES}")
         };
         if let Some(words) = text.strip_prefix("said ") {
+            if let Some((said, other)) =
+                text.rsplit_once("\" and ").filter(|_| !text.ends_with('"'))
+            {
+                let said = format!("{said}\"").parse()?;
+                return Ok(Self::Both(Box::new(said), Box::new(other.parse()?)));
+            }
             let words = words.strip_prefix('"').and_then(|words| words.strip_suffix('"'));
             let words = words.filter(|words| !words.is_empty());
             let words = words.ok_or("write the words in quotes: `said \"NOSPACE\"`")?;

@@ -3,12 +3,14 @@
 
 use std::future::ready;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::cluster_server::Cluster as _;
 use etcd_api::etcdserverpb::kv_server::Kv as _;
 use etcd_api::etcdserverpb::lease_server::Lease as _;
+use futures_util::future::{Either, select};
 use node_core::causes::with_causes;
 use node_core::member::MemberParts;
 use node_core::request::Request;
@@ -19,6 +21,7 @@ use node_service::config::Config;
 use node_service::force_new_cluster::ForceRemovedMembers;
 use node_service::image::StateImage;
 use node_service::{compactor, copy, publish::publish};
+use tokio::sync::oneshot;
 use tonic::Status;
 
 use crate::machine::ToolCall;
@@ -89,11 +92,10 @@ impl Service {
     /// Begins to answer a call of `raft-ctl`.
     pub(crate) fn accept(&mut self, call: ToolCall) {
         let api = self.api.clone();
-        // A failed `send` is ignored: the `raft-ctl` command may have ended before the answer.
         let mut call = Request::new(&self.api.handle, |_| async move {
             match call {
-                ToolCall::Rpc(rpc, sender) => drop(sender.send(answer(api, rpc).await)),
-                ToolCall::Snapshot(sender) => drop(sender.send(snapshot(&api).await)),
+                ToolCall::Rpc(rpc, sender) => reply(sender, answer(api, rpc)).await,
+                ToolCall::Snapshot(sender) => reply(sender, snapshot(&api)).await,
             }
         });
         if call.poll().is_none() {
@@ -117,6 +119,16 @@ impl Service {
         let bytes = copy::write_copy(files, pinned, &self.copy_path).unwrap_or(0);
         self.next_copy = (index, now_micros + bytes * COPY_PAUSE_MICROS_PER_BYTE);
     }
+}
+
+/// Sends the answer to a call. If the caller has given up, the call is cancelled, as by gRPC.
+/// Otherwise a write that has timed out would still be sent to the next leader.
+async fn reply<T>(mut sender: oneshot::Sender<T>, answer: impl Future<Output = T>) {
+    let answer = match select(pin!(sender.closed()), pin!(answer)).await {
+        Either::Left(_) => return,
+        Either::Right((answer, _)) => answer,
+    };
+    sender.send(answer).ok(); // The caller may give up at this moment.
 }
 
 /// Calls a method of a gRPC service directly.
