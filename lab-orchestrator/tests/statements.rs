@@ -33,6 +33,12 @@ fn each_statement_has_a_check_and_no_check_has_too_many() {
         let covered = scenarios.values().any(|covers| covers.contains_key(&statement));
         assert!(covered, "no scenario covers {statement}");
     }
+    let is_in_course = |name: &str| name.starts_with("lessons/") || name.starts_with("drills/");
+    let is_taught = |statement: &String| {
+        scenarios.iter().any(|(name, covers)| is_in_course(name) && covers.contains_key(statement))
+    };
+    let untaught: Vec<_> = statements().filter(|statement| !is_taught(statement)).collect();
+    assert!(untaught.is_empty(), "no lesson or drill teaches {untaught:?}");
     for (name, covers) in &scenarios {
         let mut by_check: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (statement, check) in covers {

@@ -373,6 +373,7 @@ acked_not_lost = { at_least = 20 }
         let mut files: Vec<_> = list(folder.clone())
             .chain(list(folder.join("drills")))
             .chain(list(folder.join("faults")))
+            .chain(list(folder.join("lessons")))
             .chain(list(folder.join("catalogue")))
             .map(|entry| entry.expect("readable").path())
             .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))

@@ -54,6 +54,7 @@ pub(crate) fn chosen(arguments: &[String]) -> Result<(Vec<String>, Vec<PathBuf>)
         arguments.iter().cloned().partition(|argument| argument.starts_with('-'));
     let mut files = places::scenarios()?;
     files.extend(places::catalogue()?);
+    files.extend(places::lessons()?);
     files.extend(places::drills()?);
     if !wanted.is_empty() {
         files.retain(|file| wanted.iter().any(|wanted| name(file).starts_with(wanted.as_str())));
@@ -78,7 +79,8 @@ fn name(file: &std::path::Path) -> String {
     file.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn perform(flags: &[String], files: &[PathBuf]) -> Result<()> {
+/// Performs these files with `raft-lab matrix`.
+pub(crate) fn perform(flags: &[String], files: &[PathBuf]) -> Result<()> {
     let root = places::root();
     let inside = files.iter().map(|file| file.strip_prefix(&root).unwrap_or(file));
     let matrix =

@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use crate::command::{PlainCommand, say};
 use crate::running::{RunningLab, is_running, processor_time, send_signal};
 use crate::{
-    breaks, catalogue, crashes, lab, namespaces, page, places, proofs, second_client, simulated,
-    test, verdict,
+    breaks, catalogue, crashes, lab, lessons, namespaces, page, places, proofs, second_client,
+    simulated, test, verdict,
 };
 
 /// A gate: its name, what it shows, and the function that runs it.
@@ -104,8 +104,23 @@ const GATES: &[Gate] = &[
     },
     Gate {
         name: "site-drills",
-        shows: "in Chromium without a server, every drill is lost and won, and a lesson is taken",
-        run: |_| test::browser_gate(&["site-drills", "site-lessons"]),
+        shows: "in Chromium without a server, every drill is lost and won, and scenarios run",
+        run: |_| test::browser_gate(&["site-drills", "site-scenarios"]),
+    },
+    Gate {
+        name: "course",
+        shows: "on real processes, every lesson has its answers and moments, and every drill is won",
+        run: lessons::gate,
+    },
+    Gate {
+        name: "first-lesson",
+        shows: "a reader predicts, sees and understands a leader's death within three minutes",
+        run: |_| test::browser_gate(&["first-lesson"]),
+    },
+    Gate {
+        name: "every-lesson",
+        shows: "in Chromium, every lesson is taken, repeated and left by pointer and by keyboard",
+        run: |_| test::browser_gate(&["every-lesson", "every-lesson-keys"]),
     },
     Gate {
         name: "first-leader",

@@ -33,6 +33,7 @@ mod deny;
 mod drills;
 mod gate;
 mod lab;
+mod lessons;
 mod licence;
 mod messages;
 mod namespaces;

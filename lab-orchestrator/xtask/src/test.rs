@@ -10,8 +10,8 @@ use clap::ValueEnum;
 use crate::command::{PlainCommand, say};
 use crate::results::{Count, ResultTable, count_of_plain_line, count_of_test_result, note_failed};
 use crate::{
-    book, breaks, catalogue, chromium, clients, crashes, drills, lab, namespaces, page, parallel,
-    places, proofs, second_client, selection, site, verdict, verify,
+    book, breaks, catalogue, chromium, clients, crashes, drills, lab, lessons, namespaces, page,
+    parallel, places, proofs, second_client, selection, site, verdict, verify,
 };
 
 /// A part of the test run that can be asked for by name.
@@ -29,6 +29,8 @@ pub(crate) enum Step {
     Scenarios,
     /// A few scenarios of each track of the catalogue.
     Catalogue,
+    /// Every lesson of the course, on the simulated lab.
+    Lessons,
     /// Some drills: each must be won with its solution and lost without one.
     Drills,
     /// Some scenarios with a second client, which must not change their verdicts.
@@ -135,9 +137,10 @@ fn build_release(results: &mut ResultTable, steps: &[Step], built: bool) {
 
 /// Runs the steps that perform scenarios and trials with the release programs.
 fn on_processes(results: &mut ResultTable, steps: &[Step]) {
-    let all: [(Step, Measure); 7] = [
+    let all: [(Step, Measure); 8] = [
         (Step::Scenarios, scenarios),
         (Step::Catalogue, catalogue::measure),
+        (Step::Lessons, lessons::measure),
         (Step::Drills, drills::measure),
         (Step::SecondClient, second_client::measure),
         (Step::Crashes, crashes::measure),

@@ -41,6 +41,7 @@ fn no_import_of_xtask_goes_upward() {
             ("catalogue", 4),
             ("second_client", 4),
             ("simulated", 4),
+            ("lessons", 4),
             ("crashes", 3),
             ("proofs", 3),
             ("drills", 3),
@@ -83,6 +84,7 @@ fn no_import_of_the_browser_tests_goes_upward() {
         &[
             ("checks", 3),
             ("lab_page", 2),
+            ("learner", 2),
             ("accessible", 2),
             ("browser", 1),
             ("lab", 1),
@@ -105,7 +107,14 @@ fn no_import_of_the_books_builder_goes_upward() {
     floors::check(
         &root().join("book/builder").display().to_string(),
         "book_builder",
-        &[("frame", 1), ("links", 1), ("chapter", 0), ("contents", 0), ("sources", 0)],
+        &[
+            ("frame", 1),
+            ("links", 1),
+            ("chapter", 0),
+            ("contents", 0),
+            ("sources", 0),
+            ("worksheet", 0),
+        ],
     );
 }
 

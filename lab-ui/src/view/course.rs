@@ -25,7 +25,10 @@ pub fn StartPage(props: &StartPageProps) -> Html {
     let StartPageProps { course, progress, problem } = props;
     let (first, open) = (course.entries().next(), course.first_open(progress));
     let started = open.filter(|open| Some(*open) != first);
-    let drill = course.entries().find(|it| it.is_drill && progress.of(&it.name).is_none());
+    // The last track has the recovery drills.
+    let drills =
+        || course.tracks.last().into_iter().flat_map(|it| &it.entries).filter(|it| it.is_drill);
+    let drill = drills().find(|it| progress.of(&it.name).is_none()).or(drills().next());
     let members = match has_no_server() {
         true => {
             "The members run their real code in this browser, with simulated time, network and disks."
@@ -49,7 +52,7 @@ pub fn StartPage(props: &StartPageProps) -> Html {
                 <nav class="ways" aria-label="Ways to begin">
                     {started.map(|entry| render_way("continue", &entry.link(), "Continue", &entry.title))}
                     {first.map(|entry| render_way("first", &entry.link(), "See it fail", "Kill a leader while clients write. Two minutes."))}
-                    {drill.or(course.entries().find(|it| it.is_drill)).map(|entry| render_way("drill", &entry.link(), "Practise a recovery", &entry.title))}
+                    {drill.map(|entry| render_way("drill", &entry.link(), "Practise a recovery", &entry.title))}
                     {render_way("lab", "#lab", "Free lab", "Break whatever you like.")}
                 </nav>
                 if course.tracks.is_empty() {

@@ -53,7 +53,7 @@ impl PageScenario {
 
 /// Returns the message for a scenario without a file.
 pub(super) fn not_found(name: &str) -> String {
-    format!("the scenario `{name}` was not found; the page Course lists all")
+    format!("the scenario `{name}` was not found; the start page lists all")
 }
 
 /// The content of `scenarios/NAME.json`.
@@ -83,7 +83,7 @@ impl ScenarioFile {
             Some(number) => {
                 let index = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
                 Some(index.and_then(|index| variants.get(index)).ok_or_else(|| {
-                    format!("`{name}` has no variant `{number}`; the page Course lists all")
+                    format!("`{name}` has no variant `{number}`; the start page lists all")
                 })?)
             }
         };

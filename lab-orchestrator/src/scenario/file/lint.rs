@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use lab_protocol::{Shares, WorkloadSpec};
 use lab_scenario::{
-    Action, Condition, Expectation, FaultVerb, Scenario, Span, Step, Target, Verb, When,
-    usual_spelling,
+    Action, Choice, Condition, Expectation, FaultVerb, Learn, Scenario, Span, Step, Target,
+    Template, TemplatePart, Verb, When, usual_spelling,
 };
 
 /// A warning: its kind, the words in the file that it is about, and the reason.
@@ -124,7 +124,8 @@ fn unused_names(scenario: &Scenario) -> Vec<Lint> {
     let later = drill.filter_map(|step| Some(step.wait_until.as_ref()?.to_string()));
     let expected = scenario.expectations.iter().filter_map(Expectation::timed_condition);
     let expected = expected.map(|(_, condition)| condition.to_string());
-    let all: Vec<String> = texts.chain(waits).chain(later).chain(expected).collect();
+    let lesson = scenario.learn.iter().flat_map(sentences_of_lesson);
+    let all: Vec<String> = texts.chain(waits).chain(later).chain(expected).chain(lesson).collect();
     let occurrences = |text: &str, name: &str| {
         let is_separator = |letter: char| !(letter.is_ascii_alphanumeric() || letter == '_');
         text.split(is_separator).filter(|word| *word == name).count()
@@ -148,6 +149,22 @@ fn unused_names(scenario: &Scenario) -> Vec<Lint> {
         why: format!("`{name}` is never used; leave ` as {name}` out"),
     };
     named.filter(unused).map(lint).collect()
+}
+
+/// Returns the conditions, targets and texts of a lesson that can contain names.
+fn sentences_of_lesson(learn: &Learn) -> Vec<String> {
+    let choices = learn.predict.iter().flat_map(|predict| &predict.choices);
+    let conditions = choices.flat_map(Choice::conditions).map(|(_, condition)| condition);
+    let conditions = conditions.chain(learn.moments.iter().map(|moment| &moment.when));
+    let targets = learn.moments.iter().flat_map(|moment| &moment.beside).map(Target::to_string);
+    let texts = learn.predict.iter().flat_map(|predict| &predict.measured);
+    let texts = texts.chain(learn.moments.iter().map(|moment| &moment.say));
+    let placeholders = texts.flat_map(Template::parts).filter_map(|part| match part {
+        TemplatePart::Words(_) => None,
+        TemplatePart::Quantity(quantity) => Some(quantity.to_string()),
+        TemplatePart::Members(target) => Some(target.to_string()),
+    });
+    conditions.map(Condition::to_string).chain(targets).chain(placeholders).collect()
 }
 
 /// Whether a condition holds in every run, such as `acked >= 0`.
