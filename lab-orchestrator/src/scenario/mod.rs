@@ -11,6 +11,7 @@
 
 mod embedded;
 mod file;
+mod grade;
 mod history_file;
 mod junit;
 mod language;
@@ -24,6 +25,7 @@ mod ways;
 
 pub use embedded::read_embedded;
 pub use file::{FileError, read_scenario};
+pub use grade::Grader;
 pub use history_file::judge_history;
 pub use lab_runner::{Play, Progress, Runner};
 pub use language::{LanguageArgs, language, schema};

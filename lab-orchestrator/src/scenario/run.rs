@@ -6,10 +6,11 @@ use anyhow::{Context, Result};
 use clap::Args;
 use lab_scenario::Scenario;
 
+use super::grade::{GradeFile, GradedRun, Grader};
 use super::junit::{JUnitFile, JUnitRun};
 use super::performance::{Performance, all_runs, variants};
 use super::ways::{best_points, describe_test, drill_outcome};
-use super::{Play, read_scenario, simulated};
+use super::{Play, Report, read_scenario, simulated};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, wants_json};
 
 /// Perform scenarios on real processes and judge them.
@@ -60,6 +61,14 @@ pub struct RunArgs {
     /// check.
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
+    /// Also write the results for an autograder: a test for each check, and 100 points for each run.
+    /// A drill gets its score, another scenario all points if it is valid. If a file has mistakes,
+    /// the results say which.
+    #[arg(long, value_name = "GRADER", conflicts_with_all = ["every_way", "both_ways", "seeds"])]
+    pub grade: Option<Grader>,
+    /// The file for --grade. Gradescope reads /autograder/results/results.json.
+    #[arg(long, value_name = "PATH", default_value = "results.json", requires = "grade")]
+    pub grade_file: PathBuf,
 }
 
 /// Performs every file and prints its report. A signal ends the lab in order, without a verdict.
@@ -67,6 +76,16 @@ pub struct RunArgs {
 /// # Errors
 /// A file cannot be read. Later failures are part of the [`Outcome`].
 pub async fn run(args: RunArgs) -> Result<Outcome> {
+    let grades =
+        GradeFile::prepare(args.grade.map(|Grader::Gradescope| args.grade_file.as_path()))?;
+    let result = perform_all(&args, &grades).await;
+    if let Err(error) = &result {
+        grades.write_failure(&format!("raft-lab failed to {error:#}"))?;
+    }
+    result
+}
+
+async fn perform_all(args: &RunArgs, grades: &GradeFile) -> Result<Outcome> {
     let json = wants_json(args.json);
     let mut worst = Outcome::Valid;
     let mut reports = Vec::new();
@@ -76,10 +95,14 @@ pub async fn run(args: RunArgs) -> Result<Outcome> {
     // One line for each way in which a drill was tested.
     let mut tested = Vec::new();
     let junit = JUnitFile::prepare(args.junit.as_deref())?;
-    let performances = all_runs(&args.files, &junit, |file| runs_of(&args, file))?;
+    let performances = all_runs(&args.files, &junit, |file| runs_of(args, file))?;
     if args.simulated {
-        return simulated::run(performances, args.seeds, json, args.every_way || args.both_ways)
-            .await;
+        let names: Vec<_> = performances.iter().map(Performance::label).collect();
+        let tests_drills = args.every_way || args.both_ways;
+        let (worst, reports) = simulated::run(performances, args.seeds, json, tests_drills).await?;
+        // With a file for a grader, there is one seed, so each name has one report.
+        grades.write(&graded(&names, &reports).collect::<Vec<_>>())?;
+        return Ok(worst);
     }
     // Name and seed of each run without a verdict, and why it has none.
     let mut failed = Vec::new();
@@ -125,11 +148,17 @@ pub async fn run(args: RunArgs) -> Result<Outcome> {
     if json {
         println!("{}", serde_json::to_string_pretty(&reports).context("write the reports")?);
     }
+    let ungraded = failed.iter().map(|(name, _, why)| (name.as_str(), Err(why.as_str())));
+    grades.write(&graded(&names, &reports).chain(ungraded).collect::<Vec<_>>())?;
     let judged = names.iter().zip(&reports).map(|(name, report)| JUnitRun::Judged { name, report });
     let failed = failed.iter().map(|(name, seed, why)| JUnitRun::Failed { name, seed: *seed, why });
     let runs: Vec<_> = judged.chain(failed).collect();
     junit.write(&runs).context("write the reports as JUnit's XML")?;
     Ok(worst)
+}
+
+fn graded<'a>(names: &'a [String], reports: &'a [Report]) -> impl Iterator<Item = GradedRun<'a>> {
+    names.iter().zip(reports).map(|(name, report)| (name.as_str(), Ok(report)))
 }
 
 /// Reads a file, and lists the runs that it asks for.
@@ -196,7 +225,6 @@ mod tests {
     use lab_protocol::{Judgement, Score, Verdict};
 
     use super::*;
-    use crate::scenario::Report;
 
     /// Returns the variant and the solution that these arguments select.
     fn selected(file: &str, arguments: [&str; 2]) -> (Option<String>, String) {

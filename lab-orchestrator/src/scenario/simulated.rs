@@ -18,6 +18,7 @@ use crate::cli::{Outcome, Signalled, signalled};
 
 /// Performs each scenario with a number of seeds, and prints the results. With one seed it prints
 /// the whole report. With `tests_drills`, each way to play a drill must end as its file says.
+/// Also returns the report of each scenario and seed.
 ///
 /// # Errors
 /// The lab failed, or [`Signalled`]. A scenario that needs something that is not simulated has an
@@ -27,7 +28,7 @@ pub(super) async fn run(
     seeds: u32,
     json: bool,
     tests_drills: bool,
-) -> Result<Outcome> {
+) -> Result<(Outcome, Vec<Report>)> {
     let stop = Arc::new(AtomicBool::new(false));
     let _stop_at_end = StopAtEnd(stop.clone());
     let all = tokio::task::spawn_blocking(move || {
@@ -50,7 +51,7 @@ pub(super) async fn run(
         if json {
             println!("{}", serde_json::to_string_pretty(&reports).context("write the reports")?);
         }
-        anyhow::Ok(worst)
+        anyhow::Ok((worst, reports))
     });
     tokio::select! {
         result = all => result.context("perform the scenarios")?,
