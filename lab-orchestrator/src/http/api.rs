@@ -12,6 +12,7 @@ use lab_state::{LabState, LinkState};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::responses::{self, error_response};
 use super::stall::STALL_REFUSAL;
 use super::state::AppState;
 use crate::handle::SubmitError;
@@ -22,29 +23,9 @@ const MAX_EVENTS: usize = 10_000;
 /// The state of the web server, as axum passes it to a route.
 type SharedState = State<Arc<AppState>>;
 
-/// Body of the request by which a browser gets its cookie.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SignIn {
-    token: String,
-}
-
-/// `GET /api/session`: succeeds if this browser is signed in. The guard has checked that before.
-pub(super) async fn session() -> Response {
-    StatusCode::NO_CONTENT.into_response()
-}
-
-/// `POST /api/session {"token": "…"}`: sets the cookie if the token is correct.
+/// `POST /api/session`.
 pub(super) async fn sign_in(State(app): SharedState, body: Bytes) -> Response {
-    let Ok(SignIn { token }) = serde_json::from_slice(&body) else {
-        return error_response(StatusCode::BAD_REQUEST, "send {\"token\": \"…\"}");
-    };
-    if !app.session.accepts(&token) {
-        let why = "that is not this run's token; open the URL that raft-lab printed last";
-        return error_response(StatusCode::UNAUTHORIZED, why);
-    }
-    let cookie = [(header::SET_COOKIE, app.session.set_cookie())];
-    (StatusCode::NO_CONTENT, cookie).into_response()
+    responses::sign_in(&app.session, &body)
 }
 
 /// The main fields of [`LabState`] as JSON, with the links as a list.
@@ -184,6 +165,19 @@ pub(super) async fn output(State(app): SharedState, Path(member): Path<String>) 
     }
 }
 
+/// `GET /api/class/answers.csv`: the votes of the class in all lessons so far.
+pub(super) async fn class_answers(State(app): SharedState) -> Response {
+    let Some(class) = &app.site.class else {
+        return error_response(StatusCode::NOT_FOUND, "only `raft-lab up --class` has a class");
+    };
+    let headers = [
+        (header::CONTENT_TYPE, "text/csv; charset=utf-8"),
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"answers.csv\""),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, class.answers_csv(&app.served().journal)).into_response()
+}
+
 /// Any other path under `/api/`.
 pub(super) async fn unknown() -> Response {
     error_response(
@@ -191,9 +185,4 @@ pub(super) async fn unknown() -> Response {
         "there are /api/session, run, progress, state, events, recording, command, \
          members/{member}/output, class/answers.csv and socket",
     )
-}
-
-/// Returns an answer with the reason as JSON.
-pub(super) fn error_response(status: StatusCode, why: &str) -> Response {
-    (status, Json(json!({ "error": why }))).into_response()
 }

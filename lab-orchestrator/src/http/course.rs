@@ -8,12 +8,11 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use serde_json::json;
 use tokio::sync::oneshot;
 
-use super::api::error_response;
 use super::progress::{Achieved, ProgressError, ProgressFile};
-use super::state::{AppState, RunRefusal, RunRequest, ServedRun};
+use super::responses::{describe_run, error_response};
+use super::state::{AppState, RunRefusal, RunRequest};
 
 /// Body of `POST /api/run`.
 #[derive(Deserialize)]
@@ -36,12 +35,6 @@ struct NewResult {
 /// `GET /api/run`: whether the page can start the lessons of the course, and the shown scenario.
 pub(super) async fn run(State(app): State<Arc<AppState>>) -> Response {
     describe_run(app.site.run_requests.is_some(), &app.served())
-}
-
-/// Returns the answer to `GET /api/run`.
-pub(super) fn describe_run(has_course: bool, served: &ServedRun) -> Response {
-    let name = served.scenario.as_ref().map(|scenario| scenario.borrow().name.clone());
-    Json(json!({ "course": has_course, "scenario": name })).into_response()
 }
 
 /// `POST /api/run {"scenario": NAME}`: starts a new run of a lesson or drill, or with `null` shows

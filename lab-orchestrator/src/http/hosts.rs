@@ -1,22 +1,29 @@
-//! The names and addresses under which the lab can be reached: only those of loopback, and only in
-//! one spelling.
+//! The names and addresses under which a listener can be reached, each in only one spelling. The
+//! owner's listener has only those of loopback.
 
 use std::net::IpAddr;
 
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
 
-/// The names under which the lab answers: those of loopback, with the lab's own port.
+/// The names under which a listener answers.
 #[derive(Clone, Debug)]
 pub struct AllowedHosts {
-    hosts: [String; 3],
-    origins: [String; 3],
+    hosts: Vec<String>,
+    origins: Vec<String>,
 }
 
 impl AllowedHosts {
     /// Returns the names of loopback with this port.
     pub fn loopback(port: u16) -> Self {
-        let hosts = ["localhost", "127.0.0.1", "[::1]"].map(|name| format!("{name}:{port}"));
-        let origins = hosts.clone().map(|host| format!("http://{host}"));
+        let names = ["localhost", "127.0.0.1", "[::1]"];
+        Self::of_origins(names.map(|name| format!("http://{name}:{port}")).into())
+    }
+
+    /// Returns the names of these origins, such as `https://class.example.org`.
+    pub(super) fn of_origins(origins: Vec<String>) -> Self {
+        let hosts =
+            origins.iter().filter_map(|origin| Some(origin.split_once("://")?.1.to_owned()));
+        let hosts = hosts.collect();
         Self { hosts, origins }
     }
 
@@ -82,7 +89,8 @@ pub(super) fn loopback_only(host: &str) -> Result<IpAddr, String> {
     } else {
         Err(format!(
             "`{host}` can be reached from other machines, and every client of the lab can run and \
-             end processes here; use 127.0.0.1 or ::1, and an SSH tunnel from elsewhere"
+             end processes here; use 127.0.0.1 or ::1, and an SSH tunnel from elsewhere; \
+             `raft-lab up --class` lets others watch"
         ))
     }
 }

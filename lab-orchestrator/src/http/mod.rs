@@ -11,25 +11,35 @@
 //! also need this lab's `Origin`, or the bearer token and no `Origin`. GET changes nothing. No
 //! answer has a CORS header.
 //!
+//! A class has a second listener with the same guard, but with its own token and only with routes
+//! that change no lab. Only this listener may be bound beyond loopback.
+//!
 //! Invariants: this module only submits commands and follows the journal. No events are queued for
 //! a browser: it has only a cursor in the journal, and if it is too far behind, it gets the whole
 //! state. The token is never logged and never part of a path or query.
 
 mod api;
 mod assets;
+mod class;
 mod course;
 mod guard;
 mod hosts;
+mod listener;
 mod progress;
+mod responses;
 mod serve;
+mod served;
 mod session;
 mod socket;
 mod stall;
 mod state;
 mod websocket;
 
+pub use class::{Class, ClassListener, ClassOptions};
 pub use hosts::AllowedHosts;
+pub use listener::ListenError;
 pub use progress::ProgressFile;
-pub use serve::{ListenError, Listening, listen};
+pub use serve::{Listening, listen};
+pub use served::ServedRun;
 pub use session::Token;
-pub use state::{OpenPages, RUN_REQUESTS_CAPACITY, RunRefusal, RunRequest, ServedRun, Site};
+pub use state::{OpenPages, RUN_REQUESTS_CAPACITY, RunRefusal, RunRequest, Site};

@@ -60,11 +60,18 @@ pub(super) struct Session {
     cookie: Token,
     /// Contains the port, because browsers share cookies between ports.
     cookie_name: String,
+    /// Browsers reach the listener by HTTPS, and must send the cookies in no other way.
+    pub(super) is_https: bool,
 }
 
 impl Session {
     pub(super) fn new(token: Token, port: u16) -> Self {
-        Self { token, cookie: Token::new(), cookie_name: format!("raftlab-{port}") }
+        Self {
+            token,
+            cookie: Token::new(),
+            cookie_name: format!("raftlab-{port}"),
+            is_https: false,
+        }
     }
 
     /// Whether the token is correct.
@@ -74,8 +81,29 @@ impl Session {
 
     /// Returns the `Set-Cookie` header for a browser.
     pub(super) fn set_cookie(&self) -> String {
-        let (name, value) = (&self.cookie_name, self.cookie.reveal());
-        format!("{name}={value}; HttpOnly; SameSite=Strict; Path=/")
+        self.cookie_header(&self.cookie_name, &self.cookie)
+    }
+
+    /// Returns the `Set-Cookie` header that gives a viewer a new identity.
+    pub(super) fn set_new_identity(&self) -> String {
+        self.cookie_header(&self.identity_name(), &Token::new())
+    }
+
+    /// Returns the secret by which a viewer is known again after a reload. It gives no access.
+    pub(super) fn identity<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
+        let name = self.identity_name();
+        let is_identity = |value: &str| value.len() == self.cookie.reveal().len();
+        cookies(headers)
+            .find_map(|(own, value)| (own == name && is_identity(value)).then_some(value))
+    }
+
+    fn identity_name(&self) -> String {
+        format!("{}-viewer", self.cookie_name)
+    }
+
+    fn cookie_header(&self, name: &str, value: &Token) -> String {
+        let secure = if self.is_https { "; Secure" } else { "" };
+        format!("{name}={}; HttpOnly; SameSite=Strict; Path=/{secure}", value.reveal())
     }
 
     /// Returns the valid credential of a request.
@@ -88,17 +116,19 @@ impl Session {
                 Some(_) | None => Credential::Invalid,
             };
         }
-        let cookies = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
-        let mut values = cookies
-            .flat_map(|line| line.split(';'))
-            .filter_map(|pair| pair.trim().split_once('='))
-            .filter(|(name, _)| *name == self.cookie_name);
+        let mut values = cookies(headers).filter(|(name, _)| *name == self.cookie_name);
         if values.any(|(_, value)| self.cookie.matches(value)) {
             Credential::Cookie
         } else {
             Credential::Invalid
         }
     }
+}
+
+/// Returns the name and the value of each cookie of a request.
+fn cookies(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
+    let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
+    lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='))
 }
 
 /// The credential of a request.

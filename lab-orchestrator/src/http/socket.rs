@@ -18,13 +18,14 @@ use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use lab_protocol::{Command, CommandSource};
-use lab_state::{ClientFrame, ServerFrame};
+use lab_state::{ClassRequest, ClientFrame, ServerFrame};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use super::served::ServedRun;
 use super::stall::{MIN_STALL, STALL_REFUSAL};
-use super::state::{AppState, MAX_SOCKETS, ServedRun};
+use super::state::{AppState, MAX_SOCKETS};
 use super::websocket::{
     Closing, LAB_ENDS, MAX_UNREAD, OTHER_RUN, PageSocket, Received, batch, changed, last_event,
     scenario_end,
@@ -102,6 +103,8 @@ impl OwnerPage {
         mut shown: watch::Receiver<ServedRun>,
     ) -> Result<Infallible, Closing> {
         let may_command = self.served.lab.is_some();
+        let mut class_changes = self.app.site.class.as_ref().map(|class| class.changes());
+        self.send_class().await?;
         self.socket.greet(&mut self.served, may_command).await?;
         self.send_state().await?;
         let ended = self.app.ended.clone();
@@ -120,6 +123,7 @@ impl OwnerPage {
                     Err(_) => journal_ended = true,
                 },
                 Some(Ok(answer)) = self.commands.join_next() => self.socket.send(&answer).await?,
+                () = changed(class_changes.as_mut()) => self.send_class().await?,
                 scenario = scenario_end(&mut self.served) => {
                     self.socket.send(&ServerFrame::Scenario(scenario)).await?;
                 }
@@ -159,6 +163,14 @@ impl OwnerPage {
                 Ok(())
             }
             ClientFrame::Resync => self.send_state().await,
+            ClientFrame::Class(ClassRequest::ShowVotes(are_shown)) => {
+                if let Some(class) = &self.app.site.class {
+                    class.show_votes(&self.served.journal, are_shown);
+                }
+                Ok(())
+            }
+            // Only viewers have names and votes.
+            ClientFrame::Class(ClassRequest::Name(_) | ClassRequest::Vote { .. }) => Ok(()),
             // These frames control a simulated time, which neither real processes nor a recording
             // have.
             ClientFrame::Pace(_)
@@ -166,7 +178,6 @@ impl OwnerPage {
             | ClientFrame::Branch { .. }
             | ClientFrame::Switch { .. }
             | ClientFrame::SkipPlanned
-            | ClientFrame::Class(_)
             | ClientFrame::Share { .. } => Ok(()),
             ClientFrame::Command { ticket, command } => match self.submit(ticket, command) {
                 Ok(()) => Ok(()),
@@ -192,6 +203,12 @@ impl OwnerPage {
             ServerFrame::Answer { ticket, refused }
         });
         Ok(())
+    }
+
+    /// Sends the class, if there is one.
+    async fn send_class(&mut self) -> Result<(), Closing> {
+        let Some(class) = &self.app.site.class else { return Ok(()) };
+        self.socket.send(&ServerFrame::Class(class.teacher_summary(&self.served.journal))).await
     }
 
     /// Sends the state as of now; later events follow in batches.

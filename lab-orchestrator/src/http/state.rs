@@ -1,49 +1,22 @@
-//! The state that the web server's routes share.
+//! The state that the routes of the owner's listener share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use axum::body::Bytes;
-use lab_state::ScenarioSummary;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::class::Class;
 use super::progress::ProgressFile;
+use super::served::ServedRun;
 use super::session::Session;
 use super::stall::StallWatch;
-use crate::handle::LabHandle;
-use crate::journal::Journal;
 
 /// Maximum number of connected browsers; more are refused.
 pub(super) const MAX_SOCKETS: usize = 64;
 
 /// Capacity of the queue of requests for another run. When it is full, the requests wait.
 pub const RUN_REQUESTS_CAPACITY: usize = 4;
-
-/// The lab or recording that is served.
-#[derive(Clone, Debug)]
-pub struct ServedRun {
-    /// Journal to follow.
-    pub journal: Journal,
-    /// Lab that takes commands; `None` for a recording.
-    pub lab: Option<LabHandle>,
-    /// The journal file of a recording, which the page plays itself; `None` for a lab.
-    pub recording: Option<Bytes>,
-    /// The lesson or drill that the lab performs. It changes when it gets its result.
-    pub scenario: Option<watch::Receiver<ScenarioSummary>>,
-}
-
-impl ServedRun {
-    /// A run that has only a journal.
-    pub fn of(journal: Journal) -> Self {
-        Self { journal, lab: None, recording: None, scenario: None }
-    }
-
-    /// A lab without a scenario.
-    pub fn of_lab(lab: &LabHandle) -> Self {
-        Self { lab: Some(lab.clone()), ..Self::of(lab.journal().clone()) }
-    }
-}
 
 /// Everything that the owner's listener serves.
 #[derive(Debug)]
@@ -56,12 +29,14 @@ pub struct Site {
     pub progress: Option<ProgressFile>,
     /// The owner's connected pages.
     pub pages: OpenPages,
+    /// The class, if the lab was opened to one.
+    pub class: Option<Arc<Class>>,
 }
 
 impl Site {
-    /// A site without a course.
+    /// A site without a course and without a class.
     pub fn showing(shown: watch::Receiver<ServedRun>) -> Self {
-        Self { shown, run_requests: None, progress: None, pages: OpenPages::default() }
+        Self { shown, run_requests: None, progress: None, pages: OpenPages::default(), class: None }
     }
 }
 

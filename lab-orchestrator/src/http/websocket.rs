@@ -10,7 +10,7 @@ use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, ScenarioSummary, ServerFrame}
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::state::ServedRun;
+use super::served::ServedRun;
 
 /// Maximum number of messages between members in one batch. The browser gets only the number of the
 /// others.
@@ -28,8 +28,8 @@ const MAX_SILENCE: Duration = Duration::from_millis(700);
 
 /// Why the lab closes a websocket.
 pub(super) struct Closing {
-    code: u16,
-    reason: &'static str,
+    pub(super) code: u16,
+    pub(super) reason: &'static str,
 }
 
 /// The browser has closed the connection, or accepts no more data.

@@ -1,6 +1,7 @@
 //! The commands of `raft-lab` and their options.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use super::{help, unknown};
 use crate::bench::{BenchArgs, CurvesArgs};
 use crate::cli::NodeChoice;
 use crate::doctor::DoctorArgs;
+use crate::http::ClassOptions;
 use crate::list::ListArgs;
 use crate::scenario::{CheckFileArgs, LanguageArgs, MatrixArgs, RunArgs};
 use crate::trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
@@ -30,7 +32,7 @@ struct CommandLine {
 pub(super) enum Command {
     /// Start a cluster and its page; play a drill or take a lesson.
     #[command(aliases = ["start", "serve"])]
-    Up(Up),
+    Up(Box<Up>),
     /// Print the addresses of a running lab for a shell: eval "$(raft-lab env)".
     Env(Env),
     /// Show an existing cluster on the page without changing it.
@@ -129,6 +131,42 @@ pub(super) struct Up {
     /// Record each run in a new folder below this one; with --dir, the default is `runs` in it.
     #[arg(long, value_name = "DIR")]
     pub(super) runs: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) class: ClassArgs,
+}
+
+/// Options that open the lab to a class.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "A class")]
+pub(super) struct ClassArgs {
+    /// Let others watch and vote by a second link; they can change nothing. At a loopback address
+    /// (by default 127.0.0.1:7170) it is plain HTTP, for a tunnel. At this machine's address in the
+    /// network, such as 192.168.1.5:7170, it is HTTPS.
+    #[arg(long, value_name = "ADDRESS:PORT", num_args = 0..=1, default_missing_value = "127.0.0.1:7170", value_parser = socket_address)]
+    class: Option<SocketAddr>,
+    /// The address that viewers open, such as https://class.example.org: that of your tunnel, or the
+    /// name in your certificate.
+    #[arg(long, value_name = "URL", requires = "class")]
+    class_url: Option<String>,
+    /// PEM file with the certificate for HTTPS, and its chain. Without it, the lab signs one itself
+    /// if it needs one, and prints its fingerprint; browsers warn about it.
+    #[arg(long, value_name = "FILE", requires_all = ["class", "class_key"])]
+    class_cert: Option<PathBuf>,
+    /// PEM file with the private key of --class-cert.
+    #[arg(long, value_name = "FILE", requires = "class_cert")]
+    class_key: Option<PathBuf>,
+}
+
+impl ClassArgs {
+    /// Returns the settings of the class; `None` without `--class`.
+    pub(super) fn options(self) -> Option<ClassOptions> {
+        let Self { class, class_url, class_cert, class_key } = self;
+        Some(ClassOptions {
+            address: class?,
+            url: class_url,
+            certificate: class_cert.zip(class_key),
+        })
+    }
 }
 
 #[derive(Debug, Args)]
@@ -223,6 +261,10 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Command, Mistake> 
         }
     })?;
     CommandLine::from_arg_matches(&matches).map(|line| line.command).map_err(Mistake::Other)
+}
+
+fn socket_address(text: &str) -> Result<SocketAddr, &'static str> {
+    text.parse().map_err(|_| "write an IP address and a port, such as 192.168.1.5:7170; a name belongs in --class-url")
 }
 
 /// Reads an interval as scenarios write it, of at least a second.

@@ -57,7 +57,9 @@ const TOPICS: [Topic; 4] = [
                 &[
                     "raft-lab up --members 5",
                     "raft-lab up --drill scenarios/drills/DR-02-two-disks.toml",
-                    "raft-lab up --lesson scenarios/leader-failure.toml",
+                    "raft-lab up --lesson scenarios/lessons/leader-dies.toml",
+                    "raft-lab up --class 192.168.1.5:7170",
+                    "raft-lab up --class --class-url https://class.example.org",
                 ],
             ),
             ("env", PLAIN_CODES, &["eval \"$(raft-lab env)\""]),
@@ -74,6 +76,7 @@ const TOPICS: [Topic; 4] = [
                 &[
                     "raft-lab run scenarios/leader-failure.toml",
                     "raft-lab run scenarios/*.toml --junit report.xml",
+                    "raft-lab run homework.toml --seed 1 --grade gradescope",
                     "raft-lab run --simulated scenarios/leader-failure.toml --seeds 100",
                 ],
             ),

@@ -47,7 +47,7 @@ fn run(command: Command) -> Result<ExitCode> {
 
 async fn perform(command: Command) -> Result<ExitCode> {
     match command {
-        Command::Up(args) => up(args).await?,
+        Command::Up(args) => up(*args).await?,
         Command::Attach(Attach { endpoints, runs, page }) => {
             attach::attach(&endpoints, runs, page.into()).await?;
         }
@@ -82,11 +82,11 @@ async fn perform(command: Command) -> Result<ExitCode> {
 
 async fn up(args: Up) -> Result<()> {
     let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
-    let Up { backups, drill, lesson, runs, .. } = args;
+    let Up { backups, drill, lesson, runs, class, .. } = args;
     let file = drill.map(ScenarioFile::Drill).or(lesson.map(ScenarioFile::Lesson));
     let workload = !no_workload;
     let options = UpOptions { node, seed, members, dir, fresh, workload, backups, file, runs };
-    Box::pin(up::up(options, page.into())).await
+    Box::pin(up::up(options, page.into(), class.options())).await
 }
 
 fn cores() -> usize {

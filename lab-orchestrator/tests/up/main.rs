@@ -1,6 +1,7 @@
 //! Tests `raft-lab up` as a person starts it: the workload that runs from the start, the printed
 //! lines, and in the modules the course and a class.
 
+mod class;
 mod course;
 mod process;
 

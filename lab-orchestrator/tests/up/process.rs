@@ -1,12 +1,12 @@
 //! A `raft-lab up` process, and a program's requests and websockets to it.
 
-use std::io::{BufRead, BufReader, Read as _, Write as _};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use lab_state::{ClientFrame, LabState, ServerFrame};
+use lab_state::{Applied, ClassSummary, ClientFrame, LabState, ServerFrame};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
@@ -66,18 +66,9 @@ impl Up {
 
     /// Sends a request and returns the whole response.
     pub(crate) fn request(&self, method: &str, path: &str, body: &str) -> String {
-        let Self { address, token, .. } = self;
-        let mut stream = TcpStream::connect(address).expect("it listens");
-        let length = body.len();
-        let text = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\
-             Authorization: Bearer {token}\r\nContent-Type: application/json\r\n\
-             Content-Length: {length}\r\n\r\n{body}"
-        );
-        stream.write_all(text.as_bytes()).expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("text");
-        answer
+        let stream = TcpStream::connect(&self.address).expect("it listens");
+        let headers = format!("Host: {}\r\nAuthorization: Bearer {}\r\n", self.address, self.token);
+        exchange(stream, &format!("{method} {path}"), &headers, body)
     }
 
     /// Opens the owner's websocket.
@@ -116,6 +107,25 @@ pub(crate) fn wait_until(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
+/// Sends a request such as `GET /`, and returns the whole response.
+pub(crate) fn exchange(
+    mut stream: impl Read + Write,
+    line: &str,
+    headers: &str,
+    body: &str,
+) -> String {
+    let length = body.len();
+    let text = format!(
+        "{line} HTTP/1.1\r\n{headers}Connection: close\r\nContent-Type: application/json\r\n\
+         Content-Length: {length}\r\n\r\n{body}"
+    );
+    stream.write_all(text.as_bytes()).expect("sent");
+    let mut answer = Vec::new();
+    // The server may close a refused connection at once. Use the answer that came before.
+    stream.read_to_end(&mut answer).ok();
+    String::from_utf8_lossy(&answer).into_owned()
+}
+
 /// Returns the body of a response as JSON.
 pub(crate) fn json(response: &str) -> Value {
     let (_, body) = response.split_once("\r\n\r\n").expect("a body");
@@ -131,6 +141,8 @@ pub(crate) fn status(response: &str) -> u16 {
 pub(crate) struct Page {
     socket: WebSocket<TcpStream>,
     pub(crate) state: LabState,
+    pub(crate) class: ClassSummary,
+    has_gaps: bool,
 }
 
 impl Page {
@@ -144,7 +156,12 @@ impl Page {
         let stream = TcpStream::connect(address).expect("it listens");
         stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         match tungstenite::client(request, stream) {
-            Ok((socket, _)) => Ok(Self { socket, state: LabState::default() }),
+            Ok((socket, _)) => Ok(Self {
+                socket,
+                state: LabState::default(),
+                class: ClassSummary::default(),
+                has_gaps: false,
+            }),
             Err(tungstenite::HandshakeError::Failure(tungstenite::Error::Http(response))) => {
                 Err(response.status().as_u16())
             }
@@ -170,11 +187,15 @@ impl Page {
             ServerFrame::State { state } => self.state = LabState::clone(state),
             ServerFrame::Events { events, unsent_messages, .. } => {
                 for event in events {
-                    let applied = self
-                        .state
-                        .apply(event, *unsent_messages == 0 && event.seq != events[0].seq);
-                    assert_eq!(applied, lab_state::Applied::Yes);
+                    // Messages that a batch has left out are gaps, also before the next batch.
+                    let is_strict = *unsent_messages == 0 && !self.has_gaps;
+                    assert_eq!(self.state.apply(event, is_strict), Applied::Yes);
                 }
+                self.has_gaps |= *unsent_messages > 0;
+            }
+            ServerFrame::Class(class) => {
+                self.class = class.clone();
+                return Some(frame);
             }
             _ => return Some(frame),
         }
@@ -195,6 +216,15 @@ impl Page {
             if let Some(found) = find(frame, &self.state) {
                 return found;
             }
+        }
+    }
+
+    /// Receives frames until the state and the class fulfil a condition. They may do so already.
+    pub(crate) fn wait(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
+        let deadline = Instant::now() + TIMEOUT;
+        while !holds(self) {
+            assert!(Instant::now() < deadline, "not seen: {what}; the class: {:?}", self.class);
+            self.receive().unwrap_or_else(|| panic!("closed before: {what}"));
         }
     }
 

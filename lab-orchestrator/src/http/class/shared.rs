@@ -1,0 +1,83 @@
+//! The class as the teacher's pages and the viewers' connections share it.
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use lab_state::ClassSummary;
+
+use super::answers;
+use super::room::Room;
+use crate::journal::Journal;
+
+/// An open class.
+pub struct Class {
+    /// The address that viewers open, with their token.
+    link: String,
+    pub(super) room: Mutex<Room>,
+    /// Signals that the summaries may have changed.
+    changes: watch::Sender<()>,
+}
+
+impl std::fmt::Debug for Class {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The link and the room contain secrets.
+        f.write_str("Class")
+    }
+}
+
+impl Class {
+    pub(super) fn new(link: String) -> Self {
+        Self { link, room: Mutex::default(), changes: watch::Sender::new(()) }
+    }
+
+    /// The address that viewers open.
+    pub fn link(&self) -> &str {
+        &self.link
+    }
+
+    /// Gives the room the present state of a journal's lesson, and then uses the room. `work` also
+    /// gets the name of the run.
+    pub(super) fn during<T>(
+        &self,
+        journal: &Journal,
+        work: impl FnOnce(&mut Room, &str) -> T,
+    ) -> T {
+        // The journal stays locked, so the run cannot begin between the check and a vote.
+        journal.with_state(|state| {
+            let mut room = self.room.lock();
+            if let Some(lesson) = &state.lesson {
+                room.observe(&state.run, lesson);
+            }
+            work(&mut room, &state.run)
+        })
+    }
+
+    /// Wakes the connections if the class has changed since the last call.
+    pub(super) fn publish_changes(&self, journal: &Journal) {
+        if self.during(journal, |room, _| std::mem::take(&mut room.has_changed)) {
+            self.changes.send_replace(());
+        }
+    }
+
+    /// Returns a receiver that changes when a summary may have changed.
+    pub(in crate::http) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Returns the class as the teacher sees it during a journal's run.
+    pub(in crate::http) fn teacher_summary(&self, journal: &Journal) -> ClassSummary {
+        let summary = self.during(journal, |room, run| room.summary(run, None));
+        ClassSummary { link: self.link.clone(), ..summary }
+    }
+
+    /// Shows or hides the votes of a journal's run.
+    pub(in crate::http) fn show_votes(&self, journal: &Journal, are_shown: bool) {
+        self.during(journal, |room, run| room.show_votes(run, are_shown));
+    }
+
+    /// Returns the votes of the whole session as CSV. `journal` is that of the shown run.
+    pub(in crate::http) fn answers_csv(&self, journal: &Journal) -> String {
+        self.during(journal, |_, _| ());
+        answers::csv(&self.room.lock())
+    }
+}
