@@ -126,16 +126,16 @@ pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String
     match command {
         Command::Crash { member } => match &member_state(state, *member)?.process {
             Process::Up { .. } | Process::Paused { .. } => Ok(vec![Effect::Crash(*member)]),
-            Process::Planned | Process::Down { .. } => Err(already_down(*member)),
+            Process::Planned | Process::Down { .. } => Err(already_down(state, *member)),
         },
         Command::Stop { member } => match &member_state(state, *member)?.process {
             Process::Up { .. } | Process::Paused { .. } => Ok(vec![Effect::Stop(*member)]),
-            Process::Planned | Process::Down { .. } => Err(already_down(*member)),
+            Process::Planned | Process::Down { .. } => Err(already_down(state, *member)),
         },
         Command::Pause { member } => match &member_state(state, *member)?.process {
             Process::Up { .. } => Ok(vec![Effect::Pause(*member)]),
             Process::Paused { .. } => Err(format!("{member} is paused already; resume it")),
-            Process::Planned | Process::Down { .. } => Err(already_down(*member)),
+            Process::Planned | Process::Down { .. } => Err(already_down(state, *member)),
         },
         Command::Resume { member } => match &member_state(state, *member)?.process {
             Process::Paused { .. } => Ok(vec![Effect::Resume(*member)]),
@@ -322,8 +322,16 @@ fn undo_faults(state: &LabState) -> Vec<Effect> {
     faults.chain(links).chain(clients).chain(processes).collect()
 }
 
-fn already_down(member: MemberNo) -> String {
-    format!("{member} is already down; restart it first")
+fn already_down(state: &LabState, member: MemberNo) -> String {
+    match state.members.get(&member) {
+        Some(known) if known.standing == Standing::Removed => {
+            format!("{member} is already down: it was removed from the cluster")
+        }
+        Some(known) if known.has_lost_disk => {
+            format!("{member} is already down, and its disk is empty; replace it")
+        }
+        _ => format!("{member} is already down; restart it first"),
+    }
 }
 
 fn member_state(state: &LabState, member: MemberNo) -> Result<&MemberState, String> {
@@ -615,5 +623,7 @@ mod tests {
         assert!(!undo_faults(&after).contains(&Effect::Start(MemberNo(2))));
         let restart = decide(&after, &Command::Restart { member: MemberNo(2) });
         assert!(restart.expect_err("refused").contains("removed"));
+        let crash = decide(&after, &Command::Crash { member: MemberNo(2) });
+        assert!(!crash.expect_err("refused").contains("restart"));
     }
 }

@@ -14,6 +14,7 @@ pub mod recovery;
 pub mod story;
 pub mod tape;
 pub mod terminal;
+pub mod write_flow;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -24,8 +25,8 @@ use serde::{Deserialize, Serialize};
 use backups::Backups;
 use drill::DrillState;
 use lab_protocol::{
-    Delivery, Event, Fault, Link, LinkCondition, LinkTraffic, MemberNo, MemberPlan, Message,
-    Numbered, Process, SnapshotFile, TelemetryState, WorkloadSpec, gather,
+    Command, CommandSource, Delivery, Event, Fault, Link, LinkCondition, LinkTraffic, MemberNo,
+    MemberPlan, Message, Numbered, Process, SnapshotFile, TelemetryState, WorkloadSpec, gather,
 };
 use lesson::LessonState;
 use recovery::ClusterHistory;
@@ -86,6 +87,10 @@ pub struct LabState {
     pub held: BTreeMap<u64, Message>,
     /// The lesson that a person takes or has taken.
     pub lesson: Option<LessonState>,
+    /// The delay that the scenario gave all links before its first step.
+    pub usual_delay_millis: Option<u32>,
+    /// The first step of a scenario has begun.
+    pub has_steps: bool,
 }
 
 /// A current fault.
@@ -145,6 +150,9 @@ pub struct MemberState {
     pub process_since_micros: u64,
     /// The time when its removal from the cluster was seen, microseconds of the run.
     pub removed_micros: Option<u64>,
+    /// Its disk was wiped after it had run, and it has not reported since. Unlike the mark in
+    /// `process`, this stays set when the member refuses to start.
+    pub has_lost_disk: bool,
     /// The condition of its telemetry.
     #[serde(rename = "feed")]
     pub telemetry: TelemetryState,
@@ -211,6 +219,17 @@ impl LabState {
             .filter(|(_, status)| status.role == Role::Leader)
             .max_by_key(|(_, status)| status.term)
             .map(|(no, _)| no)
+    }
+
+    /// Returns whether a link with this condition has no fault: it is open, or it has the delay
+    /// that a scenario's `round_trip` gives to all links.
+    pub fn is_link_usual(&self, condition: LinkCondition) -> bool {
+        match condition {
+            LinkCondition::Delayed { millis, jitter_millis: 0 } => {
+                self.usual_delay_millis == Some(millis)
+            }
+            other => other == LinkCondition::Open,
+        }
     }
 
     /// Returns the number of the member with this id.
@@ -320,6 +339,8 @@ impl LabState {
             }
             Event::Process { member, process } => {
                 if let Some(member) = self.members.get_mut(member) {
+                    member.has_lost_disk |= member.status.is_some()
+                        && matches!(process, Process::Down { wiped: true, .. });
                     member.process = process.clone();
                     member.process_since_micros = at_micros;
                 }
@@ -341,6 +362,7 @@ impl LabState {
                 if let Some(member) = self.members.get_mut(member) {
                     member.status = Some(status.as_ref().clone());
                     member.status_at_micros = at_micros;
+                    member.has_lost_disk &= !matches!(member.process, Process::Up { .. });
                     self.update_configuration();
                 }
             }
@@ -406,6 +428,18 @@ impl LabState {
                 self.restored.insert(*cluster, *revision);
             }
             Event::Snapshots(files) => self.snapshots.clone_from(files),
+            Event::Asked {
+                by: CommandSource::Drill,
+                command:
+                    Command::SetLink {
+                        condition: LinkCondition::Delayed { millis, jitter_millis: 0 },
+                        ..
+                    },
+                ..
+            } if !self.has_steps => {
+                self.usual_delay_millis.get_or_insert(*millis);
+            }
+            Event::Step { .. } => self.has_steps = true,
             Event::BackupsChanged { .. }
             | Event::Backup(_)
             | Event::AnsweredBy { .. }
@@ -427,7 +461,6 @@ impl LabState {
             | Event::Returned { .. }
             | Event::Reconnected { .. }
             | Event::ReadBack(_)
-            | Event::Step { .. }
             | Event::Note { .. }
             | Event::Judged(_)
             | Event::WatchOpened { .. }
@@ -451,6 +484,7 @@ impl LabState {
                     process: Process::Planned,
                     process_since_micros: self.at_micros,
                     removed_micros: None,
+                    has_lost_disk: false,
                     telemetry: TelemetryState::Lost,
                     status: None,
                     status_at_micros: 0,

@@ -7,7 +7,9 @@
 mod backups;
 mod faults;
 mod leadership;
+mod processes;
 mod recovery;
+mod refusals;
 #[cfg(test)]
 mod tests;
 mod wording;
@@ -19,17 +21,17 @@ use serde::{Deserialize, Serialize};
 
 pub use faults::sides;
 use leadership::Leadership;
-pub use wording::format_duration;
+pub use refusals::{RefusalKind, explain_refusal};
 use wording::{
-    active_or_passive, candidacy_begins, capitalize, colon_reason, errands_changed, format_bytes,
-    format_voters, join_names, links_changed, member_name, pre_vote_begins, process_text,
-    reason_of_refusal, source_name, workload_changed,
+    active_or_passive, candidacy_begins, capitalize, colon_reason, format_bytes, format_voters,
+    links_changed, member_name, pre_vote_begins, reason_of_refusal, source_name, workload_changed,
 };
+pub use wording::{format_duration, join_names};
 
-use crate::{LabState, Standing, tape::Gap};
+use crate::{LabState, tape::Gap};
 use lab_protocol::{
-    Command, CommandId, CommandSource, DrillEvent, Ended, Event, Link, LinkCondition, MemberNo,
-    Process, SIMULATION, WorkloadSpec,
+    Command, CommandId, CommandSource, DrillEvent, Event, Link, LinkCondition, MemberNo,
+    SIMULATION, WorkloadSpec,
 };
 
 /// Maximum number of lines. The oldest are dropped.
@@ -140,6 +142,8 @@ enum Kind {
     Links(CommandSource, LinkCondition, Vec<Link>),
     BackedUp,
     NoBackup,
+    /// This member refuses to start with an empty disk.
+    EmptyDisk(MemberNo),
 }
 
 impl Story {
@@ -182,10 +186,10 @@ impl Story {
                     self.open.pop_front();
                 }
             }
-            Event::Done { id } => self.done(*id, at_micros),
+            Event::Done { id } => self.done(state, *id, at_micros),
             Event::Refused { id, why } => {
                 self.open.retain(|(open, ..)| open != id);
-                self.add_line(at_micros, Tone::Asked, format!("Not done: {why}."));
+                self.refused(state, why, at_micros);
             }
             Event::Process { member, process } => self.process(state, *member, process, at_micros),
             Event::Trace { member, traced } => {
@@ -196,7 +200,11 @@ impl Story {
             Event::LinkChanged { link, condition } => {
                 let before = state.links.get(link).map(|link| link.condition);
                 let before = before.or_else(|| state.client_links.get(link).copied());
-                if before.unwrap_or_default() != *condition {
+                let before = before.unwrap_or_default();
+                let is_usual = state.links.contains_key(link)
+                    && state.is_link_usual(before)
+                    && state.is_link_usual(*condition);
+                if before != *condition && !is_usual {
                     self.link(state, *link, *condition, at_micros);
                 }
             }
@@ -210,23 +218,14 @@ impl Story {
             }
             Event::WorkloadChanged { spec } => {
                 let idle = WorkloadSpec::idle();
-                let before = state.workload.as_ref().unwrap_or(&idle);
-                // Errands, which are short sequences of operations, have a line of their own.
-                let without_errands = |spec: &WorkloadSpec| WorkloadSpec {
-                    errands: idle.errands.clone(),
-                    ..spec.clone()
-                };
-                if state.workload.is_none() || without_errands(before) != without_errands(spec) {
-                    self.add_line(at_micros, Tone::Asked, workload_changed(spec));
-                }
-                if before.errands != spec.errands {
-                    self.add_line(at_micros, Tone::Asked, errands_changed(&spec.errands));
+                for text in workload_changed(state.workload.as_ref().unwrap_or(&idle), spec) {
+                    self.add_line(at_micros, Tone::Asked, text);
                 }
             }
             Event::Step { number, text } => {
                 self.add_line(at_micros, Tone::Asked, format!("Step {number}: {text}"));
             }
-            Event::Note { text } => self.add_line(at_micros, Tone::Asked, text.clone()),
+            Event::Note { text } => self.note(state, text, at_micros),
             Event::Judged(verdict) => {
                 let text =
                     format!("The run is judged: {:?}.", verdict.judgement).to_ascii_lowercase();
@@ -384,7 +383,7 @@ impl Story {
     }
 
     /// Adds the line for a command that is done, if its effect is in no other event.
-    fn done(&mut self, id: CommandId, at_micros: u64) {
+    fn done(&mut self, state: &LabState, id: CommandId, at_micros: u64) {
         let found = self.open.iter().position(|(open, ..)| *open == id);
         let Some((_, by, command)) = found.and_then(|index| self.open.remove(index)) else {
             return;
@@ -392,7 +391,11 @@ impl Story {
         let by = source_name(by);
         match command {
             Command::UndoFaults => {
-                self.add_line(at_micros, Tone::Good, format!("{by} undid all faults."));
+                let text = match state.current_members().any(|(_, member)| member.has_lost_disk) {
+                    true => format!("{by} undid the faults, but a wiped disk stays empty."),
+                    false => format!("{by} undid all faults."),
+                };
+                self.add_line(at_micros, Tone::Good, text);
             }
             Command::DamageSnapshot { name } => {
                 let text = format!("{by} damaged {name}: one bit of it is changed.");
@@ -414,142 +417,6 @@ impl Story {
         }
         if self.described_network_command == Some(id) {
             self.described_network_command = None;
-        }
-    }
-
-    /// Adds the line for a process that started, was paused or ended.
-    fn process(&mut self, state: &LabState, member: MemberNo, process: &Process, at_micros: u64) {
-        let Some(before) = state.members.get(&member) else { return };
-        let led = before.status.as_ref().filter(|_| state.leader() == Some(member));
-        let led_term = led.map(|status| status.term);
-        if !matches!(process, Process::Up { .. }) {
-            self.leadership.ended(member, at_micros);
-        }
-        match process {
-            Process::Planned => {}
-            Process::Up { pid } => match &before.process {
-                Process::Planned => {
-                    self.combine(Kind::Started, Some(member), at_micros, Tone::Seen, |merge| {
-                        match merge.members.len() {
-                            1 => format!("{member} starts{}.", process_text(*pid, ": ", "")),
-                            _ => format!("{} start.", join_names(merge.members.iter().copied())),
-                        }
-                    });
-                }
-                Process::Paused { .. } => {
-                    self.leadership.resumed(member, before.status.as_ref());
-                    let source = self.source(
-                        |command| matches!(command, Command::Resume { member: m } if *m == member),
-                    );
-                    let text = match source {
-                        Some((_, by)) => format!("{} resumed {member}.", source_name(by)),
-                        None => format!("{member} continues."),
-                    };
-                    let since = at_micros.saturating_sub(before.process_since_micros);
-                    let text = format!("{text} It was paused for {}.", format_duration(since));
-                    self.add_line(at_micros, Tone::Asked, text);
-                }
-                Process::Down { wiped, .. } => {
-                    let source = self.source(
-                        |command| matches!(command, Command::Restart { member: m } if *m == member),
-                    );
-                    let text = match source {
-                        Some((_, by)) => format!("{} restarted {member}: ", source_name(by)),
-                        None => format!("{member} starts again: "),
-                    };
-                    let disk = match wiped {
-                        true => "an empty disk.",
-                        false => "it reads its log from disk.",
-                    };
-                    let process = process_text(*pid, "", ", ");
-                    self.add_line(at_micros, Tone::Asked, format!("{text}{process}{disk}"));
-                }
-                Process::Up { .. } => {}
-            },
-            Process::Paused { .. } => {
-                let source = self.source(
-                    |command| matches!(command, Command::Pause { member: m } if *m == member),
-                );
-                let text = active_or_passive(
-                    source,
-                    |by| format!("{by} paused {member}"),
-                    || format!("{member} is paused"),
-                );
-                let title = led_term.map(|term| format!(", the leader of term {term}"));
-                let text = format!(
-                    "{text}{}. Its connections stay open, but it does nothing.",
-                    title.unwrap_or_default()
-                );
-                self.add_line(at_micros, Tone::Fault, text);
-            }
-            Process::Down { ended, asked, wiped } => {
-                self.ballots.remove(&member);
-                if let Process::Down { wiped: false, .. } = before.process
-                    && *wiped
-                {
-                    let text = format!("The disk of {member} is wiped: all its data is gone.");
-                    self.add_line(at_micros, Tone::Fault, text);
-                    if backups::is_last_disk(state, member) {
-                        let window = state.backups.loss_window(at_micros);
-                        self.add_line(at_micros, Tone::Fault, backups::loss_text(&window));
-                    }
-                    return;
-                }
-                if matches!(before.process, Process::Down { .. }) {
-                    return;
-                }
-                if before.standing == Standing::Removed {
-                    let text = match asked {
-                        true => format!("{member}, which was removed, is stopped."),
-                        false => format!("{member} learned that it was removed, and stops."),
-                    };
-                    self.add_line(at_micros, Tone::Seen, text);
-                    return;
-                }
-                let text = self.end_line(member, ended, *asked, led_term);
-                self.add_line(at_micros, Tone::Fault, text);
-            }
-        }
-    }
-
-    /// Returns the sentences for a process that ended. `led` is its term if it was the leader.
-    fn end_line(&self, member: MemberNo, ended: &Ended, asked: bool, led: Option<Term>) -> String {
-        let title = led.map(|term| format!(", the leader of term {term}")).unwrap_or_default();
-        let after = match title.is_empty() {
-            true => "",
-            false => " Its heartbeats stop; writes wait for a new leader.",
-        };
-        match ended {
-            Ended::Signal { number: 9 } if asked => {
-                let source = self.source(
-                    |command| matches!(command, Command::Crash { member: m } if *m == member),
-                );
-                let text = active_or_passive(
-                    source,
-                    |by| format!("{by} crashed {member}"),
-                    || format!("{member} was crashed"),
-                );
-                format!("{text}{title}. It had no time to save anything.{after}")
-            }
-            Ended::Exit { .. } | Ended::Signal { .. } | Ended::Unseen if asked => {
-                let source = self.source(
-                    |command| matches!(command, Command::Stop { member: m } if *m == member),
-                );
-                let text = active_or_passive(
-                    source,
-                    |by| format!("{by} stopped {member}"),
-                    || format!("{member} was stopped"),
-                );
-                format!("{text}{title}.{after}")
-            }
-            Ended::Exit { code } => {
-                format!("{member}{title} ended by itself, code {code}.{after}")
-            }
-            Ended::Signal { number } => {
-                format!("{member}{title} was ended by signal {number}.{after}")
-            }
-            Ended::NotStarted { why } => format!("{member} could not be started: {why}."),
-            Ended::Unseen => format!("{member}{title} ended, and not by the lab.{after}"),
         }
     }
 
@@ -681,11 +548,15 @@ impl Story {
             TraceEvent::Compacted { first } => {
                 self.combine(Kind::Compacted, Some(member), at_micros, Tone::Seen, |merge| {
                     let names = join_names(merge.members.iter().copied());
-                    let (drop, its) = match merge.members.len() {
-                        1 => ("drops", "its"),
-                        _ => ("drop", "their"),
-                    };
-                    format!("{names} {drop} {its} log before entry {first}; it is in the state.")
+                    // Each member has its own first entry.
+                    match merge.members.len() {
+                        1 => format!(
+                            "{member} drops its log before entry {first}; it is in the state."
+                        ),
+                        _ => {
+                            format!("{names} drop their older log entries; these are in the state.")
+                        }
+                    }
                 });
             }
             TraceEvent::SnapshotSent { to, index, bytes } => {

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use node_protocol::{ClusterId, Role, Term, TraceEvent};
 use serde::{Deserialize, Serialize};
 
+use super::write_flow::WriteFlow;
 use crate::{LabState, Standing};
 use lab_protocol::{
     Call, Command, CommandId, Event, Link, LinkCondition, MemberNo, OpId, Outcome, Process,
@@ -45,6 +46,9 @@ pub const GAP_MICROS: u64 = 250_000;
 /// cuts its links one after the other.
 const ONE_FAULT_MICROS: u64 = 400_000;
 
+/// A write with this latency is slow. The usual delay of the links is added to it.
+const SLOW_MICROS: u64 = 100_000;
+
 /// The history that the page's timeline shows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tape {
@@ -68,6 +72,8 @@ pub struct Tape {
     pub writes: Outcomes,
     /// Outcomes of all reads of the run.
     pub reads: Outcomes,
+    /// The results of the newest writes.
+    pub flow: WriteFlow,
     /// The highest number of leaders that one term has had so far.
     pub most_leaders_in_a_term: u8,
     /// Leaders of each term. The key contains the cluster, because the terms of a restored cluster
@@ -192,6 +198,7 @@ pub struct SingleOperation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct OpenOperation {
     at_micros: u64,
+    member: MemberNo,
     write: bool,
 }
 
@@ -244,6 +251,11 @@ impl Tape {
         self.waiting_writes
     }
 
+    /// The member and the start of the oldest write without an answer.
+    pub fn oldest_waiting_write(&self) -> Option<(MemberNo, u64)> {
+        self.open.values().find(|open| open.write).map(|open| (open.member, open.at_micros))
+    }
+
     /// Number of reads without an answer.
     pub fn waiting_reads(&self) -> u32 {
         self.waiting_reads
@@ -283,7 +295,9 @@ impl Tape {
             }
             Event::LinkChanged { link, condition } => {
                 if state.links.contains_key(link) {
-                    self.link(*link, *condition, at_micros);
+                    let is_usual = state.is_link_usual(*condition);
+                    let condition = if is_usual { LinkCondition::Open } else { *condition };
+                    self.link(*link, condition, at_micros);
                 }
             }
             Event::FaultBegan { fault, .. } => {
@@ -294,7 +308,9 @@ impl Tape {
             Event::Asked { id, command, .. } => self.requested(*id, command),
             Event::Refused { id, .. } => self.requests.retain(|request| request.id != *id),
             Event::Invoked { op, member, call, .. } => self.invoked(*op, *member, call, at_micros),
-            Event::Returned { op, outcome } => return self.returned(*op, outcome, at_micros),
+            Event::Returned { op, outcome } => {
+                return self.returned(state, *op, outcome, at_micros);
+            }
             Event::RunStarted { .. } => self.began_micros = at_micros,
             Event::Done { .. }
             | Event::Identified { .. }
@@ -560,8 +576,9 @@ impl Tape {
         if self.open.len() >= MAX_OPEN {
             return;
         }
-        self.open.insert(op, OpenOperation { at_micros, write });
+        self.open.insert(op, OpenOperation { at_micros, member, write });
         if write {
+            self.flow.invoked(at_micros, self.waiting_writes);
             let idle = self.waiting_writes == 0
                 && self.acked_micros.is_none_or(|acked| at_micros - acked > GAP_MICROS);
             if idle {
@@ -574,15 +591,26 @@ impl Tape {
     }
 
     /// Records the outcome of an operation. Returns the gap that it ended, if any.
-    fn returned(&mut self, op: OpId, outcome: &Outcome, at_micros: u64) -> Option<Gap> {
+    fn returned(
+        &mut self,
+        state: &LabState,
+        op: OpId,
+        outcome: &Outcome,
+        at_micros: u64,
+    ) -> Option<Gap> {
         if let Some(single) = self.single_operations.iter_mut().find(|single| single.op == op) {
             single.returned = Some((at_micros, outcome.clone()));
         }
-        let OpenOperation { at_micros: invoked_micros, write } = self.open.remove(&op)?;
+        let OpenOperation { at_micros: invoked_micros, write, .. } = self.open.remove(&op)?;
         let latency_micros = at_micros.saturating_sub(invoked_micros);
         let acknowledged = write && outcome.is_ok();
         let gap = if acknowledged { self.open_gap(at_micros) } else { None };
         self.change_waiting(write, -1);
+        if write {
+            // A write through a follower crosses four links; the limit allows twice that.
+            let slow = SLOW_MICROS + 8_000 * u64::from(state.usual_delay_millis.unwrap_or(0));
+            self.flow.returned((invoked_micros, at_micros), outcome, self.waiting_writes, slow);
+        }
         if write { &mut self.writes } else { &mut self.reads }.count(outcome);
         if let Some(bucket) = self.buckets.back_mut() {
             if write { &mut bucket.writes } else { &mut bucket.reads }.count(outcome);

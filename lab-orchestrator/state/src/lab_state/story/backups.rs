@@ -51,7 +51,9 @@ pub(super) fn schedule_text(every_millis: u64, keep: u32, verify: bool) -> Strin
 /// Whether all other members are down and their disks are wiped.
 pub(super) fn is_last_disk(state: &LabState, member: MemberNo) -> bool {
     let mut others = state.current_members().filter(|(no, _)| *no != member);
-    others.all(|(_, other)| matches!(other.process, Process::Down { wiped: true, .. }))
+    others.all(|(_, other)| {
+        other.has_lost_disk || matches!(other.process, Process::Down { wiped: true, .. })
+    })
 }
 
 /// Returns the line for the loss of the last disk with data. It names the last good backup, and the

@@ -101,7 +101,7 @@ impl Story {
                 (Tone::Good, format!("{by} healed the network."))
             }
             Command::Partition { grudge } => {
-                let members: Vec<_> = state.members.keys().copied().collect();
+                let members: Vec<_> = state.current_members().map(|(no, _)| no).collect();
                 let text = match sides(&members, &grudge.cuts()) {
                     Some(sides) => {
                         let sides: Vec<_> =

@@ -3,7 +3,9 @@
 use node_protocol::{ClusterId, Index, MemberId, telemetry::Traced};
 
 use super::*;
-use lab_protocol::{CheckResult, Judgement, LinkCondition, MemberPlan, Numbered, Verdict};
+use lab_protocol::{
+    CheckResult, Ended, Judgement, LinkCondition, MemberPlan, MixSpec, Numbered, Process, Verdict,
+};
 
 struct TestLab {
     state: LabState,
@@ -339,4 +341,113 @@ fn the_story_names_a_simulation_and_the_failed_check() {
             "Failed check: all writes are kept. 5 is missing",
         ]
     );
+}
+
+#[test]
+fn a_wiped_member_that_refuses_to_start_is_explained_without_its_log() {
+    let mut lab = TestLab::new();
+    lab.status(2, Role::Follower, 2);
+    let process = |lab: &mut TestLab, process| {
+        lab.event(Event::Process { member: MemberNo(2), process });
+    };
+    let down = |asked, wiped| Process::Down { ended: Ended::Exit { code: 1 }, asked, wiped };
+    process(&mut lab, down(true, false));
+    process(&mut lab, down(true, true));
+    let error = format!("member {} has already been bootstrapped: m1 knows it", MemberId(2));
+    // The second start follows an exit that is not marked as wiped.
+    for _ in 0..2 {
+        process(&mut lab, Process::Up { pid: 0 });
+        process(&mut lab, down(false, false));
+        lab.event(Event::Note { text: format!("m2 ended; its last lines: INFO a | {error}") });
+        assert_eq!(
+            lab.tail(3),
+            [
+                "m2 starts again: an empty disk.",
+                "m2 ended by itself, code 1.",
+                "m2 refuses to start: the others know it, but its disk is empty. It has lost its \
+                 votes and its log, so it must be removed, and a new member added."
+            ]
+        );
+    }
+    lab.ask(Command::UndoFaults);
+    lab.event(Event::Done { id: CommandId(lab.at_millis - 10) });
+    assert_eq!(lab.tail(1), ["You undid the faults, but a wiped disk stays empty."]);
+    process(&mut lab, Process::Up { pid: 0 });
+    lab.status(2, Role::Follower, 1);
+    assert!(!lab.state.members[&MemberNo(2)].has_lost_disk, "it runs, so it has data again");
+}
+
+#[test]
+fn only_the_last_line_of_a_process_is_shown() {
+    let mut lab = TestLab::new();
+    lab.event(Event::Note { text: "m2 ended by itself; its last lines: a | b | disk full".into() });
+    assert_eq!(lab.tail(1), ["The last output of m2: disk full"]);
+}
+
+#[test]
+fn a_refusal_is_explained_and_a_timeout_is_not_called_a_refusal() {
+    for (why, start, end) in [
+        ("m1 is up", "Not done: m1 is up", "up."),
+        ("too many learner members in cluster", "Not done: ", "before you add another."),
+        ("which is in sync with leader", "Not done: ", "has the leader's log."),
+        ("etcdserver: unhealthy cluster", "Not done: ", "a change of the members."),
+        ("member 77 has already been bootstrapped", "Not done: a member", "must be replaced."),
+        ("timed out; the change may still happen", "Not confirmed: ", "may still happen."),
+    ] {
+        let mut lab = TestLab::new();
+        lab.event(Event::Refused { id: CommandId(1), why: why.into() });
+        let line = lab.tail(1)[0];
+        assert!(line.starts_with(start) && line.ends_with(end), "{line}");
+    }
+}
+
+#[test]
+fn clients_that_never_ran_do_not_stop() {
+    let no_errands = MixSpec { clients: 7, ..MixSpec::idle() };
+    let mut errands = MixSpec { rate: 5, clients: 2, ..MixSpec::idle() };
+    errands.shares = lab_protocol::Shares { register: 1, ..Default::default() };
+    for (spec, expected) in [
+        (WorkloadSpec { keys: 3, ..WorkloadSpec::idle() }, vec![]),
+        (
+            WorkloadSpec { errands: no_errands, reads_per_second: 0, ..WorkloadSpec::default() },
+            vec!["Clients start 50 writes a second."],
+        ),
+        (
+            WorkloadSpec { errands, ..WorkloadSpec::idle() },
+            vec!["2 clients begin 5 mixed operations a second: register."],
+        ),
+    ] {
+        let mut lab = TestLab::new();
+        let before = lab.state.story.lines.len();
+        lab.event(Event::WorkloadChanged { spec });
+        assert_eq!(lab.tail(lab.state.story.lines.len() - before), expected);
+    }
+}
+
+#[test]
+fn the_round_trip_of_a_scenario_is_no_fault() {
+    let delayed = |millis| LinkCondition::Delayed { millis, jitter_millis: 0 };
+    let set = |lab: &mut TestLab, condition| {
+        let link = Link { from: MemberNo(1), to: MemberNo(2) };
+        let (id, command) = (CommandId(lab.at_millis), Command::SetLink { link, condition });
+        lab.event(Event::Asked { id, by: CommandSource::Drill, command });
+        lab.event(Event::LinkChanged { link, condition });
+        lab.event(Event::Done { id });
+    };
+    let mut lab = TestLab::new();
+    set(&mut lab, delayed(20));
+    lab.event(Event::Step { number: 1, text: "undo faults".into() });
+    set(&mut lab, LinkCondition::Open);
+    set(&mut lab, delayed(20));
+    assert_eq!(lab.tail(2), ["m1, m2 and m3 start.", "Step 1: undo faults"]);
+    assert!(lab.state.tape.faults.is_empty());
+    set(&mut lab, delayed(300));
+    assert!(lab.state.is_link_usual(delayed(20)) && !lab.state.is_link_usual(delayed(300)));
+    assert_eq!(lab.state.tape.faults.len(), 1);
+    assert!(lab.tail(1)[0].starts_with("The scenario slowed the link from m1 to m2"));
+
+    let mut lab = TestLab::new();
+    lab.event(Event::Step { number: 1, text: "delay".into() });
+    set(&mut lab, delayed(20));
+    assert!(!lab.state.is_link_usual(delayed(20)), "a delay in a step is a fault");
 }

@@ -96,14 +96,34 @@ pub(super) fn links_changed(by: CommandSource, condition: LinkCondition, links: 
     }
 }
 
+/// Returns the lines for a new workload: one for puts and reads, and one for errands. A part that
+/// has not changed, or that did not run and does not run, has no line.
+pub(super) fn workload_changed(before: &WorkloadSpec, spec: &WorkloadSpec) -> Vec<String> {
+    let rates = |spec: &WorkloadSpec| {
+        let without_errands = WorkloadSpec { errands: MixSpec::idle(), ..spec.clone() };
+        spec.has_puts_or_reads().then_some(without_errands)
+    };
+    let mut lines = Vec::new();
+    if rates(before) != rates(spec) {
+        lines.push(rates_changed(spec));
+    }
+    if before.errands != spec.errands && !(before.errands.is_idle() && spec.errands.is_idle()) {
+        lines.push(errands_changed(&spec.errands));
+    }
+    lines
+}
+
 /// Returns the line for new rates of puts and reads.
-pub(super) fn workload_changed(spec: &WorkloadSpec) -> String {
+fn rates_changed(spec: &WorkloadSpec) -> String {
     let count = |number: u32, one: &str, more: &str| match number {
         1 => format!("1 {one}"),
         number => format!("{number} {more}"),
     };
-    if !spec.has_puts_or_reads() {
+    if spec.is_idle() {
         return "The clients stop.".to_owned();
+    }
+    if !spec.has_puts_or_reads() {
+        return "The clients stop their plain writes and reads.".to_owned();
     }
     let writes = count(spec.puts_per_second, "write", "writes");
     let reads = count(spec.reads_per_second, "read", "reads");
@@ -116,7 +136,7 @@ pub(super) fn workload_changed(spec: &WorkloadSpec) -> String {
 }
 
 /// Returns the line for new errands, which are short sequences of operations.
-pub(super) fn errands_changed(spec: &MixSpec) -> String {
+fn errands_changed(spec: &MixSpec) -> String {
     if spec.is_idle() {
         return "The clients stop their mixed operations.".to_owned();
     }
@@ -155,7 +175,7 @@ pub(super) fn active_or_passive(
 pub(super) fn source_name(by: CommandSource) -> &'static str {
     match by {
         CommandSource::Page => "You",
-        CommandSource::Drill => "The drill",
+        CommandSource::Drill => "The scenario",
         CommandSource::Call => "A program",
         CommandSource::Lab => "The lab",
     }
@@ -202,7 +222,7 @@ pub(super) fn format_bytes(bytes: u64) -> String {
 }
 
 /// Formats members: `m1`, `m1 and m2`, `m1, m2 and m3`.
-pub(super) fn join_names(members: impl Iterator<Item = MemberNo>) -> String {
+pub fn join_names(members: impl Iterator<Item = MemberNo>) -> String {
     let names: Vec<_> = members.map(|member| member.to_string()).collect();
     match names.as_slice() {
         [] => "no member".to_owned(),
