@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Link, LinkCondition, MemberNo, Process, gather};
+use lab_protocol::{Fault, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Process, gather};
 use lab_state::LabState;
 
 /// One voter in the quorum meter.
@@ -11,7 +11,7 @@ use lab_state::LabState;
 pub enum Cell {
     /// Runs, in the largest connected group.
     Together,
-    /// Runs, but is not connected to that group.
+    /// Runs, but is not connected to that group, or its disk is stuck.
     Apart,
     /// Down or paused.
     Gone,
@@ -39,7 +39,8 @@ impl Quorum {
     pub fn of(state: &LabState) -> Self {
         let (voters, voter_count) = voters(state);
         let up = gather::to_set(voters.iter().copied().filter(|&no| is_up(state, no)));
-        let group_size = largest_group(state, &up);
+        let working = gather::to_set(up.iter().copied().filter(|&no| works(state, no)));
+        let group_size = largest_group(state, &working);
         let needed = voter_count / 2 + 1;
         let learners = state.configuration.learners.len();
         let cells = (0..voter_count)
@@ -52,6 +53,9 @@ impl Quorum {
         let lost = group_size < needed;
         let connected = match group_size == up.len() {
             true => format!("{} of {voter_count} up", up.len()),
+            false if working.len() < up.len() => {
+                format!("{} of {voter_count} up, {group_size} working", up.len())
+            }
             false => format!("{} of {voter_count} up, {group_size} connected", up.len()),
         };
         let more = if group_size < voter_count { "more " } else { "" };
@@ -76,7 +80,7 @@ impl Quorum {
 
 /// Returns the voters that are members of this lab, and the number of all voters. Before a member
 /// has reported a configuration, all planned members count as voters.
-fn voters(state: &LabState) -> (BTreeSet<MemberNo>, usize) {
+pub(super) fn voters(state: &LabState) -> (BTreeSet<MemberNo>, usize) {
     let configured = &state.configuration.voters;
     if configured.is_empty() {
         return (gather::to_set(state.members.keys().copied()), state.members.len());
@@ -84,20 +88,40 @@ fn voters(state: &LabState) -> (BTreeSet<MemberNo>, usize) {
     (gather::to_set(configured.iter().filter_map(|&id| state.member_of(id))), configured.len())
 }
 
-fn is_up(state: &LabState, no: MemberNo) -> bool {
-    state.members.get(&no).is_some_and(|member| matches!(member.process, Process::Up { .. }))
+/// Returns whether a member runs. A member with a wiped disk does not count while it tries to start.
+pub(super) fn is_up(state: &LabState, no: MemberNo) -> bool {
+    let member = state.members.get(&no);
+    member.is_some_and(|it| matches!(it.process, Process::Up { .. }) && !it.has_lost_disk)
+}
+
+/// Returns whether a member runs and can store entries.
+pub(super) fn works(state: &LabState, member: MemberNo) -> bool {
+    is_up(state, member) && state.faults.iter().all(|it| it.fault != Fault::StuckSync { member })
+}
+
+/// Returns whether neither link between two members loses all its messages.
+pub(super) fn are_connected(state: &LabState, one: MemberNo, other: MemberNo) -> bool {
+    let is_open = |from, to| {
+        state.links.get(&Link { from, to }).is_none_or(|link| {
+            !matches!(
+                link.condition,
+                LinkCondition::Cut
+                    | LinkCondition::Refused
+                    | LinkCondition::Mangled {
+                        how: Mangling::Drop,
+                        percent: 100..,
+                        only: MessageKinds::Any
+                    }
+            )
+        })
+    };
+    is_open(one, other) && is_open(other, one)
 }
 
 /// Returns the size of the largest group that one voter can lead: itself and all voters that it can
 /// reach in both directions.
 fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
-    let open = |from, to| {
-        from == to
-            || state.links.get(&Link { from, to }).is_none_or(|link| {
-                !matches!(link.condition, LinkCondition::Cut | LinkCondition::Refused)
-            })
-    };
-    let connected = |leader| up.iter().filter(|&&no| open(leader, no) && open(no, leader)).count();
+    let connected = |leader| up.iter().filter(|&&no| are_connected(state, leader, no)).count();
     up.iter().map(|&leader| connected(leader)).max().unwrap_or(0)
 }
 

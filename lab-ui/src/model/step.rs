@@ -48,19 +48,6 @@ pub struct HeldLink {
 impl StepSummary {
     /// Builds the panel's content.
     pub fn of(state: &LabState) -> Self {
-        let clock_stopped = |member| {
-            let frozen_clock = Fault::FrozenClock { member };
-            state.faults.iter().any(|active| active.fault == frozen_clock)
-        };
-        let mut members = state.current_members().peekable();
-        let on = members.peek().is_some()
-            && members.all(|(no, _)| clock_stopped(no))
-            && state.links.values().all(|link| {
-                matches!(
-                    link.condition,
-                    LinkCondition::Held | LinkCondition::Cut | LinkCondition::Refused
-                )
-            });
         let timers = state.current_members().filter_map(|(no, member)| {
             let status = member.status.as_ref()?;
             let runs = matches!(member.process, Process::Up { .. });
@@ -68,7 +55,7 @@ impl StepSummary {
             let ticks = (status.election_elapsed_ticks, status.election_timeout_ticks);
             runs.then(|| Timer {
                 no,
-                clock_stopped: clock_stopped(no),
+                clock_stopped: is_clock_stopped(state, no),
                 role: format!("{} t{}", wording::role(status.role), status.term),
                 ticks: Some(ticks).filter(|_| !leads),
             })
@@ -82,8 +69,31 @@ impl StepSummary {
             let more = messages_on_link().count() - messages.len();
             (!messages.is_empty()).then_some(HeldLink { link, messages, more })
         });
-        Self { on, timers: timers.collect(), held: held.collect() }
+        Self { on: is_on(state), timers: timers.collect(), held: held.collect() }
     }
+
+    /// Returns the held message that was sent first: its link, number and description.
+    pub fn oldest_message(&self) -> Option<(Link, u64, &str)> {
+        let first = self.held.iter().filter_map(|held| Some((held.link, held.messages.first()?)));
+        first.map(|(link, (number, words))| (link, *number, words.as_str())).min_by_key(|it| it.1)
+    }
+}
+
+/// Returns whether all clocks are stopped, and no link delivers messages by itself.
+pub(super) fn is_on(state: &LabState) -> bool {
+    let mut members = state.current_members().peekable();
+    members.peek().is_some()
+        && members.all(|(no, _)| is_clock_stopped(state, no))
+        && state.links.values().all(|link| {
+            matches!(
+                link.condition,
+                LinkCondition::Held | LinkCondition::Cut | LinkCondition::Refused
+            )
+        })
+}
+
+fn is_clock_stopped(state: &LabState, member: MemberNo) -> bool {
+    state.faults.iter().any(|active| active.fault == Fault::FrozenClock { member })
 }
 
 /// Describes what has happened in a step of a simulated lab: the newest message or, if there is
@@ -205,5 +215,6 @@ mod tests {
         let held = &step.held[0];
         assert_eq!(held.messages[0], (1, "append, term 3, index 7, 2 entries".to_owned()));
         assert_eq!((held.messages.len(), held.more), (MAX_LISTED, 2));
+        assert_eq!(step.oldest_message().map(|(link, number, _)| (link, number)), Some((link, 1)));
     }
 }

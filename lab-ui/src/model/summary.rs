@@ -12,8 +12,9 @@ use lab_state::{
 use node_protocol::{Role, Status};
 
 use super::{
-    Connection, Store, branches::BranchList, drill::DrillSummary, headline::Writes, quorum::Quorum,
-    recovery::RecoverySummary, step::StepSummary, twins::Comparison, typing, wording,
+    Connection, Store, branches::BranchList, drill::DrillSummary, headline::Headline,
+    quorum::Quorum, recovery::RecoverySummary, step::StepSummary, twins::Comparison, typing,
+    wording,
 };
 
 /// Content of all panels.
@@ -70,8 +71,8 @@ pub struct Summary {
     pub story_revision: u64,
     /// Numbers of acknowledged writes, of failed writes, and of writes with an unknown outcome.
     pub writes: (u64, u64, u64),
-    /// Whether the clients' newest writes succeed.
-    pub client_writes: Writes,
+    /// Whether clients can write, and why.
+    pub headline: Headline,
     /// Highest number of leaders in one term; more than one is a violation.
     pub leaders_in_a_term: u8,
     /// Why the newest command was refused; empty if it was not.
@@ -86,7 +87,8 @@ pub struct Summary {
     pub ring_label: String,
     /// Description of the tape for screen readers.
     pub tape_label: String,
-    /// Any fault is active: of a process, a link, a disk or a clock.
+    /// A fault that can be undone is active: of a process, a link, a disk or a clock. A wiped disk
+    /// cannot be undone.
     pub has_faults: bool,
     /// Active faults, oldest first. Cut, delayed and otherwise disturbed links are in `links`.
     pub active_faults: Rc<Vec<Fault>>,
@@ -150,7 +152,7 @@ pub struct MemberSummary {
 pub struct LinkSummary {
     /// Link.
     pub link: Link,
-    /// Condition.
+    /// Condition; open if the link has only the usual delay of the scenario.
     pub condition: LinkCondition,
     /// Messages sent since the run began.
     pub sent: u64,
@@ -206,8 +208,10 @@ impl Summary {
             let status = state.members.get(&no)?.status.as_ref()?;
             Some((no, status.term.0))
         });
+        let drill = DrillSummary::of(live);
         let is_broken = |(_, member): (MemberNo, &MemberState)| {
             matches!(member.process, Process::Down { .. } | Process::Paused { .. })
+                && !member.has_lost_disk
         };
         Self {
             connection: store.connection,
@@ -239,7 +243,7 @@ impl Summary {
             story: story(state, earlier),
             story_revision: state.story.revision(),
             writes: (tape.writes.ok, tape.writes.fail, tape.writes.info),
-            client_writes: Writes::of(tape),
+            headline: Headline::of(state, drill.as_ref().is_some_and(|drill| drill.fogged)),
             leaders_in_a_term: tape.most_leaders_in_a_term,
             refused: store.refused.clone(),
             backup_millis: state.backups.every_millis,
@@ -248,7 +252,7 @@ impl Summary {
             ring_label: wording::ring_label(state),
             tape_label: tape_label(state),
             has_faults: state.current_members().any(is_broken)
-                || state.links.values().any(|link| link.condition != LinkCondition::Open)
+                || state.links.values().any(|link| !state.is_link_usual(link.condition))
                 || !state.client_links.is_empty()
                 || !state.faults.is_empty(),
             active_faults: reuse_if_equal(
@@ -268,7 +272,7 @@ impl Summary {
                 (Some(known), Some(now)) if **known == *now => Some(Rc::clone(known)),
                 (_, now) => now.clone().map(Rc::new),
             },
-            drill: DrillSummary::of(live),
+            drill,
         }
         .without_hidden_parts()
     }
@@ -305,7 +309,9 @@ fn members(state: &LabState) -> Vec<MemberSummary> {
                 Process::Planned => Condition::Planned,
                 Process::Up { .. } => Condition::Up,
                 Process::Paused { .. } => Condition::Paused,
-                Process::Down { wiped, .. } => Condition::Down { wiped },
+                Process::Down { wiped, .. } => {
+                    Condition::Down { wiped: wiped || member.has_lost_disk }
+                }
             };
             let role = member.status.as_ref().map(|status| (status.role, status.term.0));
             let rows = rows(state, no, member);
@@ -351,7 +357,7 @@ fn rows(state: &LabState, no: MemberNo, member: &MemberState) -> Vec<(&'static s
         (
             "Log",
             format!(
-                "last entry {}, committed {}, applied {}",
+                "last {}, committed {}, applied {}",
                 status.last, status.commit, status.applied
             ),
         ),
@@ -406,7 +412,9 @@ fn links(state: &LabState) -> Vec<LinkSummary> {
         .iter()
         .map(|(&link, known)| LinkSummary {
             link,
-            condition: known.condition,
+            condition: Some(known.condition)
+                .filter(|it| !state.is_link_usual(*it))
+                .unwrap_or_default(),
             sent: known.traffic.sent,
             lost: known.traffic.lost,
         })

@@ -127,7 +127,9 @@ pub fn process(member: &MemberState) -> String {
             TelemetryState::Lost => format!("up{}, no telemetry", pid_text(*pid)),
         },
         Process::Paused { pid } => format!("paused{}", pid_text(*pid)),
-        Process::Down { wiped: true, .. } => "down, disk wiped".to_owned(),
+        Process::Down { wiped, .. } if *wiped || member.has_lost_disk => {
+            "down, disk wiped".to_owned()
+        }
         Process::Down { ended, .. } => match ended {
             Ended::Signal { number: 9 } => "crashed, SIGKILL".to_owned(),
             Ended::Signal { number: 15 } => "stopped, SIGTERM".to_owned(),
@@ -171,7 +173,9 @@ pub fn ring_label(state: &LabState) -> String {
     for (no, member) in &state.members {
         let condition = match (&member.process, &member.status) {
             _ if member.standing == Standing::Removed => "removed".to_owned(),
-            (Process::Down { ended, wiped, .. }, _) => down_word(ended, *wiped).to_owned(),
+            (Process::Down { ended, wiped, .. }, _) => {
+                down_word(ended, *wiped || member.has_lost_disk).to_owned()
+            }
             (Process::Paused { .. }, _) => "paused".to_owned(),
             (_, Some(status)) => format!("{}, term {}", role(status.role), status.term),
             (_, None) => "no status yet".to_owned(),

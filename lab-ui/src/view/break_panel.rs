@@ -4,7 +4,10 @@
 use std::collections::BTreeSet;
 
 use lab_protocol::{Command, Grudge, MemberNo, gather};
-use lab_state::Standing;
+use lab_state::{
+    Standing,
+    story::{RefusalKind, explain_refusal},
+};
 use yew::prelude::*;
 
 use super::{Action, ActionGroup, MemberAction};
@@ -101,6 +104,7 @@ pub fn BreakPanel(props: &BreakProps) -> Html {
             }
         }
     };
+    let way_out = way_out(refused, members, *has_faults).filter(|_| disabled_reason.is_none());
     html! {
         <section class="group" aria-label={group_name(*shown)}>
             <h2 class="heading sides-heading">{for [ActionGroup::Break, ActionGroup::Members].map(group_button)}</h2>
@@ -108,8 +112,12 @@ pub fn BreakPanel(props: &BreakProps) -> Html {
             <div class="acts">{for buttons}</div>
             <p class="why" id="why" hidden={editing_partition}>{reasons}</p>
             <p class="why said" role="status" id="refused">
-                if !refused.is_empty() { {format!("Not done: {refused}.")} }
+                if !refused.is_empty() { {explain_refusal(refused)} }
             </p>
+            {way_out.map(|(label, command)| html! {
+                <button type="button" class="button way-out"
+                    onclick={on_action.reform(move |_| Action::SendCommand(command.clone()))}>{label}</button>
+            })}
             {
                 match *confirmation {
                     // The editor replaces the buttons below, so that it also fits into a low
@@ -128,7 +136,7 @@ pub fn BreakPanel(props: &BreakProps) -> Html {
                         <div class="acts undo">
                             <button type="button" class="button" onclick={undo}
                                 aria-disabled={(!can_undo).to_string()}
-                                title={if *has_faults { "" } else { "nothing is broken" }}>
+                                title={if *has_faults { "" } else { "there is no fault that can be undone" }}>
                                 {"Undo all faults"}
                             </button>
                             <button type="button" class="button" onclick={start_over}
@@ -138,6 +146,25 @@ pub fn BreakPanel(props: &BreakProps) -> Html {
                 }
             }
         </section>
+    }
+}
+
+/// Returns the text and the command of a button that removes the reason of a refusal.
+fn way_out(
+    refused: &str,
+    members: &[MemberSummary],
+    has_faults: bool,
+) -> Option<(String, Command)> {
+    match RefusalKind::of(refused) {
+        RefusalKind::TooManyLearners => {
+            let member = members.iter().find(|it| it.standing == Standing::Learner)?.no;
+            Some((format!("Promote {member}"), Command::PromoteMember { member }))
+        }
+        RefusalKind::LearnerBehind | RefusalKind::TooFewVoters | RefusalKind::NoAnswer => {
+            has_faults.then(|| ("Undo the faults first".to_owned(), Command::UndoFaults))
+        }
+        // The headline offers the replacement of a wiped member.
+        RefusalKind::EmptyDisk | RefusalKind::Other => None,
     }
 }
 
@@ -214,8 +241,7 @@ fn reasons(
         return match wiped {
             false => format!("{} is down. Restart it first.", member.no),
             true => format!(
-                "{} is down and its disk is empty, so running members refuse it. Remove it, then \
-                 add a new member.",
+                "{} refuses to rejoin with an empty disk. Remove it, then add a new member.",
                 member.no
             ),
         };
@@ -354,9 +380,9 @@ pub fn PartitionEditor(props: &PartitionProps) -> Html {
     let cancel = on_action.reform(|_: MouseEvent| Action::EditPartition(false));
     html! {
         <section class="card partition" aria-label="Partition">
-            <h2 class="question">{"Split the network"}</h2>
-            <p class="sub">{"The two sides cannot communicate. "}{words}</p>
+            <h2 class="heading">{"Split the network into two sides"}</h2>
             <div class="sides">{for rows}</div>
+            <p class="sub sure">{words}</p>
             <div class="acts">
                 <button type="button" class="button strong" id="split" onclick={apply} title={why}
                     aria-disabled={(!why.is_empty()).to_string()}>{"Split"}</button>

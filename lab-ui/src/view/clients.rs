@@ -110,15 +110,19 @@ pub fn Clients(props: &ClientsProps) -> Html {
                 </span>
             </div>
             <div class="card">
-                {slider("Writes", "puts", shown.puts_per_second, true)}
-                {slider("Reads", "reads", shown.reads_per_second, false)}
-                <div class="segments" role="group" aria-label="How reads are answered">
-                    {mode("linearizable", false)}{mode("serializable", true)}
-                </div>
-                <hr class="split" />
                 <SingleOperation members={members.clone()} disabled_reason={*disabled_reason} serializable={shown.serializable_reads}
                     on_action={on_action.clone()} />
                 <Results results={results.clone()} />
+                <hr class="split" />
+                {slider("Writes", "puts", shown.puts_per_second, true)}
+                {slider("Reads", "reads", shown.reads_per_second, false)}
+                <div class="segments" role="group" aria-label="How reads are answered" aria-describedby="read-mode">
+                    {mode("linearizable", false)}{mode("serializable", true)}
+                </div>
+                <p class="why" id="read-mode">{match shown.serializable_reads {
+                    false => "A read is never out of date, but it needs a leader with a majority.",
+                    true => "One member answers a read alone. That works without a majority, but the value can be out of date.",
+                }}</p>
             </div>
         </section>
     }
@@ -213,7 +217,7 @@ fn Results(props: &ResultsProps) -> Html {
         html! {
             <li class="result" key={result.op} title={result.detail.clone()}>
                 <svg class={class} width="12" height="12" viewBox="0 0 12 12" aria-hidden="true">{shape}</svg>
-                <span class="what">{format!("{}: {}", result.member, result.what)}</span>
+                <span class="what" translate="no">{format!("{}: {}", result.member, result.what)}</span>
                 <span class={classes!("result-word", class)}>{word}</span>
                 if result.state == OperationState::Ok {
                     <span class="fact muted">{shortened(&result.detail)}</span>
@@ -221,7 +225,20 @@ fn Results(props: &ResultsProps) -> Html {
             </li>
         }
     });
-    html! { <ul class="results" aria-label="Recent results">{for lines}</ul> }
+    let newest = props.results.first();
+    let meaning = newest.map_or("", |result| match result.state {
+        OperationState::Waiting | OperationState::Ok => "",
+        OperationState::Failed => "The newest call failed, and it had no effect.",
+        OperationState::Unknown => {
+            "The newest call got no clear answer: it may or may not have happened."
+        }
+    });
+    html! {
+        <>
+            <ul class="results" aria-label="Recent results">{for lines}</ul>
+            <p class="why said">if !meaning.is_empty() { {meaning} }</p>
+        </>
+    }
 }
 
 /// Cuts a text off after 14 characters.

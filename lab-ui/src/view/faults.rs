@@ -60,7 +60,7 @@ fn mangle(link: Link, how: Mangling, percent: u32) -> Command {
 }
 
 /// All choices: first those for members, then those for links.
-const CHOICES: [Choice; 29] = [
+const CHOICES: [Choice; 28] = [
     Choice {
         name: "Slow fsync",
         unit: "ms longer",
@@ -150,12 +150,6 @@ const CHOICES: [Choice; 29] = [
         }),
     },
     Choice {
-        name: "Stop (SIGTERM)",
-        unit: "",
-        default_amount: 0,
-        make: MakeCommand::Member(|member, _| Command::Stop { member }),
-    },
-    Choice {
         name: "Flip bits of its log",
         unit: "",
         default_amount: 0,
@@ -230,7 +224,7 @@ const CHOICES: [Choice; 29] = [
         make: MakeCommand::Link(|link, _| Command::ResetLink { link }),
     },
     Choice {
-        name: "Half-open connection",
+        name: "One side thinks it is connected",
         unit: "",
         default_amount: 0,
         make: MakeCommand::Link(|link, _| set_link(link, LinkCondition::HalfOpen)),
@@ -329,12 +323,13 @@ pub fn Faults(props: &FaultsProps) -> Html {
     });
     let count = match active.len() {
         0 => String::new(),
-        count => format!(": {count} active"),
+        1 => "1 fault is active".to_owned(),
+        count => format!("{count} faults are active"),
     };
     html! {
         <details class="more-faults">
-            <summary>{"Disks, clocks, messages"}<b>{count}</b></summary>
-            <ul class="active-faults" aria-label="Faults that act">{for lines}</ul>
+            <summary>{"Disks, clocks, messages"}{" "}<b>{count}</b></summary>
+            <ul class="active-faults" aria-label="Active faults">{for lines}</ul>
             <div class="one">
                 <select aria-label="Fault" onchange={choose} data-choice="fault">{for options}</select>
                 if is_of_link {

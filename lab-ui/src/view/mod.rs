@@ -156,6 +156,8 @@ pub enum MemberAction {
     Partition,
     /// Delete the data directory.
     Wipe,
+    /// Let the process shut down cleanly (SIGTERM).
+    Stop,
     /// Add a member without a vote.
     AddLearner,
     /// Add a member with a vote.
@@ -184,6 +186,7 @@ impl MemberAction {
                 Self::Isolate,
                 Self::Partition,
                 Self::Wipe,
+                Self::Stop,
             ],
             ActionGroup::Members => {
                 &[Self::AddLearner, Self::AddMember, Self::Promote, Self::Transfer, Self::Remove]
@@ -214,6 +217,7 @@ impl MemberAction {
             Self::Isolate => "I",
             Self::Partition => "S",
             Self::Wipe => "W",
+            Self::Stop => "O",
             Self::AddLearner => "L",
             Self::AddMember => "A",
             Self::Promote => "V",
@@ -233,6 +237,7 @@ impl MemberAction {
             Self::Isolate => "Isolate",
             Self::Partition => "Partition",
             Self::Wipe => "Wipe disk",
+            Self::Stop => "Stop in order",
             Self::AddLearner => "Add learner",
             Self::AddMember => "Add voter",
             Self::Promote => "Promote",
@@ -272,7 +277,8 @@ impl MemberAction {
             (Self::Transfer, Condition::Down { .. }) => return Err("it is down"),
             (_, Condition::Planned) => return Err("it has not started yet"),
             (Self::Crash, Condition::Up | Condition::Paused) => Command::Crash { member: no },
-            (Self::Crash, Condition::Down { .. }) => return Err("it is down already"),
+            (Self::Stop, Condition::Up | Condition::Paused) => Command::Stop { member: no },
+            (Self::Crash | Self::Stop, Condition::Down { .. }) => return Err("it is down already"),
             (Self::Pause, Condition::Up) => Command::Pause { member: no },
             (Self::Pause, Condition::Paused) => Command::Resume { member: no },
             (Self::Pause, Condition::Down { .. }) => return Err("it is down"),

@@ -4,8 +4,11 @@ use std::rc::Rc;
 
 use yew::prelude::*;
 
-use super::{Action, marks::highlighted};
-use crate::model::{Summary, headline::headline};
+use super::{Action, marks::explained};
+use crate::model::{
+    Summary,
+    headline::{Availability, Headline, Offer, OfferedAction, headline},
+};
 
 /// Properties of [`Now`].
 #[derive(Clone, PartialEq, Properties)]
@@ -20,14 +23,49 @@ pub struct NowProps {
     pub on_action: Callback<Action>,
 }
 
-/// The card with the headline.
+/// The card with the headline. Its height does not depend on its text.
 #[component]
 pub fn Now(props: &NowProps) -> Html {
-    let (title, text) = headline(&props.summary);
+    let NowProps { summary, guided, disabled_reason, on_action } = props;
+    let Headline { availability, title, measured, text, hint, offers } = headline(summary, *guided);
+    let colour = match availability {
+        Availability::Idle => None,
+        Availability::Available => Some("holds"),
+        Availability::Partial | Availability::Slow | Availability::Waiting => Some("unknown"),
+        Availability::Unavailable => Some("fault"),
+    };
+    let has_offers = !guided && summary.may_command && !summary.is_viewer;
+    let mut offers = offers.into_iter().filter(|_| disabled_reason.is_none());
+    // The first button stays on the page without an offer, so that it keeps the keyboard's focus.
+    let first = render_offer(offers.next(), on_action);
+    let second = offers.next().map(|offer| render_offer(Some(offer), on_action));
     html! {
         <section class="card now" aria-label="Now">
-            <p class="question">{highlighted(&title)}</p>
-            <p class="sub">{highlighted(&text)}</p>
+            <p class="question"><span class={colour}>{title}</span><small>{measured}</small></p>
+            <p class="sub"><span>{explained(&text)}</span>{" "}<span class="hint-text">{hint}</span></p>
+            if has_offers {
+                <div class="offers">{first}{second}</div>
+            }
         </section>
+    }
+}
+
+/// Renders the button of an offer; a disabled button without one.
+fn render_offer(offer: Option<Offer>, on_action: &Callback<Action>) -> Html {
+    let (label, action) = offer.map(|offer| (offer.label, offer.action)).unzip();
+    let disabled = action.is_none().to_string();
+    let act = on_action.clone();
+    let onclick = move |_: MouseEvent| match action.clone() {
+        Some(OfferedAction::Commands(commands)) => {
+            commands.into_iter().for_each(|command| act.emit(Action::SendCommand(command)));
+        }
+        Some(OfferedAction::Type(line)) => act.emit(Action::Type(vec![line])),
+        Some(OfferedAction::ShowRecovery) => act.emit(Action::ShowRecovery(true)),
+        None => {}
+    };
+    html! {
+        <button type="button" class="button" {onclick} aria-disabled={disabled}>
+            {label.unwrap_or_else(|| "Nothing to do now".to_owned())}
+        </button>
     }
 }

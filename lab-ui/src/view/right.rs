@@ -221,7 +221,7 @@ fn render_writes((ok, failed, unknown): (u64, u64, u64)) -> Html {
                 <div class="row"><span>{"Writes failed"}</span><span>{failed}</span></div>
             }
             if unknown > 0 {
-                <div class="row"><span>{"Writes timed out, may have happened"}</span>
+                <div class="row"><span>{"Timed out: may or may not have happened"}</span>
                     <span class="unknown">{unknown}</span></div>
             }
         </>

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use lab_protocol::{Command, HeldOrder, MemberNo, WorkloadSpec};
-use web_sys::HtmlInputElement;
+use web_sys::{Element, HtmlInputElement};
 use yew::prelude::*;
 
 use super::Action;
@@ -43,6 +43,14 @@ pub fn Step(props: &StepProps) -> Html {
     // Number of ticks that one press of a button grants.
     let tick_count = use_state(|| 1_u32);
     let on = step.on;
+    let panel = use_node_ref();
+    // In step mode, the style sheet moves the panel to the top of its column.
+    use_effect_with((on, panel.clone()), |(on, panel)| {
+        if let Some(panel) = panel.cast::<Element>().filter(|_| *on) {
+            panel.set_attribute("open", "").ok(); // Fails only for an invalid name.
+            panel.parent_element().inspect(|column| column.set_scroll_top(0));
+        }
+    });
     let send = {
         let on_action = on_action.clone();
         move |commands: Vec<Command>| {
@@ -54,7 +62,7 @@ pub fn Step(props: &StepProps) -> Html {
         }
     };
     let button = |name: &str, label: String, commands: Vec<Command>| {
-        let send = send.clone();
+        let (send, disabled) = (send.clone(), disabled || commands.is_empty());
         let onclick = move |_: MouseEvent| send(commands.clone());
         html! {
             <button type="button" class="button" {onclick} aria-label={label.clone()} data-step={label}
@@ -150,40 +158,47 @@ pub fn Step(props: &StepProps) -> Html {
         .filter(|timer| timer.clock_stopped)
         .map(|timer| grant(timer.no))
         .collect();
+    let oldest = step.oldest_message();
+    let deliver = oldest.map(|(_, number, _)| Command::Held { number, order: HeldOrder::Release });
     html! {
-        <details class="more-faults step">
+        <details class={classes!("more-faults", "step", on.then_some("on"))} ref={panel}>
             <summary>{"Step by step"}if on { <b>{": time stands still"}</b> }</summary>
-            <p class="sub">
-                if on {
-                    {"Time moves only by the ticks and messages that you grant. Clients' calls wait, and do not time out at the members."}
-                } else {
-                    {"All clocks stand still and all messages are held. The workload stops meanwhile."}
-                }
+            <p class="sub" hidden={on}>
+                {"All clocks stand still and all messages are held. The workload stops meanwhile."}
             </p>
-            <button type="button" class="button" onclick={switch} aria-pressed={on.to_string()}
-                aria-disabled={disabled.to_string()} data-step="mode">
-                {if on { "Start time again" } else { "Stop time" }}
-            </button>
+            <div class="acts">
+                <button type="button" class="button" onclick={switch} aria-pressed={on.to_string()}
+                    aria-disabled={disabled.to_string()} data-step="mode">
+                    {if on { "Start time again" } else { "Stop time" }}
+                </button>
+                if on {
+                    {button("Deliver the oldest", "Deliver the oldest".to_owned(), Vec::from_iter(deliver))}
+                }
+            </div>
             if on {
-                <label class="ticks">
-                    <input type="number" min="1" max={MAX_TICKS.to_string()} class="field"
-                        value={tick_count.to_string()} oninput={on_tick_count} data-choice="ticks" />
-                    {" ticks at a time; ten ticks are one heartbeat"}
-                </label>
+                <p class="sub oldest">{match oldest {
+                    Some((link, _, words)) => format!("{} to {}: {words}", link.from, link.to),
+                    None => "No link holds a message.".to_owned(),
+                }}</p>
                 <table class="timers">
                     <caption class="seen-by-readers">{"Members and their election timers"}</caption>
                     <tbody>{for step.timers.iter().map(timer)}</tbody>
                 </table>
-                <div class="acts">
+                <div class="ticks">
                     {button("Tick all", "Tick all".to_owned(), tick_all)}
+                    <label>
+                        <input type="number" min="1" max={MAX_TICKS.to_string()} class="field"
+                            value={tick_count.to_string()} oninput={on_tick_count} data-choice="ticks" />
+                        {" ticks at a time"}
+                    </label>
+                </div>
+                <ul class="held" aria-label="Held messages">{for step.held.iter().map(held)}</ul>
+                <p class="sub">{"Ten ticks are one heartbeat. Clients' calls wait, and do not time out at the members."}</p>
+                <div class="acts">
                     {button("Random timers", "Random timers".to_owned(), timers(0, 0))}
                     {button("Align timers", "Align timers".to_owned(), timers(shortest, 0))}
                     {button("Spread timers", "Spread timers".to_owned(), timers(shortest, shortest.div_ceil(3)))}
                 </div>
-                <ul class="held" aria-label="Held messages">{for step.held.iter().map(held)}</ul>
-                if step.held.is_empty() {
-                    <p class="sub">{"No link holds a message."}</p>
-                }
             }
         </details>
     }

@@ -107,7 +107,7 @@ fn the_panel_says_how_to_bring_back_a_member_that_is_down() {
 fn in_a_recording_nothing_can_be_broken() {
     let html = render::<BreakPanel>(|| break_props(Some("this is a recording")));
     assert!(html.contains("This is a recording."), "{html}");
-    assert_eq!(html.matches("aria-disabled=\"true\"").count(), 8, "{html}");
+    assert_eq!(html.matches("aria-disabled=\"true\"").count(), 9, "{html}");
 }
 
 #[test]
@@ -123,6 +123,8 @@ fn the_process_decides_which_actions_are_offered() {
         (MemberAction::Crash, &down, None),
         (MemberAction::Pause, &up, Some(Command::Pause { member: one })),
         (MemberAction::Pause, &paused, Some(Command::Resume { member: one })),
+        (MemberAction::Stop, &up, Some(Command::Stop { member: one })),
+        (MemberAction::Stop, &down, None),
         (MemberAction::Restart, &up, None),
         (MemberAction::Restart, &wiped, Some(Command::Restart { member: one })),
         (MemberAction::Wipe, &up, None),
@@ -176,11 +178,16 @@ fn membership_changes_are_offered_only_if_the_configuration_allows_them() {
 fn a_refused_membership_change_is_shown_with_the_error() {
     let html = render::<BreakPanel>(|| BreakProps {
         group: ActionGroup::Members,
+        members: Rc::new(vec![
+            member(1, Condition::Up),
+            MemberSummary { standing: Standing::Learner, ..member(4, Condition::Up) },
+        ]),
         refused: "m2 says: etcdserver: too many learner members in cluster".into(),
         ..break_props(None)
     });
     let said = "Not done: m2 says: etcdserver: too many learner members in cluster.";
     assert!(html.contains(said), "{html}");
+    assert!(html.contains("before you add another.") && html.contains(">Promote m4<"), "{html}");
     assert!(html.contains("Promote: it has a vote."), "{html}");
     assert!(html.contains("aria-keyshortcuts=\"L\""), "{html}");
 }
@@ -219,6 +226,7 @@ fn results_are_shown_as_ok_failed_or_unknown() {
     for word in [">ok<", ">failed<", ">unknown<", ">running<", ">50/s<"] {
         assert!(html.contains(word), "{word} in {html}");
     }
+    assert!(html.contains("A read is never out of date"), "{html}");
 }
 
 #[test]

@@ -28,7 +28,7 @@ const LINK_FAULTS: [(&str, &str); 8] = [
     ("Delay messages", "slow"),
     ("Throttle", "thin"),
     ("Refuse connections", "shut"),
-    ("Half-open connection", "half"),
+    ("One side thinks it is connected", "half"),
     ("Drop messages", "lossy"),
     ("Repeat messages", "lossy"),
     ("Mix up messages", "lossy"),
@@ -142,7 +142,7 @@ async fn check_processes(lab_page: &LabPage, member: &str) -> Result<()> {
     lab_page.wait_for_process(member, "down").await?;
     lab_page.act_on_member(member, "Restart").await?;
     lab_page.wait_for_roles(1, 2).await?;
-    inject(lab_page, "Stop (SIGTERM)").await?;
+    lab_page.act_on_member(member, "Stop in order").await?;
     lab_page.wait_for_process(member, "down").await?;
     for (file, name) in [("log", "Flip bits of its log"), ("state", "Flip bits of its state")] {
         // Flipping the same bits twice restores the file.
@@ -154,7 +154,7 @@ async fn check_processes(lab_page: &LabPage, member: &str) -> Result<()> {
     lab_page.act_on_member(member, "Restart").await?;
     lab_page.wait_for_roles(1, 2).await?;
     // Damage that cannot be undone comes last. After it, *Start over* deletes all disks.
-    inject(lab_page, "Stop (SIGTERM)").await?;
+    lab_page.act_on_member(member, "Stop in order").await?;
     lab_page.wait_for_process(member, "down").await?;
     for (file, name) in [("log", "Cut off its log's end"), ("state", "Cut off its state's end")] {
         inject(lab_page, name).await?;

@@ -14,7 +14,7 @@ use crate::lab_page::{LabPage, TIMEOUT};
 const SIZES: [(i64, i64); 2] = [(1440, 789), (1280, 720)];
 
 /// Checks that some controls are inside the window and not covered: the card that says what to do
-/// next, the buttons *Crash* and *Partition*, and after *Partition* the button *Split*. The lab has
+/// next, the counters, the buttons that break a member, and after *Partition* the button *Split*. The lab has
 /// five members. The window has each of the sizes, in light and in dark colours.
 pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open_page(environment, &["--members", "5"]).await?;
@@ -38,6 +38,8 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
             check("at first", ".now").await?;
             check("at first", "[data-action='Crash']").await?;
             check("at first", "[data-action='Partition']").await?;
+            check("at first", "[data-action='Stop in order']").await?;
+            check("at first", ".counters").await?;
             lab_page.tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
             lab_page.tab.click("[data-action='Partition']").await?;
             let open = "document.querySelector('#split') !== null";
@@ -55,25 +57,24 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
     lab_page.end().await
 }
 
-/// The headline says that writes wait, but only while the disks of a majority are stuck.
+/// The headline says that clients cannot write, but only while the disks of a majority are stuck.
 pub(super) async fn headline(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     lab_page.start_workload().await?;
     let text = "document.querySelector('.now').innerText";
-    let succeeds = format!("{text}.includes('see how long writes wait for a new leader')");
+    let succeeds = format!("{text}.startsWith('Clients can write')");
     lab_page.tab.wait("the headline shows that writes succeed", &succeeds, text, TIMEOUT).await?;
     let leader = lab_page.leader().await?;
-    // If only the leader's disk were stuck, the followers would elect a new leader. That can take
-    // less than the second after which the headline reports waiting writes.
+    // If only the leader's disk were stuck, the followers would elect a new leader.
     lab_page.select_member(if leader == "m1" { "m2" } else { "m1" }).await?;
     lab_page.tab.click(".more-faults summary").await?;
     inject(&lab_page, "Stuck fsync").await?;
-    let survives = format!("{text}.includes('writes still succeed')");
-    lab_page.tab.wait("one stuck disk stops no writes", &survives, text, TIMEOUT).await?;
+    let names_disk = format!("{text}.includes('is stuck')");
+    lab_page.tab.wait("the headline names the stuck disk", &names_disk, text, TIMEOUT).await?;
     lab_page.select_member(&leader).await?;
     inject(&lab_page, "Stuck fsync").await?;
-    let waits = format!("/writes wait; none has succeeded for [0-9]+ s/.test({text})");
-    lab_page.tab.wait("the headline says that writes wait", &waits, text, TIMEOUT).await?;
+    let waits = format!("/^Clients cannot write[^]*no majority can store/.test({text})");
+    lab_page.tab.wait("the headline says that clients cannot write", &waits, text, TIMEOUT).await?;
     lab_page.tab.screenshot(&environment.screenshots.join("headline-stuck.png")).await?;
     lab_page.tab.click_named("Undo all faults").await?;
     lab_page.tab.wait("the headline shows that writes succeed", &succeeds, text, TIMEOUT).await?;
