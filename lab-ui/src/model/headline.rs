@@ -104,7 +104,10 @@ impl Headline {
                     offers.truncate(1);
                     offers.push(Offer::start_clients());
                 } else if offers.is_empty()
-                    && matches!(availability, Availability::Available | Availability::Idle)
+                    && matches!(
+                        availability,
+                        Availability::Available | Availability::Slow | Availability::Idle
+                    )
                     && !cluster.has_faults()
                     && let Some((question, offer)) = experiments::next(&cluster)
                 {
@@ -116,7 +119,10 @@ impl Headline {
         };
         let measured = match availability {
             Availability::Waiting => format!("{} so far", wording::ago(writes.pause_micros)),
-            Availability::Slow => format!("{} each", wording::ago(state.tape.flow.latency_micros)),
+            Availability::Slow => format!(
+                "{} each",
+                wording::latency(state.tape.flow.latency_micros / 10_000 * 10_000)
+            ),
             _ => String::new(),
         };
         Self { availability, title: availability.title(), measured, text, hint, offers }

@@ -88,7 +88,7 @@ pub(super) fn voters(state: &LabState) -> (BTreeSet<MemberNo>, usize) {
     (gather::to_set(configured.iter().filter_map(|&id| state.member_of(id))), configured.len())
 }
 
-/// Returns whether a member runs. A member with a wiped disk does not count while it tries to start.
+/// Returns whether a member runs. A wiped member that tries to start does not count.
 pub(super) fn is_up(state: &LabState, no: MemberNo) -> bool {
     let member = state.members.get(&no);
     member.is_some_and(|it| matches!(it.process, Process::Up { .. }) && !it.has_lost_disk)

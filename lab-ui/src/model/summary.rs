@@ -357,7 +357,7 @@ fn rows(state: &LabState, no: MemberNo, member: &MemberState) -> Vec<(&'static s
         (
             "Log",
             format!(
-                "last {}, committed {}, applied {}",
+                "last entry {}, committed {}, applied {}",
                 status.last, status.commit, status.applied
             ),
         ),

@@ -117,7 +117,10 @@ pub fn message(kind: FrameKind, refused: bool) -> &'static str {
 /// Describes the condition of a member's process.
 pub fn process(member: &MemberState) -> String {
     match &member.process {
-        Process::Down { wiped: false, .. } if member.standing == Standing::Removed => {
+        // A member that was down before its removal ended for another reason.
+        Process::Down { wiped: false, .. }
+            if member.removed_micros.is_some_and(|at| at <= member.process_since_micros) =>
+        {
             "ended, because it was removed".to_owned()
         }
         Process::Planned => "not started yet".to_owned(),

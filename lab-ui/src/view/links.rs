@@ -26,6 +26,11 @@ pub struct LinksProps {
 #[component]
 pub fn Links(props: &LinksProps) -> Html {
     let LinksProps { members, links, disabled_reason, on_action } = props;
+    // The table leaves out removed members, so the totals do too.
+    let is_shown = |known: &&LinkSummary| {
+        members.contains(&known.link.from) && members.contains(&known.link.to)
+    };
+    let links: Vec<_> = links.iter().filter(is_shown).copied().collect();
     let count = |wanted: fn(&LinkCondition) -> bool| {
         links.iter().filter(|link| wanted(&link.condition)).count()
     };

@@ -240,7 +240,11 @@ fn every_link_has_a_button_with_a_description() {
         };
         LinksProps {
             members: vec![MemberNo(1), MemberNo(2)],
-            links: Rc::new(vec![link(1, 2, LinkCondition::Open), link(2, 1, LinkCondition::Cut)]),
+            links: Rc::new(vec![
+                link(1, 2, LinkCondition::Open),
+                link(2, 1, LinkCondition::Cut),
+                link(3, 1, LinkCondition::Cut),
+            ]),
             disabled_reason: None,
             on_action: Callback::noop(),
         }

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 /// operation a second.
 pub const IDLE_MICROS: u64 = 3_000_000;
 
+/// Writes must be slow for this time. A shorter delay is usual on a busy machine.
+const STAYS_SLOW_MICROS: u64 = 1_500_000;
+
 /// The recent writes of the lab's clients. All times are microseconds of the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteFlow {
@@ -25,8 +28,8 @@ pub struct WriteFlow {
     pub error: String,
     /// Time of the first of the acknowledgements that were all slow.
     pub slow_since_micros: Option<u64>,
-    /// A write that began after that time was slow too. The writes that waited for an election are
-    /// also slow, but the writes after them are not.
+    /// A write that began well after that time was slow too. The writes that waited for an election
+    /// are also slow, but the writes after them are not.
     pub stays_slow: bool,
 }
 
@@ -67,7 +70,8 @@ impl WriteFlow {
         if self.latency_micros < limit {
             (self.slow_since_micros, self.stays_slow) = (None, false);
         } else {
-            self.stays_slow |= invoked_micros > *self.slow_since_micros.get_or_insert(at_micros);
+            let since = *self.slow_since_micros.get_or_insert(at_micros);
+            self.stays_slow |= invoked_micros > since + STAYS_SLOW_MICROS;
         }
     }
 }

@@ -53,6 +53,16 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
             lab_page.tab.wait("the editor of partitions is closed", closed, "''", TIMEOUT).await?;
         }
     }
+    lab_page
+        .tab
+        .set_appearance(Appearance { width: 1440, height: 900, ..Appearance::DESKTOP })
+        .await?;
+    lab_page.tab.click_named("Write").await?;
+    let answered = "document.querySelector('.result') !== null";
+    lab_page.tab.wait("the write is listed", answered, "''", TIMEOUT).await?;
+    lab_page.tab.value("document.querySelector('.left').scrollTop = 0").await?;
+    let problem = lab_page.tab.text(&reason_hidden(".result")).await?;
+    ensure!(problem.is_empty(), "show the answer to a write at 1440x900: it {problem}");
     ensure!(hidden.is_empty(), "show what to do next: {}", hidden.join("; "));
     lab_page.end().await
 }

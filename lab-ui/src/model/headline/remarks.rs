@@ -1,12 +1,15 @@
 //! Describes the most important fault or change of a cluster whose leader reaches a majority.
 
-use lab_protocol::{Command, Ended, Fault, LinkCondition, Process};
+use lab_protocol::{Command, Ended, Fault, LinkCondition, MemberNo, Process};
 use lab_state::{Standing, story::join_names};
 
 use super::{Availability, Offer, cluster::Cluster, writes::Writes};
 
 /// The headline mentions the removal of a member for this time.
 const REMOVAL_MICROS: u64 = 10_000_000;
+
+/// The lab starts the process of an added member within this time.
+const START_MICROS: u64 = 2_000_000;
 
 /// The sentences after the name of the leader, and the way out.
 #[derive(Default)]
@@ -21,7 +24,10 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
     let is_well = succeed || writes.availability == Availability::Idle;
     // While writes suffer, a fault of a link is a more likely reason than a missing member.
     let [first, second] = if is_well { [process, links] } else { [links, process] };
-    old_leader(cluster)
+    let waiting_at = writes.waiting_at.filter(|_| !is_well);
+    waiting_at
+        .and_then(|no| unreachable_endpoint(cluster, no))
+        .or_else(|| old_leader(cluster))
         .or_else(|| injected(cluster, succeed))
         .or_else(|| first(cluster))
         .or_else(|| second(cluster))
@@ -32,6 +38,21 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
                 Some(Remark { text: writes.as_clients_see_them(), offers: Vec::new() })
             }
         })
+}
+
+/// Explains that writes wait at a member which cannot pass them on to the leader.
+fn unreachable_endpoint(cluster: &Cluster<'_>, no: MemberNo) -> Option<Remark> {
+    let (leader, _) = cluster.leader.filter(|(leader, _)| *leader != no)?;
+    let text = if let Some((_, term)) = cluster.leaders().find(|(other, _)| *other == no) {
+        format!("Clients wait for {no}, which still says that it leads in term {term}.")
+    } else if matches!(cluster.state.members.get(&no)?.process, Process::Paused { .. }) {
+        format!("Clients wait for {no}, which is paused. Their connections to it stay open.")
+    } else if !cluster.are_connected(leader, no) {
+        format!("Clients wait for {no}, which is cut off and cannot pass their writes on.")
+    } else {
+        return None;
+    };
+    Some(Remark { text, offers: Offer::repair(cluster) })
 }
 
 fn old_leader(cluster: &Cluster<'_>) -> Option<Remark> {
@@ -58,7 +79,8 @@ fn injected(cluster: &Cluster<'_>, succeed: bool) -> Option<Remark> {
 fn process(cluster: &Cluster<'_>) -> Option<Remark> {
     if let Some(&no) = cluster.wiped().first() {
         let text = format!(
-            "{no} lost its votes and its log with its disk, so it cannot rejoin. It must be replaced."
+            "{no} lost its votes and its log with its disk, so it cannot rejoin. It must be \
+             replaced."
         );
         let label = format!("Replace {no}: first remove it");
         return Some(Remark {
@@ -67,7 +89,11 @@ fn process(cluster: &Cluster<'_>) -> Option<Remark> {
         });
     }
     let absent = cluster.members(&|_, member| {
-        !matches!(member.process, Process::Up { .. }) && member.standing != Standing::Elsewhere
+        let age = cluster.state.at_micros.saturating_sub(member.process_since_micros);
+        let is_starting = member.process == Process::Planned && age < START_MICROS;
+        !matches!(member.process, Process::Up { .. })
+            && !is_starting
+            && member.standing != Standing::Elsewhere
     });
     let &no = absent.first()?;
     let mut offers: Vec<_> = Offer::bring_back(cluster, no).into_iter().collect();

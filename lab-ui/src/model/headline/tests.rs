@@ -203,15 +203,17 @@ fn the_title_follows_the_measured_writes() {
             (|lab| lab.wait(900), "Clients can write | m1 leads in term 2. | Crash the leader"),
             (
                 |lab| lab.wait(1_200),
-                "Writes wait 1.2 s so far | m1 leads in term 2. The clients' writes get no answer. |",
+                "Writes wait 1.2 s so far | m1 leads in term 2. The clients' writes get no \
+                 answer. |",
             ),
             (
                 |lab| lab.wait(1_200).acknowledge(),
                 "Clients can write | m1 leads in term 2. | Crash the leader",
             ),
             (
-                |lab| lab.wait(300).acknowledge().pass(1).wait(300).acknowledge(),
-                "Writes are slow 0.3 s each | m1 leads in term 2. The clients' writes are acknowledged late. |",
+                |lab| (0..8).fold(lab, |lab, _| lab.wait(300).acknowledge()),
+                "Writes are slow 300 ms each | m1 leads in term 2. The clients' writes are \
+                 acknowledged late. | Crash the leader",
             ),
             (
                 |lab| lab.event(Event::WorkloadChanged { spec: WorkloadSpec::idle() }).pass(4_000),
@@ -227,11 +229,13 @@ fn the_title_follows_the_measured_writes() {
             ),
             (
                 |lab| lab.fail("mvcc: database space exceeded"),
-                "Clients cannot write | The database has reached its quota. Writes are refused until space is freed and the alarm NOSPACE is disarmed. | List the alarms",
+                "Clients cannot write | The database has reached its quota. Writes are refused \
+                 until space is freed and the alarm NOSPACE is disarmed. | List the alarms",
             ),
             (
                 |lab| lab.fail("etcdserver: corrupt cluster"),
-                "Clients cannot write | The data of the members differs. Writes are refused while the alarm CORRUPT is active. | List the alarms",
+                "Clients cannot write | The data of the members differs. Writes are refused while \
+                 the alarm CORRUPT is active. | List the alarms",
             ),
             (
                 |lab| lab.write(3).succeed(1_100),
@@ -263,23 +267,28 @@ fn each_phase_of_an_election_has_its_reason() {
         &[
             (
                 |lab| lab.crash(1),
-                "Writes wait 0.0 s so far | m1, the leader of term 2, is down. The others notice it only after an election timeout. | Restart m1",
+                "Writes wait 0.0 s so far | m1, the leader of term 2, is down. The others notice \
+                 it only after an election timeout. | Restart m1",
             ),
             (
                 |lab| lab.crash(1).wait(600),
-                "Writes wait 0.6 s so far | m1, the leader of term 2, is down. The others notice it only after an election timeout. | Restart m1",
+                "Writes wait 0.6 s so far | m1, the leader of term 2, is down. The others notice \
+                 it only after an election timeout. | Restart m1",
             ),
             (
                 |lab| lab.process(1, Process::Paused { pid: 1 }).wait(100),
-                "Writes wait 0.1 s so far | m1, the leader of term 2, is paused. The others notice it only after an election timeout. | Resume m1",
+                "Writes wait 0.1 s so far | m1, the leader of term 2, is paused. The others \
+                 notice it only after an election timeout. | Resume m1",
             ),
             (
                 |lab| lab.crash(1).pass(4_000).report(2, Role::PreCandidate, 2, None),
-                "Clients cannot write | There is no leader. m2 asks the others whether it could win. | Restart m1",
+                "Clients cannot write | There is no leader. m2 asks the others whether it could \
+                 win. | Restart m1",
             ),
             (
                 |lab| lab.crash(1).wait(1_000).report(2, Role::Candidate, 3, None),
-                "Writes wait 1.0 s so far | There is no leader. m2 asks for votes in term 3. | Restart m1",
+                "Writes wait 1.0 s so far | There is no leader. m2 asks for votes in term 3. | \
+                 Restart m1",
             ),
             (
                 |lab| {
@@ -290,11 +299,13 @@ fn each_phase_of_an_election_has_its_reason() {
                         None,
                     )
                 },
-                "Writes wait 1.0 s so far | There is no leader. m2 and m3 compete for the votes. | Restart m1",
+                "Writes wait 1.0 s so far | There is no leader. m2 and m3 compete for the votes. \
+                 | Restart m1",
             ),
             (
                 |lab| lab.crash(1).wait(100).up(1),
-                "Writes wait 0.1 s so far | There is no leader yet. After an election timeout, a member asks for votes. |",
+                "Writes wait 0.1 s so far | There is no leader yet. After an election timeout, a \
+                 member asks for votes. |",
             ),
             (
                 |lab| {
@@ -303,11 +314,13 @@ fn each_phase_of_an_election_has_its_reason() {
                         .inject(Fault::FrozenClock { member: M3 })
                         .wait(100)
                 },
-                "Writes wait 0.1 s so far | There is no leader. The clocks stand still, so no election timeout ends. | Restart m1",
+                "Writes wait 0.1 s so far | There is no leader. The clocks stand still, so no \
+                 election timeout ends. | Restart m1",
             ),
             (
                 |lab| lab.crash(1).wait(1_300).elect(2, 3).acknowledge(),
-                "Clients can write | m2 leads in term 3. m1 is down, but the others are a majority. | Restart m1",
+                "Clients can write | m2 leads in term 3. m1 is down, but the others are a \
+                 majority. | Restart m1",
             ),
         ],
     );
@@ -324,7 +337,8 @@ fn a_lost_majority_and_a_blocked_leader_are_named() {
         &[
             (
                 |lab| lab.crash(2).crash(3),
-                "Clients cannot write | Only 1 of 3 voters runs; a majority is 2. m1 still says that it leads in term 2. | Restart m2",
+                "Clients cannot write | Only 1 of 3 voters runs; a majority is 2. m1 still says \
+                 that it leads in term 2. | Restart m2",
             ),
             (
                 |lab| lab.crash(1).crash(2).crash(3),
@@ -332,11 +346,13 @@ fn a_lost_majority_and_a_blocked_leader_are_named() {
             ),
             (
                 |lab| lab.cut(1, &[2, 3]).cut(2, &[3]).report(1, Role::Follower, 2, None),
-                "Clients cannot write | No member reaches a majority of 2 working voters. No leader can be elected. | Heal the links",
+                "Clients cannot write | No member reaches a majority of 2 working voters. No \
+                 leader can be elected. | Heal the links",
             ),
             (
                 |lab| lab.cut(1, &[2, 3]).wait(200),
-                "Writes wait 0.2 s so far | m1 still says that it leads in term 2, but it is cut off from the majority. It cannot commit a write. | Heal the links",
+                "Writes wait 0.2 s so far | m1 still says that it leads in term 2, but it is cut \
+                 off from the majority. It cannot commit a write. | Heal the links",
             ),
             (
                 |lab| {
@@ -346,33 +362,71 @@ fn a_lost_majority_and_a_blocked_leader_are_named() {
                         .report(2, Role::Leader, 3, Some(2))
                         .succeed(400)
                 },
-                "Only some writes succeed | m2 leads in term 3. m1 still says that it leads in term 2, but it cannot commit. | Heal the links",
+                "Only some writes succeed | m2 leads in term 3. Clients wait for m1, which still \
+                 says that it leads in term 2. | Heal the links",
             ),
             (
                 |lab| lab.links(1, &[2, 3], LinkCondition::Held).wait(200),
-                "Writes wait 0.2 s so far | m1 leads in term 2, but its links hold the messages that it needs to reach a majority. | Heal the links",
+                "Writes wait 0.2 s so far | m1 leads in term 2, but its links hold the messages \
+                 that it needs to reach a majority. | Heal the links",
             ),
             (
                 |lab| lab.inject(Fault::StuckSync { member: M1 }).wait(200),
-                "Writes wait 0.2 s so far | m1 leads in term 2, but its disk is stuck. Writes need a working disk or a new leader. | Repair the disk of m1",
+                "Writes wait 0.2 s so far | m1 leads in term 2, but its disk is stuck. Writes \
+                 need a working disk or a new leader. | Repair the disk of m1",
             ),
             (
                 |lab| {
                     lab.inject(Fault::StuckSync { member: M2 })
                         .inject(Fault::StuckSync { member: M3 })
                 },
-                "Clients cannot write | The disks of m2 and m3 are stuck, so no majority can store a write. m1 still says that it leads in term 2. | Repair the disk of m2",
+                "Clients cannot write | The disks of m2 and m3 are stuck, so no majority can \
+                 store a write. m1 still says that it leads in term 2. | Repair the disk of m2",
             ),
             (
                 |lab| lab.stop_time().pass(4_000),
-                "No client writes now | Time stands still: no timer runs and no message arrives. Tick a member or deliver a message under Step by step. | Let time run",
+                "No client writes now | Time stands still: no timer runs and no message arrives. \
+                 Tick a member or deliver a message under Step by step. | Let time run",
             ),
             (
                 |lab| lab.stop_time().wait(300).acknowledge().wait(900),
-                "Writes wait 0.9 s so far | Time stands still: no timer runs and no message arrives. Tick a member or deliver a message under Step by step. | Let time run",
+                "Writes wait 0.9 s so far | Time stands still: no timer runs and no message \
+                 arrives. Tick a member or deliver a message under Step by step. | Let time run",
             ),
         ],
     );
+}
+
+#[test]
+fn clients_of_a_member_without_a_leader_wait_although_another_member_leads() {
+    check(
+        false,
+        &[
+            (
+                |lab| lab.cut(2, &[1, 3]).wait(900),
+                "Writes wait 0.9 s so far | m1 leads in term 2. Clients wait for m2, which is cut \
+                 off and cannot pass their writes on. | Heal the links",
+            ),
+            (
+                |lab| lab.process(2, Process::Paused { pid: 1 }).wait(900),
+                "Writes wait 0.9 s so far | m1 leads in term 2. Clients wait for m2, which is \
+                 paused. Their connections to it stay open. | Resume m2",
+            ),
+            (
+                |lab| lab.cut(1, &[2, 3]).report(2, Role::Leader, 3, Some(2)).succeed(400),
+                "Clients can write | m2 leads in term 3. m1 still says that it leads in term 2, \
+                 but it cannot commit. | Heal the links",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_short_time_of_slow_writes_does_not_change_the_title() {
+    let mut lab = Lab::healthy();
+    for _ in 0..5 {
+        assert_eq!(lab.wait(200).acknowledge().headline().title, "Clients can write");
+    }
 }
 
 #[test]
@@ -399,31 +453,39 @@ fn a_fault_that_stops_no_write_explains_itself() {
         &[
             (
                 |lab| lab.cut(2, &[3]),
-                "Clients can write | m1 leads in term 2. Followers talk only to the leader. A broken link between them matters only in an election. | Crash the leader, Heal the links",
+                "Clients can write | m1 leads in term 2. Followers talk only to the leader. A \
+                 broken link between them matters only in an election. | Crash the leader, Heal \
+                 the links",
             ),
             (
                 |lab| lab.cut(3, &[1, 2]),
-                "Clients can write | m1 leads in term 2. m3 is cut off from it, but the others are a majority. | Heal the links",
+                "Clients can write | m1 leads in term 2. m3 is cut off from it, but the others \
+                 are a majority. | Heal the links",
             ),
             (
                 |lab| lab.links(1, &[2], DELAYED),
-                "Clients can write | m1 leads in term 2. Messages from m1 to m2 arrive 30 ms late. | Heal the links",
+                "Clients can write | m1 leads in term 2. Messages from m1 to m2 arrive 30 ms \
+                 late. | Heal the links",
             ),
             (
                 |lab| lab.links(1, &[2], LinkCondition::HalfOpen),
-                "Clients can write | m1 leads in term 2. The link from m1 to m2 is disturbed. | Heal the links",
+                "Clients can write | m1 leads in term 2. The link from m1 to m2 is disturbed. | \
+                 Heal the links",
             ),
             (
                 |lab| lab.links(MemberNo::CLIENTS.0, &[3], LinkCondition::Cut),
-                "Clients can write | m1 leads in term 2. A link between the clients and a member has a fault. | Heal the links",
+                "Clients can write | m1 leads in term 2. A link between the clients and a member \
+                 has a fault. | Heal the links",
             ),
             (
                 |lab| lab.process(3, Process::Paused { pid: 1 }),
-                "Clients can write | m1 leads in term 2. m3 is paused, but the others are a majority. | Resume m3",
+                "Clients can write | m1 leads in term 2. m3 is paused, but the others are a \
+                 majority. | Resume m3",
             ),
             (
                 |lab| lab.inject(Fault::StuckSync { member: M3 }),
-                "Clients can write | m1 leads in term 2. The disk of m3 is stuck, but a write needs only a majority of the disks. | Repair the disk of m3",
+                "Clients can write | m1 leads in term 2. The disk of m3 is stuck, but a write \
+                 needs only a majority of the disks. | Repair the disk of m3",
             ),
             (
                 |lab| lab.inject(Fault::FullDisk { member: M3 }).down(3, false, false),
@@ -431,7 +493,8 @@ fn a_fault_that_stops_no_write_explains_itself() {
             ),
             (
                 |lab| lab.down(3, false, false),
-                "Clients can write | m1 leads in term 2. m3 ended by itself. If it cannot start again, it must be replaced. | Restart m3, Remove m3",
+                "Clients can write | m1 leads in term 2. m3 ended by itself. If it cannot start \
+                 again, it must be replaced. | Restart m3, Remove m3",
             ),
         ],
     );
@@ -450,16 +513,21 @@ fn a_wiped_member_is_replaced_and_never_restarted() {
             (|lab| lab.wipe(3).up(3).down(3, false, false), WIPED),
             (
                 |lab| lab.wipe(3).configure(&[1, 2], &[]),
-                "Clients can write | m1 leads in term 2. m3 was removed and can never return. A new member can take its place. | Add a new member",
+                "Clients can write | m1 leads in term 2. m3 was removed and can never return. A \
+                 new member can take its place. | Add a new member",
             ),
             (
                 |lab| {
                     lab.event(Event::Seated { plan: plan(4) }).join(4).configure(&[1, 2, 3], &[4])
                 },
-                "Clients can write | m1 leads in term 2. m4 is a learner: it receives the log, but it has no vote. | Promote m4",
+                "Clients can write | m1 leads in term 2. m4 is a learner: it receives the log, \
+                 but it has no vote. | Promote m4",
             ),
         ],
     );
+    let mut lab = Lab::healthy();
+    lab.crash(3).pass(9).configure(&[1, 2], &[]);
+    assert_eq!(wording::process(&lab.state.members[&M3]), "ended, code 1", "not by its removal");
     let mut lab = Lab::healthy();
     let remove = OfferedAction::Commands(vec![Command::RemoveMember { member: M3 }]);
     assert_eq!(lab.wipe(3).headline().offers[0].action, remove);
@@ -483,15 +551,18 @@ fn a_lost_majority_of_disks_leads_to_a_snapshot() {
         &[
             (
                 |lab| lab.wipe(2).wipe(3),
-                "Clients cannot write | Only 1 of 3 disks kept the data, and a majority is 2. A snapshot of m1 can start a new cluster. | Take a snapshot of m1",
+                "Clients cannot write | Only 1 of 3 disks kept the data, and a majority is 2. A \
+                 snapshot of m1 can start a new cluster. | Take a snapshot of m1",
             ),
             (
                 |lab| lab.wipe(2).wipe(3).event(snapshot()),
-                "Clients cannot write | Only 1 of 3 disks kept the data, and a majority is 2. A snapshot can start a new cluster. | Show the snapshots",
+                "Clients cannot write | Only 1 of 3 disks kept the data, and a majority is 2. A \
+                 snapshot can start a new cluster. | Show the snapshots",
             ),
             (
                 |lab| lab.wipe(1).wipe(2).wipe(3),
-                "Clients cannot write | Every disk was wiped. The lab has no snapshot to restore. | Begin a new cluster",
+                "Clients cannot write | Every disk was wiped. The lab has no snapshot to restore. \
+                 | Begin a new cluster",
             ),
         ],
     );
