@@ -6,6 +6,7 @@
 use wasm_bindgen::{JsCast as _, intern};
 use web_sys::{CanvasRenderingContext2d, HtmlCanvasElement};
 
+use crate::language::translated;
 use crate::scene::{
     Colour, Mark, Picture, Point, Theme,
     geometry::{cos, sin},
@@ -17,9 +18,9 @@ use crate::scene::{
 pub struct Surface {
     canvas: HtmlCanvasElement,
     context: CanvasRenderingContext2d,
-    /// Size in CSS pixels.
+    /// Size in the units of the picture.
     size: (f32, f32),
-    /// Pixels of the bitmap per CSS pixel.
+    /// Pixels of the bitmap per unit of the picture.
     scale: f64,
     no_dash: js_sys::Array,
     /// Lengths of strokes and gaps; the same array is used for all patterns.
@@ -59,22 +60,24 @@ impl Surface {
         &self.canvas
     }
 
-    /// Returns the size in CSS pixels.
+    /// Returns the size in the units of the picture.
     pub fn size(&self) -> (f32, f32) {
         self.size
     }
 
-    /// Gives the bitmap the size of the element. Returns whether the size changed.
-    pub fn measure(&mut self, scale: f64) -> bool {
+    /// Gives the bitmap the size of the element. A unit of the picture has `zoom` CSS pixels, and a
+    /// CSS pixel has `pixel_ratio` pixels of the bitmap. Returns whether the size changed.
+    pub fn measure(&mut self, zoom: f32, pixel_ratio: f64) -> bool {
         let (width, height) = (self.canvas.client_width(), self.canvas.client_height());
-        let size = (width as f32, height as f32);
+        let size = (width as f32 / zoom, height as f32 / zoom);
+        let scale = f64::from(zoom) * pixel_ratio;
         if size == self.size && scale == self.scale {
             return false;
         }
         self.size = size;
         self.scale = scale;
-        self.canvas.set_width((f64::from(width) * scale).round().max(1.0) as u32);
-        self.canvas.set_height((f64::from(height) * scale).round().max(1.0) as u32);
+        self.canvas.set_width((f64::from(width) * pixel_ratio).round().max(1.0) as u32);
+        self.canvas.set_height((f64::from(height) * pixel_ratio).round().max(1.0) as u32);
         self.settings = ContextSettings::default();
         true
     }
@@ -106,7 +109,15 @@ impl Surface {
                     self.face(*face);
                     self.align(*align);
                     let (x, y) = (f64::from(at.x), f64::from(at.y));
-                    self.context.fill_text(content.as_str(), x, y).ok(); // Cannot fail.
+                    // A text that would leave the canvas is made narrower.
+                    let room = match align {
+                        Align::Start => width - x,
+                        Align::Middle => 2.0 * x.min(width - x),
+                        Align::End => x,
+                    };
+                    let text = translated(content.as_str());
+                    // Cannot fail.
+                    self.context.fill_text_with_max_width(&text, x, y, room - 2.0).ok();
                 }
             }
         }

@@ -77,6 +77,11 @@ impl Lens {
         }
     }
 
+    /// Shows the entries up to `newest` one by one, for a picture that stands still.
+    pub fn stand_still(&mut self, newest: u64) {
+        *self = Self { end_cells: newest as f64, ..Self::default() };
+    }
+
     /// Returns whether the window still moves.
     pub fn moves(&self, newest: u64) -> bool {
         (self.target(newest) - self.end_cells).abs() > 0.005 || self.rate > 0.05
@@ -174,6 +179,13 @@ mod tests {
         }
         assert_eq!(lens.scale, 1, "at rest every entry has its cell again");
         assert!((lens.end_cells - newest as f64).abs() < 0.01);
+    }
+
+    #[test]
+    fn in_a_still_picture_each_cell_is_one_entry_at_once() {
+        let mut lens = Lens { scale: 10, rate: 50.0, ..Lens::default() };
+        lens.stand_still(503);
+        assert_eq!((lens.scale, lens.end_cells, lens.moves(503)), (1, 503.0, false));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 pub mod branches;
 pub mod catalog;
+pub mod clients;
 pub mod clock;
 pub mod course;
 pub mod drill;

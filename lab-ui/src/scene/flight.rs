@@ -7,18 +7,23 @@ use node_protocol::FrameKind;
 
 use super::{
     Colour, Picture, Point,
-    geometry::Curve,
+    geometry::{Area, Curve},
     labels::Labels,
-    picture::{Align, Dash, Face, FontSize, Look, Pen, Shape},
+    picture::{Align, Dash, Face, FontSize, Look, Pen, Shape, TextContent},
     ring::{self, RingView},
 };
 use crate::model::Flight;
 
-const COUNT_FACE: Face = Face::Mono(500, FontSize(22));
+pub(super) const COUNT_FACE: Face = Face::Mono(500, FontSize(22));
 const REASON_FACE: Face = Face::Sans(600, FontSize(24));
 
-/// Draws every link.
-pub(super) fn draw_links(view: &RingView<'_>, labels: &mut Labels, picture: &mut Picture) {
+/// Draws every link. Returns the texts that belong beside them.
+pub(super) fn draw_links(
+    view: &RingView<'_>,
+    labels: &mut Labels,
+    picture: &mut Picture,
+) -> LinkTexts {
+    let mut texts = LinkTexts::default();
     for &link in
         view.state.links.keys().filter(|link| !ring::has_removed_member(view.state, **link))
     {
@@ -27,7 +32,7 @@ pub(super) fn draw_links(view: &RingView<'_>, labels: &mut Labels, picture: &mut
         let flaps =
             |fault: Fault| matches!(fault, Fault::Flapping { link: other, .. } if other == link);
         if view.state.faults.iter().any(|active| flaps(active.fault)) {
-            draw_label(&curve, 0.5, 15.0, "flaps".to_owned(), Colour::Fault, picture);
+            texts.faults.push((curve, "flaps".into()));
         }
         match ring::condition(view.state, link) {
             LinkCondition::Cut => draw_cut(&curve, hovered, picture),
@@ -38,7 +43,7 @@ pub(super) fn draw_links(view: &RingView<'_>, labels: &mut Labels, picture: &mut
                     0 => format!("+{millis} ms"),
                     more => format!("+{millis}–{} ms", millis.saturating_add(more)),
                 };
-                draw_label(&curve, 0.5, 15.0, text, Colour::Fault, picture);
+                texts.faults.push((curve, text.into()));
             }
             condition @ (LinkCondition::Held
             | LinkCondition::Refused
@@ -50,11 +55,14 @@ pub(super) fn draw_links(view: &RingView<'_>, labels: &mut Labels, picture: &mut
                 let text = match condition {
                     LinkCondition::Held => {
                         let held = view.state.held.values();
-                        format!("holds {}", held.filter(|message| message.link == link).count())
+                        match held.filter(|message| message.link == link).count() {
+                            0 => continue,
+                            count => format!("holds {count}"),
+                        }
                     }
                     other => crate::model::wording::condition(other),
                 };
-                draw_label(&curve, 0.5, 15.0, text, Colour::Fault, picture);
+                texts.faults.push((curve, text.into()));
             }
             LinkCondition::Open if ring::is_idle(view.state, link) => {
                 let look = Look::lined(Pen::dashed(Colour::Line, 1.0, 2.0, 5.0));
@@ -70,10 +78,32 @@ pub(super) fn draw_links(view: &RingView<'_>, labels: &mut Labels, picture: &mut
                 } else {
                     draw_open(&curve, Pen::new(Colour::Line, 1.4), hovered, picture);
                 }
-                draw_busy(view, link, &curve, labels, picture);
+                let rate = draw_busy(view, link, &curve, picture);
+                texts.rates.extend(rate.map(|rate| (curve, labels.rate(rate).into())));
             }
         }
     }
+    texts
+}
+
+/// Writes the texts of the links where they cover no member and no other text.
+pub(super) fn draw_texts(view: &RingView<'_>, texts: LinkTexts, picture: &mut Picture) {
+    let mut taken = picture.text_areas();
+    let circles = view.layout.circles.iter();
+    taken.extend(circles.map(|(_, centre, _)| Area::around(*centre, view.layout.radius + 4.0)));
+    for (texts, colour) in [(texts.faults, Colour::Fault), (texts.rates, Colour::Muted)] {
+        for (curve, text) in texts {
+            draw_label(&curve, text, colour, &mut taken, picture);
+        }
+    }
+    draw_reasons(view, &taken, picture);
+}
+
+/// The texts beside the links. Those of faults get a place first.
+#[derive(Default)]
+pub(super) struct LinkTexts {
+    faults: Vec<(Curve, TextContent)>,
+    rates: Vec<(Curve, TextContent)>,
 }
 
 /// Draws the curve of a link that is not cut, with an arrowhead.
@@ -86,7 +116,7 @@ fn draw_open(curve: &Curve, pen: Pen, hovered: bool, picture: &mut Picture) {
 }
 
 /// Draws a cut link: a dashed curve that is interrupted in the middle.
-fn draw_cut(curve: &Curve, hovered: bool, picture: &mut Picture) {
+pub(super) fn draw_cut(curve: &Curve, hovered: bool, picture: &mut Picture) {
     let width = if hovered { 2.6 } else { 1.8 };
     let pen = Pen::dashed(Colour::Fault, width, 5.0, 5.0);
     picture.shape(Shape::Curve(curve.piece(0.0, 0.46)), Look::lined(pen));
@@ -102,19 +132,13 @@ fn draw_cut(curve: &Curve, hovered: bool, picture: &mut Picture) {
     }
 }
 
-/// Draws a busy link: a moving dashed line with a count.
-fn draw_busy(
-    view: &RingView<'_>,
-    link: Link,
-    curve: &Curve,
-    labels: &mut Labels,
-    picture: &mut Picture,
-) {
-    let Some(density) = view.flights.density.get(&link) else { return };
+/// Draws a busy link as a moving dashed line. Returns its rate, if that must be written beside it.
+fn draw_busy(view: &RingView<'_>, link: Link, curve: &Curve, picture: &mut Picture) -> Option<u32> {
+    let density = view.flights.density.get(&link)?;
     // With reduced motion, messages are not drawn one by one, so each used link has a count.
     let is_counted = view.flights.reduced_motion && density.per_second > 0;
     if !density.dense && !is_counted {
-        return;
+        return None;
     }
     let width = (1.5 + (density.per_second as f32 / 100.0).sqrt() * 1.3).min(6.0);
     let colour = view
@@ -133,38 +157,42 @@ fn draw_busy(
     let pen = Pen { colour, width, dash };
     picture.shape(Shape::Curve(*curve), Look::lined(pen).with_opacity(0.55));
     // Counts are drawn only where there is space.
-    let crowded = view.layout.dense || view.layout.radius < 30.0;
-    if crowded && view.hovered != Some(link) {
-        return;
-    }
+    let crowded = view.layout.short || (view.layout.circles.len() > 3 && !is_counted);
     // The rate is rounded up to a multiple of five, because a number that changes all the time
     // cannot be read.
-    let rate = density.per_second.div_ceil(5) * 5;
-    let words = labels.rate(rate);
-    draw_label(curve, 0.34, 13.0, words, Colour::Muted, picture);
+    (!crowded || view.hovered == Some(link)).then(|| density.per_second.div_ceil(5) * 5)
 }
 
-/// Writes a text beside a curve: at `part` (0 to 1) of its length, `distance` pixels to the left of
-/// its direction.
+/// Writes a text to the left of a curve, at a place that is not `taken` by a member or a text. If there is
+/// none, the text is left out.
 fn draw_label(
     curve: &Curve,
-    part: f32,
-    distance: f32,
-    content: impl Into<super::picture::TextContent>,
+    text: TextContent,
     colour: Colour,
+    taken: &mut Vec<Area>,
     picture: &mut Picture,
 ) {
-    let at = curve.at(part);
-    let direction = curve.direction(part);
-    let (x, y) = (at.x + direction.y * distance, at.y - direction.x * distance + 4.0);
-    // Beside a steep curve, the text starts or ends at its point, so that it does not cross the
-    // curve.
-    let align = match direction.y {
-        down if down > 0.35 => Align::Start,
-        up if up < -0.35 => Align::End,
-        _ => Align::Middle,
-    };
-    picture.text(Point::new(x, y), content, COUNT_FACE, colour, align);
+    const DISTANCE: f32 = 13.0;
+    for part in [0.36, 0.5, 0.68] {
+        let (on_curve, direction) = (curve.at(part), curve.direction(part));
+        let at = Point::new(
+            on_curve.x + direction.y * DISTANCE,
+            on_curve.y - direction.x * DISTANCE + 4.0,
+        );
+        // Beside a steep curve, the text starts or ends at its point, so that it does not cross the
+        // curve.
+        let align = match direction.y {
+            down if down > 0.35 => Align::Start,
+            up if up < -0.35 => Align::End,
+            _ => Align::Middle,
+        };
+        let area = COUNT_FACE.area(text.as_str(), at, align).grown(3.0);
+        if !taken.iter().any(|other| other.overlaps(area)) {
+            taken.push(area);
+            picture.text(at, text, COUNT_FACE, colour, align);
+            return;
+        }
+    }
 }
 
 /// Draws the messages on their way, grouped by look.
@@ -209,7 +237,7 @@ pub(super) fn draw_messages(view: &RingView<'_>, picture: &mut Picture) {
 }
 
 /// Writes why messages were lost, once per link and on at most two links.
-pub(super) fn draw_reasons(view: &RingView<'_>, picture: &mut Picture) {
+fn draw_reasons(view: &RingView<'_>, taken: &[Area], picture: &mut Picture) {
     if view.layout.size.0 < 520.0 {
         // No space for text between the members.
         return;
@@ -244,7 +272,11 @@ pub(super) fn draw_reasons(view: &RingView<'_>, picture: &mut Picture) {
         };
         let opacity = flight.opacity(view.shown_micros);
         let style = (REASON_FACE, Colour::Fault, align);
-        picture.faint_text(Point::new(x, at.y + 4.0), text, style, opacity);
+        let at = Point::new(x, at.y + 4.0);
+        let area = REASON_FACE.area(text, at, align);
+        if !taken.iter().any(|other| other.overlaps(area)) {
+            picture.faint_text(at, text, style, opacity);
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use lab_protocol::{Link, MemberNo};
 
-/// A place on a canvas, in CSS pixels.
+/// A place on a canvas.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
     /// Pixels to the right.
@@ -25,6 +25,57 @@ impl Point {
     /// Returns the point at `part` (0 to 1) of the line to another point.
     pub fn towards(self, other: Self, part: f32) -> Self {
         Self::new(self.x + (other.x - self.x) * part, self.y + (other.y - self.y) * part)
+    }
+}
+
+/// A rectangle on a canvas.
+#[expect(missing_docs, reason = "the fields' names say it")]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Area {
+    pub left: f32,
+    pub top: f32,
+    pub right: f32,
+    pub bottom: f32,
+}
+
+impl Area {
+    /// Creates an area from its top left corner and its size.
+    pub fn new(corner: Point, width: f32, height: f32) -> Self {
+        Self { left: corner.x, top: corner.y, right: corner.x + width, bottom: corner.y + height }
+    }
+
+    /// Creates a square from its centre and half of its width.
+    pub fn around(centre: Point, half: f32) -> Self {
+        Self::new(centre, 0.0, 0.0).grown(half)
+    }
+
+    /// Returns the area with a margin on all sides.
+    pub fn grown(self, margin: f32) -> Self {
+        let Self { left, top, right, bottom } = self;
+        Self {
+            left: left - margin,
+            top: top - margin,
+            right: right + margin,
+            bottom: bottom + margin,
+        }
+    }
+
+    /// Returns the centre.
+    pub fn centre(self) -> Point {
+        Point::new((self.left + self.right) / 2.0, (self.top + self.bottom) / 2.0)
+    }
+
+    /// Returns the point of the area that is nearest to `point`.
+    pub fn nearest(self, point: Point) -> Point {
+        Point::new(point.x.max(self.left).min(self.right), point.y.max(self.top).min(self.bottom))
+    }
+
+    /// Returns whether two areas share more than an edge.
+    pub fn overlaps(self, other: Self) -> bool {
+        self.left < other.right
+            && other.left < self.right
+            && self.top < other.bottom
+            && other.top < self.bottom
     }
 }
 
@@ -90,9 +141,14 @@ pub struct RingLayout {
     pub circles: Vec<(MemberNo, Point, Side)>,
     /// Radius of a member.
     pub radius: f32,
-    /// There are many members. So each has only a short text, and only the link under the pointer
-    /// can have a count.
+    /// There are many members, so the links are thin.
     pub dense: bool,
+    /// There is little space. So each member has only a short text, and its term is in its circle.
+    pub short: bool,
+    /// The bar of the clients; `None` if the canvas is too low for it.
+    pub clients: Option<Area>,
+    /// The quorum meter is in the canvas's upper left corner.
+    pub has_meter: bool,
     /// Width and height of the canvas.
     pub size: (f32, f32),
 }
@@ -100,36 +156,43 @@ pub struct RingLayout {
 /// Space for text left and right of the outermost members, in pixels.
 const TEXT_WIDTH: f32 = 118.0;
 
-/// Space for text above and below the members on a narrow screen, in pixels. A ring of many members
-/// has half of it.
-const TEXT_HEIGHT: f32 = 32.0;
+/// Space for a short text above or below a member, in pixels.
+const TEXT_HEIGHT: f32 = 14.0;
+
+/// Height of the clients' bar, in pixels.
+const CLIENTS_HEIGHT: f32 = 24.0;
 
 /// Distance between a member's circle and the countdown arc around it, in pixels. The arc shows the
 /// rest of the election timeout.
 pub const ARC_DISTANCE: f32 = 8.0;
 
 impl RingLayout {
-    /// Places the members on a canvas of this size, clockwise from the top.
-    pub fn new(members: &[MemberNo], width: f32, height: f32) -> Self {
+    /// Places the members on a canvas of this size, clockwise from the top, and the clients under
+    /// them.
+    pub fn new(members: &[MemberNo], (width, height): (f32, f32), has_meter: bool) -> Self {
         let count = members.len();
-        let narrow = width < 520.0;
-        // A ring of many members reaches the upper left corner, where the quorum meter is.
-        let top = if count > 6 && !narrow { 62.0 } else { 12.0 };
-        let dense = count > 6;
-        let text_height = match (dense, narrow) {
-            (true, _) => TEXT_HEIGHT / 2.0,
-            (false, true) => TEXT_HEIGHT,
-            (false, false) => 0.0,
+        let (narrow, dense) = (width < 520.0, count > 6);
+        let clients = (height >= min_height(count)).then(|| clients_bar(width, height));
+        let bottom = clients.map_or(height, |bar| bar.top) - if narrow { 4.0 } else { 12.0 };
+        // A narrow ring, or one of many members, reaches the corner with the meter.
+        let top = match has_meter {
+            true if dense || (count > 5 && height >= 260.0) || width < 600.0 => 62.0,
+            true => 8.0,
+            false => 2.0,
         };
+        // The texts are above and below the members.
+        let stacked = dense || (narrow && count > 3);
+        let text_height = if stacked { TEXT_HEIGHT } else { 0.0 };
         // `room` is the height for the circles, without the texts above and below them.
-        let (top, room) = (top + text_height, height - top - 16.0 - 2.0 * text_height);
+        let (top, room) = (top + text_height, bottom - top - 2.0 * text_height);
         // With these factors, one to nine members never overlap; a test checks this.
-        let shrink = if count > 5 { 0.78 } else { 1.0 };
-        let radius = ((room + text_height) / 8.6)
-            .min(width / if narrow { 11.5 } else { 9.0 })
-            .clamp(17.0, 37.0)
-            * shrink;
-        let outer_radius = radius + ARC_DISTANCE + 6.0;
+        let shrink = match count {
+            0..=3 => 1.0,
+            4 | 5 => 0.9,
+            _ => 0.8,
+        };
+        let radius = ((room / 8.0).min(width / 14.0).min(37.0) * shrink).max(17.0);
+        let outer_radius = radius + ARC_DISTANCE + if stacked { 3.0 } else { 6.0 };
         // Two members are side by side; of more members, the first is at the top.
         let start = if count == 2 { 180.0_f32 } else { -90.0 };
         let angles: Vec<f32> = (0..count)
@@ -142,7 +205,11 @@ impl RingLayout {
         };
         let (up, down) = range(&sin);
         let (left, right) = range(&cos);
-        let text_width = if narrow { 16.0 } else { TEXT_WIDTH };
+        let text_width = match (narrow, stacked) {
+            (true, true) => 12.0,
+            (true, false) => 62.0,
+            (false, _) => TEXT_WIDTH,
+        };
         // The members are on an ellipse with the radii `rx` and `ry`. First find the largest radii
         // for which circles and texts fit.
         let max_ry = ((room - 2.0 * outer_radius) / (down - up).max(1.0)).max(10.0);
@@ -150,8 +217,8 @@ impl RingLayout {
             ((width - 2.0 * (outer_radius + text_width)) / (right - left).max(1.0)).max(10.0);
         let ry = max_ry.min(max_rx * 1.1);
         // The ring's width is at most this many times its height. A low canvas gets a flat ring.
-        let max_ratio = match (dense, room < 300.0) {
-            (true, _) => 3.4,
+        let max_ratio = match (stacked || count > 5, room < 260.0) {
+            (true, _) => 6.0,
             (false, true) => 1.75,
             (false, false) => 1.32,
         };
@@ -159,14 +226,14 @@ impl RingLayout {
         let spare = room - 2.0 * outer_radius - ry * (down - up);
         let centre = Point::new(width / 2.0, top + outer_radius + spare / 2.0 - ry * up);
         let angles = if dense { equidistant_angles(count, rx, ry) } else { angles };
-        let circles = members
+        let circles: Vec<_> = members
             .iter()
             .zip(&angles)
             .map(|(&no, angle)| {
                 // A member's text is below it if the sine of its angle is at least this. The text
                 // is above it if the sine is less than the negative of this.
                 let min_sine = if narrow { 0.0 } else { 0.4 };
-                let side = match narrow || dense {
+                let side = match stacked {
                     true if sin(*angle) < -min_sine => Side::Above,
                     true if sin(*angle) >= min_sine => Side::Below,
                     _ if cos(*angle) < -0.2 => Side::Left,
@@ -175,7 +242,33 @@ impl RingLayout {
                 (no, Point::new(centre.x + rx * cos(*angle), centre.y + ry * sin(*angle)), side)
             })
             .collect();
-        Self { circles, radius, dense, size: (width, height) }
+        // On a very low canvas, the members become smaller.
+        let pairs = circles.iter().flat_map(|a| circles.iter().map(move |b| (a, b)));
+        let distances = pairs.filter(|(a, b)| a.0 < b.0).map(|(a, b)| a.1.distance(b.1));
+        let radius =
+            distances.fold(radius, |radius, it| radius.min(it / 2.0 - ARC_DISTANCE)).max(8.0);
+        let short = narrow || dense || room < if count > 3 { 190.0 } else { 140.0 };
+        Self { circles, radius, dense, short, clients, has_meter, size: (width, height) }
+    }
+
+    /// Returns whether the line from a point to a member's centre touches no other member, and no
+    /// text at the side of one.
+    pub fn is_clear(&self, from: Point, centre: Point) -> bool {
+        let (dx, dy) = (centre.x - from.x, centre.y - from.y);
+        let distance = |point: Point| {
+            let part = ((point.x - from.x) * dx + (point.y - from.y) * dy) / (dx * dx + dy * dy);
+            from.towards(centre, part.clamp(0.0, 1.0)).distance(point)
+        };
+        let mut others = self.circles.iter().filter(|(_, other, _)| *other != centre);
+        others.all(|&(_, other, side)| {
+            let reach = self.radius + ARC_DISTANCE + 6.0;
+            let text_x = match side {
+                Side::Left => other.x - reach - 40.0,
+                Side::Right => other.x + reach + 40.0,
+                Side::Above | Side::Below => other.x,
+            };
+            distance(other) > reach && distance(Point::new(text_x, other.y)) > reach
+        })
     }
 
     /// Returns the centre of a member.
@@ -198,6 +291,21 @@ impl RingLayout {
         let inside_circle = ((self.radius + ARC_DISTANCE + 7.0) / length).min(0.4);
         Some(whole.piece(inside_circle, 1.0 - inside_circle))
     }
+}
+
+/// Returns the height that a ring of so many members needs together with the clients, in pixels.
+pub fn min_height(members: usize) -> f32 {
+    match members {
+        0..=5 => 200.0,
+        _ => 220.0,
+    }
+}
+
+/// Returns the place of the clients' bar. On a wide canvas, the legend's button is right of it.
+fn clients_bar(width: f32, height: f32) -> Area {
+    let (left, right, below) = if width < 520.0 { (12.0, 12.0, 4.0) } else { (24.0, 112.0, 8.0) };
+    let corner = Point::new(left, height - below - CLIENTS_HEIGHT);
+    Area::new(corner, width - left - right, CLIENTS_HEIGHT)
 }
 
 /// Returns the sine of an angle in radians, exact to a few millionths, for angles of a few turns.
@@ -260,9 +368,11 @@ mod tests {
     #[test]
     fn members_fit_and_do_not_overlap_at_every_size() {
         for count in 1..=9 {
-            for (width, height) in [(808.0, 405.0), (648.0, 266.0), (390.0, 330.0), (1200.0, 600.0)]
+            for (width, height) in
+                [(808.0, 405.0), (648.0, 266.0), (390.0, 222.0), (720.0, 200.0), (1200.0, 600.0)]
             {
-                let ring = RingLayout::new(&members(count), width, height);
+                let ring = RingLayout::new(&members(count), (width, height), width > 520.0);
+                let height = ring.clients.map_or(height, |bar| bar.top);
                 let outside = ring.radius + ARC_DISTANCE;
                 assert_eq!(ring.circles.len(), usize::from(count));
                 for (index, &(no, centre, _)) in ring.circles.iter().enumerate() {
@@ -282,7 +392,7 @@ mod tests {
 
     #[test]
     fn the_two_directions_of_a_pair_are_apart() {
-        let ring = RingLayout::new(&members(3), 808.0, 420.0);
+        let ring = RingLayout::new(&members(3), (808.0, 420.0), true);
         let curve = |from, to| {
             let link = Link { from: MemberNo(from), to: MemberNo(to) };
             ring.curve(link).expect("both are on the ring")

@@ -20,6 +20,8 @@ pub enum RingTarget {
     Member(MemberNo),
     /// A link.
     Link(Link),
+    /// A link that holds messages, and the number of the oldest one.
+    Held(Link, u64),
 }
 
 /// Returns the target at a point of the ring: the member there, else the nearest link that is close
@@ -39,7 +41,10 @@ pub fn target_at(state: &LabState, layout: &RingLayout, pointer: Point) -> Optio
         .filter_map(|&link| Some((link, layout.curve(link)?.distance(pointer))))
         .filter(|(_, distance)| *distance <= LINK_REACH)
         .min_by(|(_, a), (_, b)| a.total_cmp(b))
-        .map(|(link, _)| RingTarget::Link(link))
+        .map(|(link, _)| match state.held.values().find(|message| message.link == link) {
+            Some(oldest) => RingTarget::Held(link, oldest.number),
+            None => RingTarget::Link(link),
+        })
 }
 
 #[cfg(test)]
@@ -57,7 +62,7 @@ mod tests {
             let traffic = LinkTraffic { link, sent: 0, landed: 0, lost: 0, bytes: 0 };
             state.links.insert(link, LinkState { condition: LinkCondition::Open, traffic });
         }
-        let layout = RingLayout::new(&[a, b, MemberNo(3)], 808.0, 420.0);
+        let layout = RingLayout::new(&[a, b, MemberNo(3)], (808.0, 420.0), true);
         let centre = layout.centre_of(a).expect("on the ring");
         assert_eq!(target_at(&state, &layout, centre), Some(RingTarget::Member(a)));
         for link in [Link { from: a, to: b }, Link { from: b, to: a }] {

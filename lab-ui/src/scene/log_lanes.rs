@@ -15,11 +15,11 @@ use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{Index, Role, Status};
 
 use super::{
-    Colour, Picture, Point,
+    Colour, Picture, Point, geometry,
     labels::Labels,
     picture::{Align, Face, FontSize, Look, Pen, Shape},
 };
-use crate::model::lens::Lens;
+use crate::{language::translated, model::lens::Lens};
 
 /// Typefaces of the texts; the size is in half pixels.
 const HEADING_FACE: Face = Face::Sans(600, FontSize(24));
@@ -33,17 +33,23 @@ const BOLD_FOOTER_FACE: Face = Face::Sans(600, FontSize(24));
 const CAPTION_FACE: Face = Face::Mono(500, FontSize(23));
 
 /// Space above the first row, in pixels.
-const TOP: f32 = 34.0;
+const TOP: f32 = 28.0;
 /// Space below the last row, in pixels.
-const BOTTOM: f32 = 30.0;
+const BOTTOM: f32 = 26.0;
 /// Empty cells to the right of the newest entry.
 const EMPTY_CELLS: f64 = 1.6;
 
-/// Returns the height of the lanes for a number of members, in pixels.
-pub fn height(members: usize, stage_height: f32) -> f32 {
+/// Returns the height of the lanes for a number of members, in pixels; 0 if the ring needs the whole
+/// stage. The stage has no height if the page is one column. A lesson leaves more space to the ring.
+pub fn height(members: usize, stage_height: f32, is_lesson: bool) -> f32 {
     let rows = members.max(1) as f32;
-    let row = ((stage_height * 0.46 - TOP - BOTTOM) / rows).clamp(19.0, 40.0);
-    (TOP + BOTTOM + rows * row).round()
+    if stage_height <= 0.0 {
+        return TOP + BOTTOM + rows * 30.0;
+    }
+    let share = if is_lesson { 0.29 } else { 0.35 };
+    let row = ((stage_height * share - TOP - BOTTOM) / rows).clamp(18.0, 40.0);
+    let height = (TOP + BOTTOM + rows * row).round();
+    if stage_height - height < geometry::min_height(members) { 0.0 } else { height }
 }
 
 /// Input of the drawing.
@@ -147,7 +153,7 @@ pub fn draw(view: &LanesView<'_>, labels: &mut Labels, picture: &mut Picture) {
     let edge = if view.size.0 < 520.0 { 12.0 } else { 24.0 };
     let rule = Shape::Line(Point::new(edge, 0.5), Point::new(view.size.0 - edge, 0.5));
     picture.shape(rule, Look::lined(Pen::new(Colour::Line, 1.0)));
-    picture.text(Point::new(edge, 23.0), "Log", HEADING_FACE, Colour::Muted, Align::Start);
+    picture.text(Point::new(edge, TOP - 9.0), "Log", HEADING_FACE, Colour::Muted, Align::Start);
     draw_axis(&grid, labels, picture);
     for (index, (&no, member)) in view.state.members.iter().enumerate() {
         let y = TOP + grid.row * index as f32;
@@ -171,7 +177,7 @@ fn draw_axis(grid: &Grid, labels: &mut Labels, picture: &mut Picture) {
         grid.cells().filter(|cell| (cell + 1) % cells_per_number == 0 && grid.opacity(*cell) > 0.9)
     {
         let (_, last) = grid.span(cell);
-        let at = Point::new(grid.x(cell) + grid.pitch / 2.0, 23.0);
+        let at = Point::new(grid.x(cell) + grid.pitch / 2.0, TOP - 9.0);
         picture.text(at, labels.number(last), INDEX_FACE, Colour::Muted, Align::Middle);
     }
 }
@@ -217,7 +223,7 @@ fn draw_lane(
         Process::Paused { .. } => 0.7,
         Process::Planned | Process::Down { .. } => 0.45,
     };
-    let height = (grid.row - 9.0).clamp(13.0, 30.0);
+    let height = (grid.row * 0.76).clamp(13.0, 30.0);
     let top = y + (grid.row - height) / 2.0 - 1.0;
     let width = grid.pitch - 5.0;
     let first_visible = (grid.first.ceil() as u64) * grid.scale + 1;
@@ -246,7 +252,7 @@ fn draw_lane(
             draw_entries(corner, (width, height), cell, status, alpha, labels, picture);
         }
     }
-    draw_applied(grid, top + height + 3.0, status, lane_opacity, picture);
+    draw_applied(grid, top + height + (grid.row - height) / 3.0, status, lane_opacity, picture);
 }
 
 /// The entries of one cell, as far as a member has them.
@@ -295,7 +301,7 @@ fn draw_entries(
             .shape(Shape::Rect(corner, width * term_change.min(committed_part), height, 5.0), look);
     }
     let face = if height < 22.0 || term > 99 { SMALL_TERM_FACE } else { TERM_FACE };
-    let at = Point::new(corner.x + width / 2.0, corner.y + height / 2.0 + 4.5);
+    let at = Point::new(corner.x + width / 2.0, corner.y + height / 2.0 + 4.0);
     let ink = if committed_part > 0.0 { Colour::Surface } else { colour };
     if first_term == term && (committed_part >= 1.0 || committed_part <= 0.0) {
         picture.faint_text(at, labels.number(term), (face, ink, Align::Middle), alpha);
@@ -329,7 +335,7 @@ fn first_of_newest_term(status: &Status, cell: CellEntries) -> u64 {
 /// Draws the marker after the last committed entry, and the texts below the lanes.
 fn draw_footer(view: &LanesView<'_>, grid: &Grid, picture: &mut Picture) {
     let (width, height) = view.size;
-    let y = height - 10.0;
+    let y = height - 8.0;
     let edge = if width < 520.0 { 12.0 } else { 24.0 };
     let leader = view.state.leader().and_then(|no| view.state.members[&no].status.as_ref());
     let commit = leader.map(|status| status.commit.0);
@@ -342,32 +348,29 @@ fn draw_footer(view: &LanesView<'_>, grid: &Grid, picture: &mut Picture) {
         marker = Some(x);
     }
     // The texts beside the marker are left out if there is no space for them.
-    if let Some(x) = marker.filter(|x| *x - grid.left > 90.0) {
+    let committed_width = BOLD_FOOTER_FACE.width("committed") + 24.0;
+    if let Some(x) = marker.filter(|x| *x - grid.left > committed_width) {
         let at = Point::new(x - 6.0, y);
         picture.text(at, "committed", BOLD_FOOTER_FACE, Colour::Ink, Align::End);
     }
-    let words = caption(view, grid);
-    let (x, align, room) = match marker {
-        // The caption is at the left, under the names, away from the marker.
-        Some(x) => (edge, Align::Start, x - 90.0 - edge),
-        None => (edge, Align::Start, width - 2.0 * edge),
-    };
-    // A letter of the caption is about seven pixels wide.
-    let fits = (room / 7.0).max(0.0) as usize;
+    let words = translated(&caption(view, grid)).into_owned();
+    // The caption is at the left, under the names, away from the marker.
+    let end = marker.map_or(width - edge, |x| x - committed_width);
+    let fits = ((end - edge) / CAPTION_FACE.letter_width()) as usize;
+    let caption_end = edge + words.chars().count() as f32 * CAPTION_FACE.letter_width();
     let words: String = match words.chars().count() > fits {
         true if fits > 8 => words.chars().take(fits - 1).chain(['…']).collect(),
         true => String::new(),
         false => words,
     };
-    picture.text(Point::new(x, y), words, CAPTION_FACE, Colour::Muted, align);
-    if let Some(x) = marker.filter(|x| width - edge - x > 104.0) {
+    picture.text(Point::new(edge, y), words, CAPTION_FACE, Colour::Muted, Align::Start);
+    if let Some(x) = marker.filter(|x| width - edge - x > FOOTER_FACE.width("may still be lost")) {
         let at = Point::new(x + 10.0, y);
         picture.text(at, "may still be lost", FOOTER_FACE, Colour::Muted, Align::Start);
     }
     // If cells stand for several entries, the newest entry is described left of the marker.
-    let room = marker.unwrap_or(width - edge) - 96.0 - (grid.left + 200.0);
-    if grid.scale > 1 && view.hovered.is_none() && view.newest.len() as f32 * 7.0 < room {
-        let at = Point::new(grid.left + 200.0, y);
+    let at = Point::new(caption_end + 40.0, y);
+    if grid.scale > 1 && view.hovered.is_none() && at.x + CAPTION_FACE.width(view.newest) < end {
         picture.text(at, view.newest.to_owned(), CAPTION_FACE, Colour::Muted, Align::Start);
     }
 }
@@ -383,18 +386,21 @@ fn caption(view: &LanesView<'_>, grid: &Grid) -> String {
         && let Some(status) = &member.status
     {
         let brief = member.briefs.iter().find(|brief| brief.index == Index(index));
-        let text = match brief.map(|brief| brief.text.as_str()) {
-            Some("") => ", empty, of a new leader",
-            Some(text) => &format!(", {text}"),
-            None => "",
+        let term = term_at(status, index);
+        let place = match index {
+            _ if index <= status.applied.0 => format!("{no}, {index}, term {term}: applied"),
+            _ if index <= status.commit.0 => format!("{no}, {index}, term {term}: committed"),
+            _ if index <= status.persisted.0 => {
+                format!("{no}, {index}, term {term}: on disk, not committed")
+            }
+            _ => format!("{no}, {index}, term {term}: not on disk yet"),
         };
-        let fate = match index {
-            index if index <= status.applied.0 => "applied",
-            index if index <= status.commit.0 => "committed",
-            index if index <= status.persisted.0 => "on disk, not committed",
-            _ => "not on disk yet",
+        let content = match brief.map(|brief| brief.text.as_str()) {
+            Some("") => translated("empty, of a new leader"),
+            Some(text) => text.into(),
+            None => return place,
         };
-        return format!("{no}, {index}, term {}{text}: {fate}", term_at(status, index));
+        return format!("{}; {content}", translated(&place));
     }
     match grid.scale {
         1 if view.newest.is_empty() => String::new(),

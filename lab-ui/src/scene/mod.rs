@@ -6,9 +6,13 @@
 //!                            └──► hit: the member or link under the pointer
 //! ```
 //!
-//! Coordinates are CSS pixels from the canvas's top left corner. Marks are painted in the order of
-//! the list, so later marks cover earlier ones.
+//! Coordinates start at the canvas's top left corner. A *pixel* here is 1/16 rem: one CSS pixel at
+//! the usual text size, and more with larger text. Marks are painted in the order of the list, so
+//! later marks cover earlier ones. Texts are English; they are translated when they are measured or
+//! painted.
 
+pub mod callout;
+pub mod clients;
 pub mod flight;
 pub mod geometry;
 pub mod hit;

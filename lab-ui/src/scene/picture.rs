@@ -2,7 +2,11 @@
 
 use std::rc::Rc;
 
-use super::{Colour, Point, geometry::Curve};
+use super::{
+    Colour, Point,
+    geometry::{Area, Curve},
+};
+use crate::language::translated;
 
 /// Colour, width and pattern of a line.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -104,6 +108,14 @@ pub enum Shape {
     Hatch(Point, f32, f32),
 }
 
+impl Area {
+    /// Returns the area as a shape, with corners of this radius.
+    pub fn shape(self, radius: f32) -> Shape {
+        let corner = Point::new(self.left, self.top);
+        Shape::Rect(corner, self.right - self.left, self.bottom - self.top, radius)
+    }
+}
+
 /// Typeface, weight and size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Face {
@@ -111,6 +123,38 @@ pub enum Face {
     Sans(u16, FontSize),
     /// JetBrains Mono, for names, numbers and commands: weight and size.
     Mono(u16, FontSize),
+}
+
+impl Face {
+    /// Returns the font size in pixels.
+    fn size(self) -> f32 {
+        let (Self::Sans(_, size) | Self::Mono(_, size)) = self;
+        f32::from(size.0) / 2.0
+    }
+
+    /// Returns the mean width of a letter, in pixels.
+    pub fn letter_width(self) -> f32 {
+        match self {
+            Self::Sans(..) => self.size() * 0.54,
+            Self::Mono(..) => self.size() * 0.6,
+        }
+    }
+
+    /// Estimates the width of an English text in the user's language, in pixels.
+    pub fn width(self, text: &str) -> f32 {
+        translated(text).chars().count() as f32 * self.letter_width()
+    }
+
+    /// Estimates the area of a text that is written at this point.
+    pub fn area(self, text: &str, at: Point, align: Align) -> Area {
+        let width = self.width(text);
+        let left = match align {
+            Align::Start => at.x,
+            Align::Middle => at.x - width / 2.0,
+            Align::End => at.x - width,
+        };
+        Area::new(Point::new(left, at.y - self.size() * 0.8), width, self.size())
+    }
 }
 
 /// Font size in half pixels. It is an integer, so that two typefaces can be compared.
@@ -228,6 +272,17 @@ impl Picture {
     ) {
         let content = content.into();
         self.marks.push(Mark::Text { at, content, face, colour, align, alpha });
+    }
+
+    /// Returns the estimated areas of all texts.
+    pub fn text_areas(&self) -> Vec<Area> {
+        let area = |mark: &Mark| match mark {
+            Mark::Text { at, content, face, align, .. } => {
+                Some(face.area(content.as_str(), *at, *align))
+            }
+            Mark::Shape(..) => None,
+        };
+        self.marks.iter().filter_map(area).collect()
     }
 
     /// Returns all texts, for tests.

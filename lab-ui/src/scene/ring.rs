@@ -8,10 +8,10 @@ use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{Role, Status};
 
 use super::{
-    Colour, Picture, Point, flight,
+    Colour, Picture, Point, clients, flight,
     geometry::{ARC_DISTANCE, RingLayout, Side},
     labels::Labels,
-    picture::{Align, Face, FontSize, Look, Pen, Shape},
+    picture::{Align, Face, FontSize, Look, Pen, Shape, TextContent},
 };
 use crate::model::{Flights, wording};
 
@@ -41,6 +41,8 @@ pub struct RingView<'a> {
     pub now_micros: u64,
     /// Time up to which messages are drawn, microseconds of the run.
     pub shown_micros: u64,
+    /// The picture stands still.
+    pub is_still: bool,
     /// Selected member.
     pub selected: Option<MemberNo>,
     /// Link under the pointer, or with the focus.
@@ -50,7 +52,9 @@ pub struct RingView<'a> {
 /// Draws the ring.
 pub fn draw(view: &RingView<'_>, labels: &mut Labels, picture: &mut Picture) {
     picture.clear();
-    flight::draw_links(view, labels, picture);
+    clients::draw_links(view, picture);
+    clients::draw_bar(view, picture);
+    let link_texts = flight::draw_links(view, labels, picture);
     flight::draw_messages(view, picture);
     for &(no, centre, side) in &view.layout.circles {
         let Some(member) = view.state.members.get(&no) else { continue };
@@ -58,7 +62,7 @@ pub fn draw(view: &RingView<'_>, labels: &mut Labels, picture: &mut Picture) {
         draw_circle(view, &circle, member, labels, picture);
         draw_text(view, &circle, member, labels, picture);
     }
-    flight::draw_reasons(view, picture);
+    flight::draw_texts(view, link_texts, picture);
 }
 
 struct MemberCircle {
@@ -167,7 +171,7 @@ fn draw_running(
         Role::Follower | Role::Learner | Role::Candidate | Role::PreCandidate => {}
     }
     let colour = if is_silent { Colour::Muted } else { Colour::Ink };
-    let shows_term = view.layout.dense && !is_candidate;
+    let shows_term = view.layout.short && !is_candidate;
     draw_name(picture, circle, name, colour, is_candidate || shows_term);
     if shows_term {
         let at = Point::new(centre.x, centre.y + radius * 0.62);
@@ -296,17 +300,16 @@ fn draw_text(
     labels: &mut Labels,
     picture: &mut Picture,
 ) {
-    let gap = circle.radius + ARC_DISTANCE + 13.0;
+    let gap = circle.radius + ARC_DISTANCE + if view.layout.short { 8.0 } else { 13.0 };
     let (x, align) = match circle.side {
         Side::Right => (circle.centre.x + gap, Align::Start),
         Side::Left => (circle.centre.x - gap, Align::End),
         Side::Above | Side::Below => (circle.centre.x, Align::Middle),
     };
-    let small = matches!(circle.side, Side::Above | Side::Below);
-    if view.layout.dense {
+    if view.layout.short {
         let y = match circle.side {
-            Side::Above => -(circle.radius + ARC_DISTANCE + 8.0),
-            Side::Below => circle.radius + ARC_DISTANCE + 16.0,
+            Side::Above => -(circle.radius + ARC_DISTANCE + 7.0),
+            Side::Below => circle.radius + ARC_DISTANCE + 15.0,
             Side::Left | Side::Right => 4.0,
         };
         let fault = wording::faults_of(view.state, circle.no).last();
@@ -315,28 +318,28 @@ fn draw_text(
             Some(kind) => (kind, Colour::Fault),
             None => short_text(member),
         };
+        // The circle of a member that is down has a cross instead of its name.
+        let text = match member.process {
+            Process::Down { .. } if member.standing != Standing::Removed => {
+                TextContent::from(format!("{} {text}", circle.no))
+            }
+            _ => text.into(),
+        };
         picture.text(Point::new(x, circle.centre.y + y), text, SMALL_ROLE_FACE, colour, align);
         return;
     }
     // The text is placed away from the links, which run towards the middle.
-    let middle = view.layout.size.1 / 2.0;
-    let first_line = match (circle.side, (circle.centre.y - middle) / middle) {
-        (Side::Above, _) => -(circle.radius + ARC_DISTANCE + 25.0),
-        (Side::Below, _) => circle.radius + ARC_DISTANCE + 19.0,
-        (Side::Left | Side::Right, high) if high < -0.4 => -26.0,
-        (Side::Left | Side::Right, low) if low > 0.4 => 6.0,
-        (Side::Left | Side::Right, _) => -4.0,
+    let middle = view.layout.clients.map_or(view.layout.size.1, |bar| bar.top) / 2.0;
+    let first_line = match (circle.centre.y - middle) / middle {
+        high if high < -0.4 => -22.0,
+        low if low > 0.4 => -10.0,
+        _ => -4.0,
     };
     let line = |number: f32| Point::new(x, circle.centre.y + first_line + 17.0 * number);
     let since = view.now_micros.saturating_sub(member.process_since_micros);
     if let Some(kinds) = wording::fault_kinds(view.state, circle.no) {
         // The active faults are the last line.
-        let last = match circle.side {
-            Side::Above => -1.0,
-            Side::Below => 2.0,
-            Side::Left | Side::Right => 3.0,
-        };
-        picture.text(line(last), kinds, TERM_FACE, Colour::Fault, align);
+        picture.text(line(3.0), kinds, TERM_FACE, Colour::Fault, align);
     }
     match (&member.process, &member.status) {
         _ if member.standing == Standing::Removed => {
@@ -361,7 +364,7 @@ fn draw_text(
             picture.text(line(0.0), text, ROLE_FACE, Colour::Ink, align);
             let text = format!("for {}", wording::ago(since));
             picture.text(line(1.0), text, TERM_FACE, Colour::Fault, align);
-            if let Some(status) = status.as_ref().filter(|_| !small) {
+            if let Some(status) = status {
                 let text = format!("last role: {}", wording::role(status.role));
                 picture.text(line(2.0), text, LEADER_FACE, Colour::Muted, align);
             }
@@ -378,9 +381,7 @@ fn draw_text(
             picture.text(line(0.0), wording::role(status.role), ROLE_FACE, Colour::Ink, align);
             let colour = Colour::of_term(status.term.0);
             picture.text(line(1.0), labels.term(status.term.0), TERM_FACE, colour, align);
-            if small {
-                // There is no space for a third line. The member's table shows the leader.
-            } else if member.telemetry != TelemetryState::Live {
+            if member.telemetry != TelemetryState::Live {
                 let text = match member.telemetry {
                     TelemetryState::Quiet => "silent now",
                     TelemetryState::Live | TelemetryState::Lost => "no telemetry",
@@ -445,7 +446,54 @@ pub(super) fn has_removed_member(state: &LabState, link: Link) -> bool {
     })
 }
 
-/// Returns the condition of a link.
+/// Returns whether a link in this condition is drawn as disturbed.
+pub(super) fn is_disturbed(_state: &LabState, condition: LinkCondition) -> bool {
+    condition != LinkCondition::Open
+}
+
+/// Returns the condition in which a link is drawn.
 pub(super) fn condition(state: &LabState, link: Link) -> LinkCondition {
-    state.links.get(&link).map_or(LinkCondition::Open, |link| link.condition)
+    let condition = state.links.get(&link).map(|link| link.condition);
+    condition.filter(|condition| is_disturbed(state, *condition)).unwrap_or(LinkCondition::Open)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::model::clients::tests::planned;
+
+    /// Draws a ring of members that have not started.
+    pub(crate) fn planned_ring(count: u8, size: (f32, f32)) -> (RingLayout, Picture) {
+        let state = planned(count);
+        let members: Vec<_> = state.members.keys().copied().collect();
+        let layout = RingLayout::new(&members, size, size.0 > 520.0);
+        let view = RingView {
+            state: &state,
+            flights: &Flights::default(),
+            layout: &layout,
+            now_micros: 0,
+            shown_micros: 0,
+            is_still: true,
+            selected: None,
+            hovered: None,
+        };
+        let mut picture = Picture::default();
+        draw(&view, &mut Labels::default(), &mut picture);
+        (layout, picture)
+    }
+
+    #[test]
+    fn no_text_covers_a_member() {
+        for size in [(390.0, 222.0), (648.0, 300.0), (720.0, 240.0), (912.0, 340.0)] {
+            for count in 1..=9 {
+                let (layout, picture) = planned_ring(count, size);
+                for (no, centre, _) in &layout.circles {
+                    let areas = picture.text_areas().into_iter();
+                    let near =
+                        areas.filter(|it| it.nearest(*centre).distance(*centre) < layout.radius);
+                    assert_eq!(near.count(), 1, "only its name is on {no} of {count}, {size:?}");
+                }
+            }
+        }
+    }
 }

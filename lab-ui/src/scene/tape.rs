@@ -19,12 +19,13 @@ const HEADING_FACE: Face = Face::Sans(600, FontSize(25));
 const BAR_FACE: Face = Face::Sans(600, FontSize(24));
 const SMALL_BAR_FACE: Face = Face::Sans(600, FontSize(20));
 const AXIS_FACE: Face = Face::Mono(400, FontSize(23));
+const NOTE_FACE: Face = Face::Sans(400, FontSize(24));
 const NOW_FACE: Face = Face::Sans(600, FontSize(25));
 
 /// Top and height of the row with the faults, in pixels.
-const FAULTS_ROW: (f32, f32) = (14.0, 20.0);
+const FAULTS_ROW: (f32, f32) = (9.0, 20.0);
 /// Top and height of the row with the leaders, in pixels.
-const LEADERS_ROW: (f32, f32) = (42.0, 22.0);
+const LEADERS_ROW: (f32, f32) = (35.0, 21.0);
 /// Line of the client operations, in pixels from the top: writes are drawn above it, reads below.
 const CLIENTS_Y: f32 = 94.0;
 const WRITES_HEIGHT: f32 = 20.0;
@@ -45,6 +46,8 @@ pub struct TapeView<'a> {
     pub moment_micros: Option<u64>,
     /// Length of the tape.
     pub span_micros: u64,
+    /// A drill hides the faults and the leaders.
+    pub is_fogged: bool,
     /// Size of the canvas.
     pub size: (f32, f32),
 }
@@ -125,10 +128,15 @@ pub fn draw(view: &TapeView<'_>, labels: &mut Labels, picture: &mut Picture) {
     let axis = Axis::new(view.size.0, view.until_micros, view.span_micros);
     draw_headings(view, picture);
     draw_time_axis(&axis, labels, picture);
-    draw_faults(view, &axis, picture);
-    draw_leaders(view, &axis, picture);
+    if view.is_fogged {
+        let text = "This drill shows only what the clients see.";
+        picture.text(Point::new(axis.left, 37.0), text, NOTE_FACE, Colour::Muted, Align::Start);
+    } else {
+        draw_faults(view, &axis, picture);
+        draw_leaders(view, &axis, picture);
+        draw_snapshots(view, &axis, picture);
+    }
     draw_clients(view, &axis, picture);
-    draw_snapshots(view, &axis, picture);
     draw_now(view, &axis, picture);
 }
 
@@ -136,10 +144,10 @@ fn draw_headings(view: &TapeView<'_>, picture: &mut Picture) {
     let narrow = view.size.0 < 700.0;
     let x = if narrow { 16.0 } else { 24.0 };
     let headings: [(&'static str, f32); 3] = match narrow {
-        true => [("Faults", 28.0), ("Leader", 57.0), ("Clients", 97.0)],
-        false => [("Faults", 28.0), ("Leader, term", 57.0), ("Writes, reads", 97.0)],
+        true => [("Faults", 23.0), ("Leader", 50.0), ("Clients", 97.0)],
+        false => [("Faults", 23.0), ("Leader, term", 50.0), ("Writes, reads", 97.0)],
     };
-    for (head, y) in headings {
+    for (head, y) in headings.into_iter().skip(if view.is_fogged { 2 } else { 0 }) {
         picture.text(Point::new(x, y), head, HEADING_FACE, Colour::Muted, Align::Start);
     }
 }
@@ -262,7 +270,7 @@ fn draw_faults(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
             continue;
         }
         let name = fault_name(&span.fault, &members);
-        let text_width = name.len() as f32 * 6.6 + 20.0;
+        let text_width = BAR_FACE.width(&name) + 20.0;
         let (face, offset) = if lane_count > 1.0 { (SMALL_BAR_FACE, 3.5) } else { (BAR_FACE, 4.2) };
         let baseline = y + bar_height / 2.0 + offset;
         let filled = matches!(span.fault, TapeFault::Down { .. });
@@ -289,54 +297,40 @@ fn draw_snapshots(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
     let recovery = &view.state.recovery;
     // Left of this x, the word "snapshot" would overlap the previous one.
     let mut free_from = axis.left;
+    let word_width = BAR_FACE.width("snapshot") + 18.0;
     for saved in recovery.saved() {
         let x = axis.x(saved.at_micros);
         if saved.at_micros > view.until_micros || x < axis.left || x > axis.right {
             continue;
         }
-        let line = Shape::Line(Point::new(x, 12.0), Point::new(x, 36.0));
+        let line = Shape::Line(Point::new(x, 7.0), Point::new(x, 31.0));
         picture.shape(line, Look::lined(Pen::new(Colour::Ink, 1.8)));
         let label_x = axis.x(saved.at_micros + axis.span_micros / 60);
         let overlaps_fault = view.state.tape.faults.iter().any(|span| {
             let until = span.until_micros.unwrap_or(view.now_micros);
-            axis.x(span.from_micros) < x + 70.0 && axis.x(until) > x
+            axis.x(span.from_micros) < x + word_width && axis.x(until) > x
         });
         if !overlaps_fault && x >= free_from && label_x < axis.right {
             picture.text(
-                Point::new(x + 6.0, 28.0),
+                Point::new(x + 6.0, 23.0),
                 "snapshot",
                 BAR_FACE,
                 Colour::Ink,
                 Align::Start,
             );
-            free_from = x + 78.0;
+            free_from = x + word_width;
         }
     }
     let Some((_, origin)) = recovery.restored() else { return };
     let lost = recovery.writes_after(origin.earlier, origin.revision);
     let Some((from, until)) = lost.span_micros.filter(|_| lost.count > 0) else { return };
     let Some((x, width)) = axis.clip(from, until.min(view.until_micros)) else { return };
-    let under = Shape::Rect(Point::new(x, CLIENTS_Y + 13.0), width, 3.0, 0.0);
-    picture.shape(under, Look::filled(Colour::Fault));
+    // A line over the lost writes, and the words over the line.
+    let y = CLIENTS_Y - WRITES_HEIGHT - 3.0;
+    picture.shape(Shape::Rect(Point::new(x, y), width, 2.0, 0.0), Look::filled(Colour::Fault));
     let words = "acknowledged, not in the snapshot";
-    let text_width = words.len() as f32 * 5.8;
-    let middle =
-        (x + width / 2.0).max(axis.left + text_width / 2.0).min(axis.right - text_width / 2.0);
-    // The background covers the numbers of the time axis.
-    let background = Shape::Rect(
-        Point::new(middle - text_width / 2.0, AXIS_LABELS_Y - 10.0),
-        text_width,
-        14.0,
-        0.0,
-    );
-    picture.shape(background, Look::filled(Colour::Surface));
-    picture.text(
-        Point::new(middle, AXIS_LABELS_Y),
-        words,
-        SMALL_BAR_FACE,
-        Colour::Fault,
-        Align::Middle,
-    );
+    let left = x.min(axis.x(view.until_micros) - SMALL_BAR_FACE.width(words)).max(axis.left);
+    picture.text(Point::new(left, y - 4.0), words, SMALL_BAR_FACE, Colour::Fault, Align::Start);
 }
 
 /// Returns whether the name of `fault`, written at `x` beside its bar, would overlap a later fault.
@@ -377,7 +371,7 @@ fn draw_leaders(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
             format!("{} leads in term {}", span.member, span.term),
             format!("{}, term {}", span.member, span.term),
         );
-        let fits = |text: &String| width > text.len() as f32 * 6.6 + 16.0;
+        let fits = |text: &String| width > BAR_FACE.width(text) + 16.0;
         let baseline = top + height / 2.0 + 4.2;
         let name = if fits(&long) { Some(long) } else { fits(&short).then_some(short) };
         if let Some(name) = name {
@@ -399,9 +393,9 @@ fn draw_no_leader(axis: &Axis, from_micros: u64, until_micros: u64, picture: &mu
     let (top, height) = LEADERS_ROW;
     let look = Look::lined(Pen::dashed(Colour::Faint, 1.0, 3.0, 3.0));
     picture.shape(Shape::Rect(Point::new(x, top), width, height, 0.0), look);
-    if width > 86.0 {
+    if width > NOTE_FACE.width("no leader") + 18.0 {
         let at = Point::new(x + 9.0, top + height / 2.0 + 4.2);
-        picture.text(at, "no leader", Face::Sans(400, FontSize(24)), Colour::Muted, Align::Start);
+        picture.text(at, "no leader", NOTE_FACE, Colour::Muted, Align::Start);
     }
 }
 
@@ -483,7 +477,7 @@ fn draw_clients(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
 /// in the snapshot that the current cluster was restored from.
 fn lost_writes(view: &TapeView<'_>) -> impl Fn(u64) -> bool + use<> {
     let recovery = &view.state.recovery;
-    let span = recovery.restored().and_then(|(_, origin)| {
+    let span = recovery.restored().filter(|_| !view.is_fogged).and_then(|(_, origin)| {
         let lost = recovery.writes_after(origin.earlier, origin.revision);
         lost.span_micros.filter(|_| lost.count > 0)
     });
@@ -580,24 +574,28 @@ fn draw_now(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
     let tape = &view.state.tape;
     let looking_back = view.until_micros < view.now_micros;
     // The gap since the last acknowledged write, if writes wait now.
-    let gap = || tape.open_gap(view.now_micros).filter(|_| !looking_back);
-    let first_line = match gap() {
+    let gap = tape.open_gap(view.now_micros).filter(|_| !looking_back);
+    let (writes, reads) = rates(view);
+    let (first, second, colour) = match gap {
         Some(gap) => {
-            let noun = if gap.waited == 1 { "write waits" } else { "writes waiting" };
-            Some((format!("{} {noun}", gap.waited), Colour::Ink))
+            let (count, time) = (gap.waited, wording::latency(gap.micros()));
+            let waiting = match count {
+                _ if view.size.0 < 700.0 => format!("{count} waiting"),
+                1 => "1 write waits".to_owned(),
+                _ => format!("{count} writes wait"),
+            };
+            (Some(waiting), Some(format!("for {time}")), Colour::Ink)
         }
-        None => rate(view).map(|words| (words, Colour::Muted)),
+        None => (writes, latency(view), Colour::Muted),
     };
-    if let Some((words, colour)) = first_line {
-        picture.text(Point::new(x + 12.0, 88.0), words, NOW_FACE, colour, Align::Start);
-    }
-    let second_line = match gap() {
-        Some(gap) => Some(format!("for {}", wording::latency(gap.micros()))),
-        None => latency(view),
-    };
-    if let Some(words) = second_line {
-        let face = Face::Mono(500, FontSize(23));
-        picture.text(Point::new(x + 12.0, 105.0), words, face, Colour::Muted, Align::Start);
+    for (text, (y, face, colour)) in [first, second, reads].into_iter().zip([
+        (73.0, NOW_FACE, colour),
+        (88.0, AXIS_FACE, Colour::Muted),
+        (108.0, NOW_FACE, Colour::Muted),
+    ]) {
+        if let Some(text) = text {
+            picture.text(Point::new(x + 10.0, y), text, face, colour, Align::Start);
+        }
     }
 }
 
@@ -609,16 +607,12 @@ fn last_second<'a>(view: &TapeView<'a>) -> impl Iterator<Item = &'a Bucket> + us
         .filter_map(move |number| state.tape.bucket_at(number * BUCKET_MICROS))
 }
 
-/// Returns the rate of acknowledged operations in the last second.
-fn rate(view: &TapeView<'_>) -> Option<String> {
+/// Returns the rates of acknowledged writes and reads in the last second, if they are not 0.
+fn rates(view: &TapeView<'_>) -> (Option<String>, Option<String>) {
     let writes: u64 = last_second(view).map(|bucket| bucket.writes.ok).sum();
     let reads: u64 = last_second(view).map(|bucket| bucket.reads.ok).sum();
-    match (writes, reads) {
-        (0, 0) => None,
-        (writes, 0) => Some(format!("{writes} writes/s")),
-        (0, reads) => Some(format!("{reads} reads/s")),
-        (writes, reads) => Some(format!("{writes} + {reads} a second")),
-    }
+    let writes = (writes > 0).then(|| format!("{writes} writes/s"));
+    (writes, (reads > 0).then(|| format!("{reads} reads/s")))
 }
 
 /// Returns the mean latency of the writes that were acknowledged in the last second.
@@ -663,6 +657,7 @@ mod tests {
             until_micros: 12_000_000,
             moment_micros: None,
             span_micros: 30_000_000,
+            is_fogged: false,
             size: (1280.0, 132.0),
         };
         let mut picture = Picture::default();
@@ -671,6 +666,9 @@ mod tests {
         for expected in ["Faults", "Leader, term", "Writes, reads", "0 s", "5 s", "no leader"] {
             assert!(words.contains(&expected), "{expected} in {words:?}");
         }
+        draw(&TapeView { is_fogged: true, ..view }, &mut Labels::default(), &mut picture);
+        let words = picture.words();
+        assert!(words.contains(&"Writes, reads") && !words.contains(&"no leader"), "{words:?}");
     }
 
     #[test]

@@ -4,18 +4,23 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use lab_protocol::{Link, MemberNo};
+use lab_protocol::{Command, HeldOrder, Link, MemberNo};
 use wasm_bindgen::{JsCast as _, closure::Closure};
-use web_sys::{HtmlCanvasElement, HtmlElement};
+use web_sys::HtmlCanvasElement;
 use yew::prelude::*;
 
-use super::Action;
+use super::{
+    Action,
+    elements::{self, find, set_length, set_style},
+};
 use crate::{
     feed::page_millis,
-    model::Store,
+    language::translated,
+    model::{Store, clients},
     paint::Surface,
     scene::{
         Picture, Point, Theme,
+        callout::{self, Callout},
         geometry::{ARC_DISTANCE, RingLayout},
         hit::{self, RingTarget},
         labels::Labels,
@@ -33,6 +38,9 @@ const FRAMES_PER_TAPE: u32 = 3;
 /// The log lanes are drawn only in each second frame, because they are mostly text, which is slow
 /// to paint.
 const FRAMES_PER_LANES: u32 = 2;
+
+/// The description of the clients for screen readers is updated about twice a second.
+const FRAMES_PER_DESCRIPTION: u32 = 30;
 
 /// The user's choices that change the canvases.
 #[derive(Clone, Debug)]
@@ -101,7 +109,14 @@ struct Inner {
     layout: RingLayout,
     /// The ring of the twin, if the lab has one.
     twin: Option<(Surface, RingLayout)>,
+    /// CSS pixels in one unit of the canvases.
+    zoom: f32,
+    /// The subject and the words of a lesson's decisive moment.
+    callout: Callout,
     labels: Labels,
+    /// Marks of the first ring in the last frame.
+    ring_picture: Picture,
+    /// Marks of the other canvases, one after the other.
     picture: Picture,
     /// Number of the current frame.
     frame: u32,
@@ -126,12 +141,15 @@ impl Frames {
         let inner = Inner {
             store,
             canvas_view,
-            ring: surface("ring")?,
-            log: surface("log")?,
-            tape: surface("tape")?,
+            ring: surface("#ring")?,
+            log: surface("#log")?,
+            tape: surface("#tape")?,
             layout: RingLayout::default(),
             twin: None,
+            zoom: 1.0,
+            callout: Callout::default(),
             labels: Labels::default(),
+            ring_picture: Picture::default(),
             picture: Picture::default(),
             frame: 0,
             published_counts: None,
@@ -164,31 +182,31 @@ impl Frames {
         inner.request_frame();
     }
 
-    /// Returns the member or link at a point of the ring.
-    pub fn ring_target(&self, pointer: Point) -> Option<RingTarget> {
+    /// Returns the member or link under the pointer.
+    fn ring_target(&self, event: &MouseEvent) -> Option<RingTarget> {
         let inner = self.inner.borrow();
         let store = inner.store.borrow();
-        hit::target_at(store.shown_state()?, &inner.layout, pointer)
+        hit::target_at(store.shown_state()?, &inner.layout, inner.pointer(event))
     }
 
-    /// Returns the log entry at a point of the lanes.
-    pub fn entry_at(&self, pointer: Point) -> Option<(MemberNo, u64)> {
+    /// Returns the log entry under the pointer.
+    fn entry_at(&self, event: &MouseEvent) -> Option<(MemberNo, u64)> {
         let inner = self.inner.borrow();
         let store = inner.store.borrow();
         let state = store.shown_state()?;
         let size = inner.log.size();
         let view = LanesView { state, lens: &store.lens, size, hovered: None, newest: "" };
-        log_lanes::entry_at(&view, pointer)
+        log_lanes::entry_at(&view, inner.pointer(event))
     }
 
-    /// Returns the moment at a point of the tape.
-    pub fn moment_at(&self, pointer: Point) -> Option<Pointed> {
+    /// Returns the moment of the tape under the pointer.
+    fn moment_at(&self, event: &MouseEvent) -> Option<Pointed> {
         let inner = self.inner.borrow();
         let canvas_view = inner.canvas_view.borrow();
         let now_micros = inner.store.borrow().clock.now(page_millis());
         let CanvasView { tape_until, tape_span_micros, .. } = *canvas_view;
         let width = inner.tape.size().0;
-        tape::moment_at(width, now_micros, tape_until, tape_span_micros, pointer.x)
+        tape::moment_at(width, now_micros, tape_until, tape_span_micros, inner.pointer(event).x)
     }
 }
 
@@ -213,45 +231,53 @@ impl Inner {
         self.pending_frame = window.request_animation_frame(on_frame.as_ref().unchecked_ref()).ok();
     }
 
-    /// Fits the canvases and the ring's layout to the window and to the number of members.
+    /// Returns the position of the pointer on the canvas that received the event.
+    fn pointer(&self, event: &MouseEvent) -> Point {
+        Point::new(event.offset_x() as f32 / self.zoom, event.offset_y() as f32 / self.zoom)
+    }
+
+    /// Fits the canvases and the ring's layout to the window, to the size of the text and to the
+    /// number of members.
     fn measure(&mut self) {
-        let scale = web_sys::window().map_or(1.0, |window| window.device_pixel_ratio()).min(2.0);
+        let ratio = web_sys::window().map_or(1.0, |window| window.device_pixel_ratio()).min(2.0);
+        let zoom = elements::zoom();
+        self.zoom = zoom;
         let store = self.store.borrow();
         let members = store.shown_state().map_or(0, |state| state.members.len());
-        if let (Some(stage), Some(log)) = (element("stage"), element("log-box")) {
-            let height = log_lanes::height(members, stage.client_height() as f32);
-            // On a phone there is enough height for higher lanes.
-            let is_phone =
-                stage.client_width() < 700 && stage.client_height() as f32 > height * 4.0;
-            let height = if is_phone { 200.0_f32.max(height) } else { height };
-            set_style(&log, "height", &pixels(height));
+        if let (Some(stage), Some(log)) = (find("#stage"), find("#log-box")) {
+            let (stage_height, is_lesson) =
+                (stage.client_height() as f32, find(".with-lesson").is_some());
+            set_length(&log, "height", log_lanes::height(members, stage_height / zoom, is_lesson));
         }
-        fit_ring(&mut self.ring, &mut self.layout, &store, scale);
-        self.log.measure(scale);
-        self.tape.measure(scale);
+        // On a phone and between twins, the meter is above the canvas.
+        let has_meter = find("#quorum").is_none_or(|meter| meter.offset_top() >= 0);
+        let fit = |ring: &mut Surface, layout: &mut RingLayout, store: &Store| {
+            ring.measure(zoom, ratio);
+            fit_layout(layout, ring.size(), store, has_meter);
+        };
+        fit(&mut self.ring, &mut self.layout, &store);
+        if self.log.measure(zoom, ratio) | self.tape.measure(zoom, ratio) {
+            // A canvas is empty after a change of its size, and frame 0 draws all of them.
+            self.frame = 0;
+        }
         match (&store.twin, &mut self.twin) {
-            (Some((_, twin)), Some((ring, layout))) => fit_ring(ring, layout, twin, scale),
-            (Some(_), None) => self.twin = surface("twin-ring").zip(Some(RingLayout::default())),
+            (Some((_, twin)), Some((ring, layout))) => fit(ring, layout, twin),
+            (Some(_), None) => self.twin = surface("#twin-ring").zip(Some(RingLayout::default())),
             (None, _) => self.twin = None,
         }
         drop(store);
         self.place_buttons();
+        self.callout = super::callout::place(self.callout, &self.layout, &self.ring_picture, zoom);
     }
 
     /// Places the members' buttons over their circles.
     fn place_buttons(&self) {
-        let Some(document) = web_sys::window().and_then(|window| window.document()) else { return };
         for (no, centre, _) in &self.layout.circles {
-            let found = document.query_selector(&format!("#ring-box [data-member='{no}']"));
-            let Some(button) = found.ok().flatten().and_then(|it| it.dyn_into().ok()) else {
-                continue;
-            };
-            let button: HtmlElement = button;
+            let Some(button) = find(&format!("#ring-box [data-member='{no}']")) else { continue };
             // The button is as large as the circle with its arc, so that buttons never overlap.
-            let width = 2.0 * (self.layout.radius + ARC_DISTANCE - 1.0);
-            set_style(&button, "width", &pixels(width));
-            set_style(&button, "left", &pixels(centre.x));
-            set_style(&button, "top", &pixels(centre.y));
+            set_length(&button, "width", 2.0 * (self.layout.radius + ARC_DISTANCE - 1.0));
+            set_length(&button, "left", centre.x);
+            set_length(&button, "top", centre.y);
             set_style(&button, "visibility", "visible");
         }
     }
@@ -260,38 +286,46 @@ impl Inner {
     fn draw(&mut self) {
         let page_millis = page_millis();
         let store_cell = Rc::clone(&self.store);
-        store_cell.borrow_mut().advance(page_millis);
+        let is_still = advance(&mut store_cell.borrow_mut(), page_millis);
         let store = store_cell.borrow();
         let canvas_view = self.canvas_view.borrow();
         let Some(state) = store.shown_state() else { return };
         let (now_micros, shown_micros) = store.shown_times(page_millis);
+        // Until a lesson has ended, no button acts on the selected member.
+        let asks = state.lesson.as_ref().is_some_and(|lesson| lesson.began_at_micros.is_none());
         let view = RingView {
             state,
             flights: store.shown_flights(),
             layout: &self.layout,
             now_micros,
             shown_micros,
-            selected: canvas_view.selected,
+            is_still,
+            selected: canvas_view.selected.filter(|_| !asks && !store.is_touring()),
             hovered: canvas_view.hovered_link,
         };
         if self.ring.size().0 > 0.0 {
-            let mut paint = |view: &RingView<'_>, surface: &mut Surface| {
-                ring::draw(view, &mut self.labels, &mut self.picture);
+            let mut paint = |view: &RingView<'_>, picture: &mut Picture, surface: &mut Surface| {
+                ring::draw(view, &mut self.labels, picture);
                 if let Some(states) = store.twin_states() {
-                    mark_differences(states, view.layout, &mut self.picture);
+                    mark_differences(states, view.layout, picture);
                 }
-                surface.paint(&self.picture, canvas_view.theme);
+                callout::draw(self.callout, view.layout, picture);
+                surface.paint(picture, canvas_view.theme);
             };
-            paint(&view, &mut self.ring);
+            paint(&view, &mut self.ring_picture, &mut self.ring);
             if let (Some((surface, layout)), Some((_, twin))) = (&mut self.twin, &store.twin)
                 && let Some(state) = twin.shown_state()
             {
-                paint(&RingView { state, flights: twin.shown_flights(), layout, ..view }, surface);
+                let view = RingView { state, flights: twin.shown_flights(), layout, ..view };
+                paint(&view, &mut self.picture, surface);
             }
         }
         // If nothing moves, this is the last frame for now, so everything is drawn.
         let is_due = |frames: u32| self.frame.is_multiple_of(frames) || !store.moves();
-        if is_due(FRAMES_PER_LANES) && self.log.size().0 > 0.0 {
+        if is_due(FRAMES_PER_DESCRIPTION) {
+            describe_clients(&view);
+        }
+        if is_due(FRAMES_PER_LANES) && self.log.size().1 > 0.0 {
             let view = LanesView {
                 state,
                 lens: &store.lens,
@@ -310,12 +344,19 @@ impl Inner {
                 now_micros,
                 until_micros: canvas_view.tape_until.unwrap_or(now_micros),
                 span_micros: canvas_view.tape_span_micros,
+                is_fogged: find(".fogged").is_some(),
                 size: self.tape.size(),
             };
             tape::draw(&view, &mut self.labels, &mut self.picture);
             self.tape.paint(&self.picture, canvas_view.theme);
         }
         self.frame = self.frame.wrapping_add(1);
+        drop(canvas_view);
+        self.publish(&store);
+    }
+
+    /// Writes the numbers that tests read into attributes of the canvases.
+    fn publish(&mut self, store: &Store) {
         let counts = store.flights.reported_counts;
         if self.published_counts != Some(counts) {
             self.published_counts = Some(counts);
@@ -330,13 +371,39 @@ impl Inner {
                 canvas.set_attribute(name, &sum.to_string()).ok(); // The names are valid.
             }
         }
-        let gap = state.tape.gaps.back().map(|gap| gap.micros() / 1_000);
+        let gap = store
+            .shown_state()
+            .and_then(|state| state.tape.gaps.back())
+            .map(|gap| gap.micros() / 1_000);
         if self.published_gap != gap {
             self.published_gap = gap;
             let text = gap.map(|millis| millis.to_string()).unwrap_or_default();
             self.tape.canvas().set_attribute("data-gap-millis", &text).ok(); // The name is valid.
         }
     }
+}
+
+/// Moves the store to this time of the page. Returns whether the picture stands still.
+fn advance(store: &mut Store, page_millis: f64) -> bool {
+    store.advance(page_millis);
+    let is_held = store.past_micros().is_some() || store.pace.is_some_and(|pace| pace.paused);
+    let is_still = is_held && !store.tour.is_playing();
+    if is_still {
+        store.lens.stand_still(store.newest_index());
+    }
+    is_still
+}
+
+/// Describes the clients of the picture to screen readers.
+fn describe_clients(view: &RingView<'_>) {
+    let Some(element) = find("#ring-clients") else { return };
+    let requests = clients::requests(view.state, view.now_micros, view.is_still);
+    let mut label = String::new();
+    for text in clients::descriptions(view.state, requests) {
+        label.push_str(&translated(&text));
+        label.push_str(". ");
+    }
+    element.set_attribute("aria-label", &label).ok(); // The name is valid.
 }
 
 /// Creates the callbacks of the pointer.
@@ -348,9 +415,14 @@ pub fn pointer_callbacks(
     let click = {
         let (frames, act) = (Rc::clone(frames), act.clone());
         Callback::from(move |event: MouseEvent| {
-            let pointer = Point::new(event.offset_x() as f32, event.offset_y() as f32);
-            match frames.borrow().as_ref().and_then(|frames| frames.ring_target(pointer)) {
+            match frames.borrow().as_ref().and_then(|frames| frames.ring_target(&event)) {
                 Some(RingTarget::Link(link)) => act.emit(Action::Toggle(link)),
+                Some(RingTarget::Held(_, number)) => {
+                    act.emit(Action::SendCommand(Command::Held {
+                        number,
+                        order: HeldOrder::Release,
+                    }));
+                }
                 Some(RingTarget::Member(no)) => act.emit(Action::Select(no)),
                 None => {}
             }
@@ -359,10 +431,9 @@ pub fn pointer_callbacks(
     let over_ring = {
         let (frames, canvas_view) = (Rc::clone(frames), Rc::clone(canvas_view));
         Callback::from(move |event: PointerEvent| {
-            let pointer = Point::new(event.offset_x() as f32, event.offset_y() as f32);
-            let target = frames.borrow().as_ref().and_then(|frames| frames.ring_target(pointer));
+            let target = frames.borrow().as_ref().and_then(|frames| frames.ring_target(&event));
             let link = match target {
-                Some(RingTarget::Link(link)) => Some(link),
+                Some(RingTarget::Link(link) | RingTarget::Held(link, _)) => Some(link),
                 Some(RingTarget::Member(_)) | None => None,
             };
             point_at_link(link.is_some());
@@ -379,8 +450,7 @@ pub fn pointer_callbacks(
     let over_log = {
         let (frames, canvas_view) = (Rc::clone(frames), Rc::clone(canvas_view));
         Callback::from(move |event: PointerEvent| {
-            let pointer = Point::new(event.offset_x() as f32, event.offset_y() as f32);
-            let entry = frames.borrow().as_ref().and_then(|frames| frames.entry_at(pointer));
+            let entry = frames.borrow().as_ref().and_then(|frames| frames.entry_at(&event));
             canvas_view.borrow_mut().hovered_entry = entry;
         })
     };
@@ -401,8 +471,7 @@ pub fn pointer_callbacks(
                 // fails only if the pointer no longer exists.
                 canvas.set_pointer_capture(event.pointer_id()).ok();
             }
-            let pointer = Point::new(event.offset_x() as f32, event.offset_y() as f32);
-            let pointed = frames.borrow().as_ref().and_then(|frames| frames.moment_at(pointer));
+            let pointed = frames.borrow().as_ref().and_then(|frames| frames.moment_at(&event));
             if let Some(Pointed { at_micros, near_micros }) = pointed {
                 let near_micros = if presses { near_micros } else { 0 };
                 act.emit(Action::ShowMoment { at_micros, near_micros });
@@ -415,48 +484,23 @@ pub fn pointer_callbacks(
 
 /// Changes the look of the mouse pointer while it is on a link.
 fn point_at_link(on: bool) {
-    if let Some(ring) = element("ring-box") {
+    if let Some(ring) = find("#ring-box") {
         ring.class_list().toggle_with_force("on-link", on).ok(); // The class's name is valid.
     }
 }
 
-fn surface(id: &str) -> Option<Surface> {
-    Surface::new(element(id)?.dyn_into::<HtmlCanvasElement>().ok()?)
+fn surface(selector: &str) -> Option<Surface> {
+    Surface::new(find(selector)?.dyn_into::<HtmlCanvasElement>().ok()?)
 }
 
-/// Fits a ring's canvas to the window, and its layout to the canvas and to the members.
-fn fit_ring(ring: &mut Surface, layout: &mut RingLayout, store: &Store, scale: f64) {
+/// Fits a ring's layout to the size of its canvas and to the members.
+fn fit_layout(layout: &mut RingLayout, size: (f32, f32), store: &Store, has_meter: bool) {
     let states = store.shown_state().into_iter();
     let members: Vec<_> = states.flat_map(|state| state.members.keys().copied()).collect();
-    let resized = ring.measure(scale);
     let placed = layout.circles.iter().map(|(no, ..)| *no);
-    let (width, height) = ring.size();
     // A hidden ring has no size; it keeps its layout.
-    if width > 0.0 && (resized || !placed.eq(members.iter().copied())) {
-        *layout = RingLayout::new(&members, width, height);
+    let is_same = (layout.size, layout.has_meter) == (size, has_meter);
+    if size.0 > 0.0 && !(is_same && placed.eq(members.iter().copied())) {
+        *layout = RingLayout::new(&members, size, has_meter);
     }
-}
-
-fn element(id: &str) -> Option<HtmlElement> {
-    web_sys::window()?.document()?.get_element_by_id(id)?.dyn_into().ok()
-}
-
-/// Formats a length for CSS, to a tenth of a pixel.
-///
-/// The page never formats floats with the standard library, because this would add 5 kB to the
-/// page.
-fn pixels(length: f32) -> String {
-    let tenths = (length * 10.0).round_ties_even() as i32;
-    let sign = if tenths < 0 { "-" } else { "" };
-    format!("{sign}{}.{}px", tenths.abs() / 10, tenths.abs() % 10)
-}
-
-/// Sets a style through the object model, because the content security policy forbids style
-/// attributes.
-fn set_style(element: &HtmlElement, property: &str, value: &str) {
-    let style = element.style();
-    if style.get_property_value(property).is_ok_and(|now| now == value) {
-        return;
-    }
-    style.set_property(property, value).ok(); // The browser ignores an invalid value.
 }

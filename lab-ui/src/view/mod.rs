@@ -7,13 +7,16 @@
 pub mod backups;
 pub mod branches;
 pub mod break_panel;
+pub mod callout;
 pub mod class;
 pub mod clients;
 pub mod course;
 pub mod drill;
+mod elements;
 pub mod faults;
 pub mod frames;
 pub mod keys;
+pub mod legend;
 pub mod lesson;
 pub mod links;
 pub mod marks;

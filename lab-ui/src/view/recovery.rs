@@ -180,7 +180,7 @@ fn render_file(file: &FileCard, can_act: bool, on_action: &Callback<Action>) -> 
     html! {
         <section class="file" id="snapshot-file" data-name={name.clone()} draggable="true"
             aria-label={format!("Snapshot {name}")} {ondragstart}>
-            <svg class="fold" width="23" height="23" viewBox="0 0 23 23" aria-hidden="true">
+            <svg class="fold" viewBox="0 0 23 23" aria-hidden="true">
                 <path class="fold-off" d="M0 0H23V23Z" /><path class="fold-line" d="M0 .8 22.2 23" />
             </svg>
             <h2>{name.clone()}</h2>

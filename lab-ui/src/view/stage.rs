@@ -7,7 +7,10 @@ use lab_protocol::MemberNo;
 use lab_state::Standing;
 use yew::prelude::*;
 
-use super::{Action, frames::PointerCallbacks, recovery::Recovery, terminal::Terminal, twins};
+use super::{
+    Action, callout, frames::PointerCallbacks, legend::Legend, recovery::Recovery,
+    terminal::Terminal, twins,
+};
 use crate::model::{
     Connection, Summary,
     quorum::{Cell, Quorum},
@@ -42,7 +45,7 @@ pub fn Stage(props: &StageProps) -> Html {
     let StageProps {
         summary,
         selected,
-        key_moment: _,
+        key_moment,
         terminal,
         recovering,
         disabled_reason,
@@ -67,6 +70,10 @@ pub fn Stage(props: &StageProps) -> Html {
                 aria-pressed={chosen.to_string()} tabindex={if chosen { "0" } else { "-1" }}></button>
         }
     });
+    // The hint points at the recovery view until the user has opened it.
+    let has_seen_recovery = use_mut_ref(|| false);
+    *has_seen_recovery.borrow_mut() |= *recovering;
+    let has_new_recovery = !summary.recovery.is_empty() && !*has_seen_recovery.borrow();
     let log_callbacks = pointer_callbacks.clone();
     let class = classes!(
         "stage",
@@ -87,7 +94,7 @@ pub fn Stage(props: &StageProps) -> Html {
                         onclick={on_action.reform(|_: MouseEvent| Action::CloseNotice)}>{"Close"}</button></p>
             }
             if !summary.recovery.is_empty() {
-                {render_view_switch(*recovering, on_action)}
+                {render_view_switch(*recovering, has_new_recovery, on_action)}
             }
             if *recovering {
                 <Recovery recovery={summary.recovery.clone()} disabled_reason={*disabled_reason}
@@ -99,13 +106,16 @@ pub fn Stage(props: &StageProps) -> Html {
                     if let Some(at_micros) = summary.moment_micros {
                         {render_past(summary, at_micros, on_action)}
                     } else {
-                        <p class="hint">{hint(summary)}</p>
+                        <p class="hint">{hint(summary, has_new_recovery)}</p>
                     }
                 }
                 <canvas id="ring" role="img" aria-label={summary.ring_label.clone()}
                     onclick={pointer_callbacks.click.clone()} onpointermove={pointer_callbacks.over_ring.clone()}
                     onpointerleave={pointer_callbacks.off_ring.clone()}></canvas>
                 <div role="group" aria-label="Members; select with the arrow keys">{for buttons}</div>
+                <span class="seen-by-readers" id="ring-clients" role="img" aria-label="Clients" translate="no"></span>
+                <>{for key_moment.iter().map(callout::render)}</>
+                <Legend />
                 if !summary.has_state && summary.connection != Connection::NoRun {
                     <p class="empty">{"Waiting for the first data from the lab."}</p>
                 }
@@ -121,13 +131,14 @@ pub fn Stage(props: &StageProps) -> Html {
                 <Terminal lines={summary.terminal.clone()} variables={summary.variables.clone()}
                     disabled_reason={*disabled_reason} on_action={on_action.clone()} />
             }
+            <span id="one-rem"></span>
             <Table members={summary.members.clone()} />
         </main>
     }
 }
 
 /// Renders the switch between the ring and the recovery view.
-fn render_view_switch(recovering: bool, on_action: &Callback<Action>) -> Html {
+fn render_view_switch(recovering: bool, is_new: bool, on_action: &Callback<Action>) -> Html {
     let views = [("Cluster", false), ("Recovery", true)].map(|(name, shows)| {
         let onclick = on_action.reform(move |_: MouseEvent| Action::ShowRecovery(shows));
         html! {
@@ -136,7 +147,7 @@ fn render_view_switch(recovering: bool, on_action: &Callback<Action>) -> Html {
         }
     });
     html! {
-        <div class="views"><span class="segments" role="group" aria-label="What the stage shows">
+        <div class={classes!("views", is_new.then_some("new"))}><span class="segments" role="group" aria-label="What the stage shows">
             {for views}</span></div>
     }
 }
@@ -162,15 +173,20 @@ fn render_past(summary: &Summary, at_micros: u64, on_action: &Callback<Action>) 
 
 /// The text in the upper right corner of the ring: what the user can click, or that there is no
 /// leader.
-fn hint(summary: &Summary) -> Html {
-    match (summary.has_state, summary.leader) {
-        (false, _) => html! {},
-        (true, None) => html! { <b class="unknown">{"No leader now"}</b> },
-        (true, Some(_)) if !summary.may_command => {
-            html! { {"A recording: nothing can be broken."} }
+fn hint(summary: &Summary, has_new_recovery: bool) -> Html {
+    let asks = summary.lesson.as_ref().is_some_and(|lesson| lesson.began_at_micros.is_none());
+    let (is_news, text) = match summary.leader {
+        _ if asks => (false, ""),
+        _ if summary.may_command && !summary.step.held.is_empty() => {
+            (true, "Click a waiting message to deliver it.")
         }
-        (true, Some(_)) => html! { {"Click a link to cut it, a member to look at it."} },
-    }
+        None => (true, "No leader now"),
+        Some(_) if has_new_recovery => (true, "See the snapshot under Recovery."),
+        Some(_) if summary.is_viewer => (false, "You watch the teacher's lab."),
+        Some(_) if !summary.may_command => (false, "A recording: nothing can be broken."),
+        Some(_) => (false, "Click a link to cut it, a member to look at it."),
+    };
+    html! { <span class={is_news.then_some("news")}>{text}</span> }
 }
 
 #[derive(Clone, PartialEq, Properties)]
@@ -200,14 +216,15 @@ fn Meter(props: &MeterProps) -> Html {
         let x = (index * 26 + 1).to_string();
         html! { <rect {class} {x} y="5" width="22" height="13" rx="3" /> }
     });
-    let threshold_x = needed * 26 - 1;
+    // In fog the meter is empty, and no vote is needed.
+    let threshold_x = (needed * 26).saturating_sub(1);
     let kept = (!lost).then_some("kept");
     html! {
         <div class="quorum" id={props.id} data-voters={cells.len().to_string()}
             data-needed={needed.to_string()} data-learners={learners.to_string()}>
             <div class="quorum-line"><span>{"Quorum"}</span>
                 if !cells.is_empty() {
-                    <svg width={width.to_string()} height="24" aria-hidden="true">
+                    <svg viewBox={format!("0 0 {width} 24")} aria-hidden="true">
                         {for rects}
                         {for squares}
                         <path class={classes!("threshold", kept)} d={format!("M{threshold_x} 0V24")} />

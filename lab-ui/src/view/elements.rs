@@ -1,0 +1,40 @@
+//! Finds, measures and places elements in the units of the canvases: 1/16 rem.
+
+use wasm_bindgen::JsCast as _;
+use web_sys::HtmlElement;
+
+use crate::scene::{Point, geometry::Area};
+
+/// Returns the first element that matches a selector.
+pub(super) fn find(selector: &str) -> Option<HtmlElement> {
+    web_sys::window()?.document()?.query_selector(selector).ok()??.dyn_into().ok()
+}
+
+/// Returns the number of CSS pixels in one unit. It grows with the size of the text.
+pub(super) fn zoom() -> f32 {
+    let width = find("#one-rem").map(|ruler| ruler.get_bounding_client_rect().width() as f32);
+    width.filter(|width| *width > 0.0).map_or(1.0, |width| width / 16.0)
+}
+
+/// Returns the area of an element, from the upper left corner of `origin`.
+pub(super) fn area_of(element: &HtmlElement, origin: &HtmlElement, zoom: f32) -> Area {
+    let (own, origin) = (element.get_bounding_client_rect(), origin.get_bounding_client_rect());
+    let units = |pixels: f64| pixels as f32 / zoom;
+    let corner = Point::new(units(own.x() - origin.x()), units(own.y() - origin.y()));
+    Area::new(corner, units(own.width()), units(own.height()))
+}
+
+/// Sets a length that is not negative.
+///
+/// The page never formats floats with the standard library, because this would add 5 kB to the
+/// page.
+pub(super) fn set_length(element: &HtmlElement, property: &str, units: f32) {
+    let thousandths = (units * 62.5) as u32;
+    set_style(element, property, &format!("{}.{:03}rem", thousandths / 1_000, thousandths % 1_000));
+}
+
+/// Sets a style through the object model, because the content security policy forbids style
+/// attributes. The browser does no work if the value is the same as before.
+pub(super) fn set_style(element: &HtmlElement, property: &str, value: &str) {
+    element.style().set_property(property, value).ok(); // The browser ignores an invalid value.
+}
