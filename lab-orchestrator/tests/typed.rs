@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use lab_orchestrator::lab::{Lab, LabPlan};
-use lab_protocol::{Command, CommandSource, MemberNo};
+use lab_protocol::{Command, CommandSource, MemberNo, Process};
 use lab_state::terminal::LineResult;
 use lab_state::{LabState, Standing};
 
@@ -129,6 +129,31 @@ async fn pasted_lines_run_in_order() {
         .expect_err("refused");
     assert!(refused.to_string().contains("there is no `nonsense` here"), "{refused}");
     assert_eq!(type_in(&lab, "raft-ctl get after").await[0].1, "after\n1\n");
+    lab.shutdown().await;
+}
+
+/// Regression: `help` and `stop m3` were unknown, and `&&` was refused.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_are_restarted_and_a_failure_ends_a_chain() {
+    program_path("raft-ctl");
+    let lab = start_lab(program_path("raft-node")).await;
+    let process = || lab.handle().journal().state().members[&MemberNo(3)].process.clone();
+    let before = process();
+    type_in(&lab, "restart m3 && pause m3").await;
+    assert!(matches!(process(), Process::Paused { .. }), "{:?}", process());
+    type_in(&lab, "resume m3").await;
+    assert!(matches!(process(), Process::Up { .. }) && process() != before);
+    assert!(type_in(&lab, "help").await[0].1.contains("stop m1"));
+    type_in(&lab, "export KEY=lock").await;
+    assert_eq!(type_in(&lab, "echo $KEY").await[0].1, "lock\n");
+
+    let line = "wipe m3 && echo a && stop m3; echo b".to_owned();
+    let typed = lab.handle().submit(CommandSource::Call, Command::Type { line }).await;
+    assert!(typed.expect_err("m3 runs").to_string().contains("m3 still runs"));
+    let terminal = lab.handle().journal().state().terminal;
+    let last = terminal.lines().rev().take(4);
+    let refused = last.map(|line| matches!(line.result, Some(LineResult::Refused(_))));
+    assert_eq!(refused.collect::<Vec<_>>(), [false, true, true, true]);
     lab.shutdown().await;
 }
 

@@ -116,6 +116,8 @@ pub(super) struct Loop {
     terminal_lines: JoinSet<TerminalOutput>,
     /// Member id in the output of the last `member add` at the terminal.
     last_added_id: Option<String>,
+    /// Variables that the user has set at the terminal.
+    exported: BTreeMap<String, String>,
     /// Database files that were found on the desk, which is the working directory of the terminal.
     snapshots: Snapshots,
     /// Data directories of members that were started by a terminal line or by hand. They can differ
@@ -203,6 +205,7 @@ impl Loop {
             changes: JoinSet::new(),
             terminal_lines: JoinSet::new(),
             last_added_id: None,
+            exported: BTreeMap::new(),
             snapshots: Snapshots::default(),
             data_dirs: BTreeMap::new(),
             restored: BTreeMap::new(),

@@ -1,17 +1,19 @@
-//! The terminal of the page: it runs a few programs and five built-in commands in one folder,
+//! The terminal of the page: it runs a few programs and built-in commands in one folder,
 //! without a shell.
 //!
 //! ```text
 //!  line ─► words, with values ─► checks ─┬─► tool      raft-ctl snapshot restore x.db --name m1
 //!                                        ├─► built-in  cp m1.etcd/member/snap/db x.db
+//!                                        ├─► process   stop m1
 //!                                        └─► member    raft-node --name m1
 //! ```
 //!
 //! A text is split into commands and words as in a shell, and each `$NAME` is replaced by the lab's
 //! value for it. There are no pipes, no redirection and no other programs. A client without
-//! `--endpoints` gets those of the lab's members, so it never connects to port 2379 of this
-//! machine. All files are on the *desk*, a folder of the lab; paths that lead out of it are
-//! refused. The lab treats a member that is started here like any other member.
+//! `--endpoints` gets those of the lab's members, and other endpoints are refused, so it never
+//! connects to port 2379 of this machine. All files are on the *desk*, a folder of the lab;
+//! paths that lead out of it are refused. The lab treats a member that is started here like any
+//! other member.
 //!
 //! Commands of tools that would run further programs or wait for ever are refused by name.
 //!
@@ -19,15 +21,20 @@
 //! builds for WebAssembly.
 
 mod builtin;
+mod commands;
 mod desk;
+mod endpoints;
+mod help;
 mod line;
 mod member_files;
 mod names;
 mod output;
+mod process;
 mod snapshots;
 mod words;
 
 pub use builtin::Builtin;
+pub use commands::{check_line_before, split};
 pub use desk::Desk;
 pub use line::{NodeLine, Tool, Typed, read};
 pub use member_files::MemberFiles;
@@ -36,4 +43,3 @@ pub use output::{
     MAX_LINES, OUTPUT_BYTES, TOOL_DEADLINE, added_id, describe_end, timed_out, with_causes,
 };
 pub use snapshots::{SnapshotList, damage_snapshot};
-pub use words::split;

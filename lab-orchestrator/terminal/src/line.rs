@@ -4,11 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use lab_protocol::MemberNo;
+use lab_protocol::{Command, MemberNo};
 
 use crate::builtin::Builtin;
 use crate::desk::Desk;
+use crate::endpoints::{self, with_endpoints};
+use crate::help::{help, unknown_command};
 use crate::names::Variables;
+use crate::process;
 use crate::words::words;
 
 /// A program that the terminal runs to its end, unlike a member.
@@ -61,6 +64,12 @@ pub enum Typed {
     Builtin(Builtin),
     /// Start a member.
     Node(NodeLine),
+    /// Perform a command of the lab on the process of one member.
+    Process(Command),
+    /// Show this output.
+    Print(String),
+    /// Replace the variables that the user has set.
+    Export(BTreeMap<String, String>),
 }
 
 /// Commands that are refused, each with the reason. Most of them run other programs or never end.
@@ -90,8 +99,8 @@ const LAB_FLAGS: [&str; 7] = [
 /// Longest line that is read, in bytes.
 const MAX_LINE_BYTES: usize = 4096;
 
-/// The flag and the variable that say to which members a client connects.
-const ENDPOINTS: (&str, &str) = ("--endpoints", "ETCDCTL_ENDPOINTS");
+/// Maximum number of variables that the user can set.
+const MAX_EXPORTED: usize = 64;
 
 /// Flags of a client that may stand before its command and take no value.
 const SWITCHES: [&str; 7] = [
@@ -104,7 +113,7 @@ const SWITCHES: [&str; 7] = [
     "--version",
 ];
 
-/// Parses one command, as [`super::split`] returned it. Returns `None` if it is empty.
+/// Parses one command, as [`super::split`] returned it. Returns `None` if the lab has nothing to do.
 ///
 /// # Errors
 /// A message for the user: what cannot be done here, and what can.
@@ -113,81 +122,104 @@ pub fn read(line: &str, lab_variables: &Variables, desk: &Desk) -> Result<Option
         return Err(format!("a line has at most {MAX_LINE_BYTES} bytes"));
     }
     let mut words = words(line, lab_variables)?;
-    let mut variables = BTreeMap::new();
-    while let Some((name, value)) = words.first().and_then(|word| variable(word)) {
-        variables.insert(name, value);
+    let mut assigned = BTreeMap::new();
+    while let Some(first) = words.first() {
+        match assignment(first) {
+            Some((name, value)) => _ = assigned.insert(name, value),
+            // The user may do everything here.
+            None if first == "sudo" || first == "env" => {}
+            None => break,
+        }
         words.remove(0);
     }
     let Some((program, words)) = words.split_first() else {
-        return Ok(None);
+        return if assigned.is_empty() { Ok(None) } else { export(assigned, lab_variables) };
     };
-    let tool = match program.as_str() {
+    let tool = match program.strip_prefix("./").unwrap_or(program) {
         "raft-ctl" => Tool::RaftCtl,
         "etcdctl" => Tool::Etcdctl,
         "etcdutl" => Tool::Etcdutl,
-        "raft-node" | "etcd" => return Ok(Some(Typed::Node(parse_node(words, desk)?))),
-        "cp" | "ls" | "rm" | "cat" | "cmp" => {
-            return Ok(Some(Typed::Builtin(Builtin::read(program, words)?)));
-        }
-        other => {
-            return Err(format!(
-                "there is no `{other}` here, only raft-ctl, etcdctl, etcdutl, raft-node, cp, ls, \
-                 rm, cat and cmp"
-            ));
-        }
+        other => return read_other(other, words, lab_variables, desk),
     };
+    let mut variables = lab_variables.exported.clone();
+    // etcdctl refuses this variable beside the flag, and every client gets the flag.
+    variables.remove(endpoints::VARIABLE);
+    variables.extend(assigned);
+    variables.retain(|name, _| name.starts_with("ETCDCTL_") || name.starts_with("ETCD_"));
     let mut words = tool_words(words, desk)?;
     if matches!(tool, Tool::RaftCtl | Tool::Etcdctl) {
-        words = with_endpoints(words, &mut variables, lab_variables)?;
+        let command = &words[command_position(&words).unwrap_or(words.len())..];
+        let is_save = matches!(command, [first, second, ..] if first == "snapshot" && second == "save")
+            && !command.iter().any(|word| word == "--help" || word == "-h");
+        words = with_endpoints(words, &mut variables, lab_variables, is_save)?;
     }
     Ok(Some(Typed::Tool { tool, words, variables }))
 }
 
-/// Puts `--endpoints` first: the endpoints that the line names, or else the lab's members.
-///
-/// Without endpoints both clients connect to `127.0.0.1:2379`, where another cluster may listen.
-/// The flag is the first argument, so that it cannot be read as the value of another flag.
-fn with_endpoints(
-    words: Vec<String>,
-    variables: &mut BTreeMap<String, String>,
+/// Parses a command that is not a tool.
+fn read_other(
+    program: &str,
+    words: &[String],
     lab_variables: &Variables,
-) -> Result<Vec<String>, String> {
-    let (flag, variable) = ENDPOINTS;
-    let (mut named, mut others) = (Vec::new(), Vec::new());
-    let mut rest = words.into_iter();
-    while let Some(word) = rest.next() {
-        if word == "--" {
-            others.push(word);
-            break;
+    desk: &Desk,
+) -> Result<Option<Typed>, String> {
+    let typed = match program {
+        "raft-node" | "etcd" => Typed::Node(parse_node(words, desk)?),
+        "cp" | "ls" | "rm" | "cat" | "cmp" => Typed::Builtin(Builtin::read(program, words)?),
+        "help" => Typed::Print(help()),
+        "echo" => Typed::Print(words.join(" ") + "\n"),
+        // The page hides the lines before this one.
+        "clear" => return Ok(None),
+        "export" => {
+            let assigned: Option<_> = words.iter().map(|word| assignment(word)).collect();
+            let assigned = assigned.filter(|_| !words.is_empty());
+            return export(assigned.ok_or("write `export NAME=VALUE`")?, lab_variables);
         }
-        let value = match word.strip_prefix(flag) {
-            Some("") => rest.next().ok_or_else(|| format!("{flag} needs a value"))?,
-            Some(value) if value.starts_with('=') => value[1..].to_owned(),
-            Some(_) | None => {
-                others.push(word);
-                continue;
-            }
-        };
-        named.push(value);
-    }
-    others.extend(rest);
-    let has_endpoint = |list: &String| list.split(',').any(|endpoint| !endpoint.trim().is_empty());
-    named.retain(has_endpoint);
-    if named.is_empty() {
-        let typed = variables.remove(variable).filter(has_endpoint);
-        named.push(typed.unwrap_or_else(|| lab_variables.endpoints.clone()));
-    }
-    if !named.iter().all(has_endpoint) {
-        return Err(format!("the lab has no member to ask; name one with {flag}"));
-    }
-    Ok(named.into_iter().map(|list| format!("{flag}={list}")).chain(others).collect())
+        "unset" => {
+            let mut exported = lab_variables.exported.clone();
+            exported.retain(|name, _| !words.contains(name));
+            Typed::Export(exported)
+        }
+        verb if process::VERBS.contains(&verb) => {
+            return Ok(process::read(verb, words, lab_variables)?.map(Typed::Process));
+        }
+        other => return Err(unknown_command(other)),
+    };
+    Ok(Some(typed))
 }
 
-/// Parses a variable of etcd's programs, such as `ETCDCTL_API=3`.
-fn variable(word: &str) -> Option<(String, String)> {
+/// Adds variables to those that the user has set.
+fn export(
+    assigned: BTreeMap<String, String>,
+    lab_variables: &Variables,
+) -> Result<Option<Typed>, String> {
+    let mut exported = lab_variables.exported.clone();
+    for (name, value) in assigned {
+        if lab_variables.values.contains_key(&name) {
+            return Err(format!("`${name}` is set by the lab; use it as it is"));
+        }
+        if name == endpoints::VARIABLE {
+            endpoints::check(&value, lab_variables)?;
+        }
+        if value.len() > MAX_LINE_BYTES {
+            return Err(format!("a value has at most {MAX_LINE_BYTES} bytes"));
+        }
+        exported.insert(name, value);
+    }
+    match exported.len() > MAX_EXPORTED {
+        true => {
+            Err(format!("at most {MAX_EXPORTED} variables can be set; remove one with `unset`"))
+        }
+        false => Ok(Some(Typed::Export(exported))),
+    }
+}
+
+/// Parses a word such as `ETCDCTL_API=3`.
+fn assignment(word: &str) -> Option<(String, String)> {
     let (name, value) = word.split_once('=')?;
-    let is_etcds = name.starts_with("ETCDCTL_") || name.starts_with("ETCD_");
-    is_etcds.then(|| (name.to_owned(), value.to_owned()))
+    let is_name = name.starts_with(|letter: char| !letter.is_ascii_digit())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+    is_name.then(|| (name.to_owned(), value.to_owned()))
 }
 
 /// Returns the arguments of a tool, after a check that their paths are on the desk.
@@ -290,6 +322,8 @@ fn parse_node(words: &[String], desk: &Desk) -> Result<NodeLine, String> {
 
 #[cfg(test)]
 mod tests {
+    use lab_protocol::Process;
+
     use super::*;
 
     fn desk() -> Desk {
@@ -297,10 +331,19 @@ mod tests {
     }
 
     fn lab_variables() -> Variables {
-        let values = [("M1", "127.0.0.1:2379"), ("ENDPOINT", "127.0.0.1:2379")];
+        let values = [
+            ("M1", "127.0.0.1:4001"),
+            ("M2", "h:1"),
+            ("M3", "h:2"),
+            ("M2_PEER", "http://h:3"),
+            ("ENDPOINT", "127.0.0.1:4001"),
+        ];
+        let processes = [Process::Planned, Process::Up { pid: 1 }];
         Variables {
             values: values.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             endpoints: "lab:1,lab:2".to_owned(),
+            processes: (1..).map(MemberNo).zip(processes).collect(),
+            ..Variables::default()
         }
     }
 
@@ -323,7 +366,7 @@ mod tests {
             panic!("a tool")
         };
         assert_eq!(tool, Tool::Etcdctl);
-        assert_eq!(words.join(" "), "--endpoints=127.0.0.1:2379 snapshot save snapshot.db");
+        assert_eq!(words.join(" "), "--endpoints=127.0.0.1:4001 snapshot save snapshot.db");
         assert_eq!(variables.get("ETCDCTL_API").map(String::as_str), Some("3"));
 
         let restore = "ETCDCTL_API=3 etcdctl snapshot restore snapshot.db \\\n  --name m1 \\\n  \
@@ -336,7 +379,7 @@ mod tests {
         let Typed::Node(node) = typed(start) else { panic!("a member") };
         assert_eq!(node.member, MemberNo(1));
         assert_eq!(node.data_dir, PathBuf::from("/nowhere/desk/m1.etcd"));
-        assert_eq!(node.flags[0], "--listen-client-urls=http://127.0.0.1:2379");
+        assert_eq!(node.flags[0], "--listen-client-urls=http://127.0.0.1:4001");
 
         let forced = typed("raft-node --force-new-cluster --name=m2 --data-dir old.etcd");
         let Typed::Node(node) = forced else { panic!("a member") };
@@ -350,7 +393,7 @@ mod tests {
     fn keys_can_look_like_paths() {
         for (line, expected) in [
             ("raft-ctl put /registry/x 'a b'", "put /registry/x a b"),
-            ("raft-ctl get ${M1}x", "get 127.0.0.1:2379x"),
+            ("raft-ctl get ${M1}x", "get 127.0.0.1:4001x"),
             ("raft-ctl put -- --dir /x", "put -- --dir /x"),
         ] {
             assert_eq!(words(line), format!("--endpoints=lab:1,lab:2 {expected}"), "{line}");
@@ -392,7 +435,65 @@ mod tests {
         let no_members = Variables::default();
         let error = read("etcdctl get a", &no_members, &desk()).expect_err("there is no lab");
         assert!(error.contains("no member to ask"), "{error}");
-        assert!(read("etcdctl --endpoints=h:1 get a", &no_members, &desk()).is_ok());
+    }
+
+    /// Regression: an example of a guide reached the machine's own port 2379.
+    #[test]
+    fn endpoints_outside_the_lab_are_refused() {
+        for (line, advice) in [
+            ("etcdctl --endpoints=127.0.0.1:2379 put a b", "`$ENDPOINTS`"),
+            ("raft-ctl get a --endpoints $M1,http://localhost:2379", "`$ENDPOINTS`"),
+            ("ETCDCTL_ENDPOINTS=other.test:1 etcdctl get a", "`$ENDPOINTS`"),
+            ("ETCDCTL_ENDPOINTS=other.test:1 etcdctl --endpoints $M1 get a", "`$ENDPOINTS`"),
+            ("export ETCDCTL_ENDPOINTS=127.0.0.1:2379", "`$ENDPOINTS`"),
+            ("raft-ctl --endpoints $M2_PEER get a", "write `$M2`"),
+            ("raft-ctl --endpoints m3:2379 get a", "write `$M3`"),
+            ("etcdctl --discovery-srv other.test get a", "not found by DNS"),
+            ("etcdctl snapshot save a.db", "--endpoints $M2 snapshot save"),
+        ] {
+            let error = read(line, &lab_variables(), &desk()).expect_err(line);
+            assert!(error.contains(advice), "{line}: {error}");
+        }
+        typed("sudo ./etcdctl --endpoints http://localhost:4001/ snapshot save a.db");
+        typed("raft-ctl snapshot save --help");
+    }
+
+    #[test]
+    fn exported_variables_apply_to_later_lines() {
+        let mut lab = lab_variables();
+        let mut run = |line: &str| match read(line, &lab, &desk()).expect(line) {
+            Some(Typed::Export(exported)) => {
+                lab.exported = exported;
+                String::new()
+            }
+            Some(Typed::Tool { words, variables, .. }) => {
+                format!("{} {:?}", words.join(" "), variables.keys())
+            }
+            other => panic!("{other:?}"),
+        };
+        run("export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=$M2");
+        run("KEY=a");
+        assert_eq!(run("etcdctl get $KEY"), r#"--endpoints=h:1 get a ["ETCDCTL_API"]"#);
+        assert_eq!(run("etcdctl --endpoints $M3"), r#"--endpoints=h:2 ["ETCDCTL_API"]"#);
+        run("unset ETCDCTL_ENDPOINTS ETCDCTL_API");
+        assert_eq!(run("PATH=. etcdctl"), "--endpoints=lab:1,lab:2 []");
+    }
+
+    #[test]
+    fn processes_are_stopped_and_started_by_name() {
+        let (down, up) = (MemberNo(1), MemberNo(2));
+        for (line, expected) in [
+            ("stop m2 &&", Some(Command::Stop { member: up })),
+            ("sudo kill -9 m2", Some(Command::Crash { member: up })),
+            ("pause m2", Some(Command::Pause { member: up })),
+            ("start m1", Some(Command::Restart { member: down })),
+            ("wipe m1", Some(Command::Wipe { member: down })),
+            ("stop m1", None),
+            ("start m2", None),
+        ] {
+            let read = read(line, &lab_variables(), &desk());
+            assert_eq!(read, Ok(expected.map(Typed::Process)), "{line}");
+        }
     }
 
     #[test]
@@ -431,7 +532,13 @@ mod tests {
             ("raft-ctl snapshot save -- /tmp/x", "only files on the desk"),
             ("raft-ctl --command-timeout 5s snapshot --hex save ../x", "only files on the desk"),
             ("raft-ctl get a --endpoints", "--endpoints needs a value"),
-            ("raft-ctl --endpoints $M7 get a", "there is no `$M7`; there are $ENDPOINT $M1"),
+            ("raft-ctl --endpoints $M7 get a", "there is no `$M7`"),
+            ("raft-ctl --endpoints $ENDPONT get a", "did you mean `$ENDPOINT`?"),
+            ("raft-ctl member remove $M4_ID", "`raft-ctl member list` shows the ids"),
+            ("etcdclt get a", "did you mean `etcdctl`?"),
+            ("sudo systemctl stop etcd", "`stop m1`"),
+            ("start all", "`start m1 m2`"),
+            ("export M1=x", "is set by the lab"),
             ("raft-ctl snapshot save /tmp/x", "only files on the desk"),
             ("etcdutl snapshot restore x.db --data-dir ../y", "only files on the desk"),
             ("etcdutl snapshot restore x.db --data-dir=/y", "only files on the desk"),

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use lab_protocol::{MemberNo, MemberPlan};
+use lab_protocol::{MemberNo, MemberPlan, Process};
+use lab_scenario::nearest;
 use lab_state::{LabState, Standing};
 
 /// The addresses that the lab has reserved for a member.
@@ -38,6 +39,10 @@ pub struct Variables {
     pub values: BTreeMap<String, String>,
     /// Endpoints for a line that names none, separated by commas; never empty while a lab runs.
     pub endpoints: String,
+    /// The variables that the user has set, by name.
+    pub exported: BTreeMap<String, String>,
+    /// The process of each member.
+    pub processes: BTreeMap<MemberNo, Process>,
 }
 
 impl Variables {
@@ -61,7 +66,7 @@ impl Variables {
         }
         values.insert("CLUSTER".to_owned(), cluster.join(","));
         values.insert("TOKEN".to_owned(), token.to_owned());
-        Self { values, endpoints: String::new() }
+        Self { values, ..Self::default() }
     }
 
     /// Adds the variables that change during a run, and the endpoints. `plans` has all members of
@@ -76,6 +81,7 @@ impl Variables {
         let values = &mut self.values;
         values.insert("ENDPOINTS".to_owned(), join_endpoints(plans.iter()));
         for (no, member) in &state.members {
+            self.processes.insert(*no, member.process.clone());
             values.extend(member.id.map(|(id, _)| (format!("M{}_ID", no.0), id.to_string())));
         }
         values.extend(added_id.map(|id| ("ADDED_ID".to_owned(), id.to_owned())));
@@ -103,9 +109,22 @@ impl Variables {
 
     /// The value of a name.
     pub(crate) fn value(&self, name: &str) -> Result<&str, String> {
-        self.values.get(name).map(String::as_str).ok_or_else(|| {
-            let known: Vec<_> = self.values.keys().map(|name| format!("${name}")).collect();
-            format!("there is no `${name}`; there are {}", known.join(" "))
+        let value = self.values.get(name).or_else(|| self.exported.get(name));
+        value.map(String::as_str).ok_or_else(|| {
+            let known = self.values.keys().chain(self.exported.keys());
+            let known: Vec<_> = known.map(String::as_str).collect();
+            match (name, nearest(name, &known)) {
+                ("BACKUP", _) => "there is no `$BACKUP`: the lab has no good backup".to_owned(),
+                // A similar name would be the id of another member.
+                (_, _) if name.ends_with("_ID") => {
+                    format!("there is no `${name}` yet; `raft-ctl member list` shows the ids")
+                }
+                (_, Some(near)) => format!("there is no `${name}`; did you mean `${near}`?"),
+                (_, None) => format!(
+                    "there is no `${name}`; the lab has variables such as `$M1`, `$M1_PEER`, \
+                     `$ENDPOINTS` and `$CLUSTER`"
+                ),
+            }
         })
     }
 }

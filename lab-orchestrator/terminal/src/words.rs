@@ -1,9 +1,12 @@
 //! Reads text as a POSIX shell does: commands, their words, and the values of `$NAME` in them.
 //!
-//! A line end or `;` ends a command, `\` at a line's end joins two lines, a text in quotes is one
-//! word, `#` begins a comment. Line ends may be those of Windows. Pipes, redirections and lists
-//! with `&&` are refused: in `put a x|cat`, the user does not mean the value `x|cat`. In quotes,
-//! these are ordinary characters, except `\` in double quotes.
+//! A line end, `;` or `&&` ends a command, `\` at a line's end joins two lines, a text in quotes is
+//! one word, `#` begins a comment. Pipes and redirections are refused: in `put a x|cat`, the user
+//! does not mean the value `x|cat`. In quotes, these are ordinary characters, except `\` in double
+//! quotes.
+//!
+//! Text from documents is accepted too: line ends of Windows, typographic quotes, no-break spaces,
+//! and a dash in place of `--`.
 
 use std::str::Chars;
 
@@ -12,17 +15,12 @@ use crate::names::{Variables, split_name};
 /// The error of a text that ends inside a quote or after a backslash.
 const NO_END: &str = "a quote or a backslash has no end";
 
-/// Splits a text into its commands, each of which can be read alone.
-///
-/// A text without a command, or one that cannot be read, is returned unsplit. The error then
-/// appears when it is read.
-pub fn split(text: &str) -> Vec<String> {
-    match Reader::read(text, None) {
-        Ok(commands) if !commands.is_empty() => {
-            commands.into_iter().map(|command| command.text).collect()
-        }
-        Ok(_) | Err(_) => vec![text.to_owned()],
-    }
+/// The end of a command that must succeed before the next one runs.
+pub(crate) const AND: &str = "&&";
+
+/// Returns the commands of a text. The value of each `$NAME` in their words is empty.
+pub(crate) fn commands(text: &str) -> Result<Vec<ShellCommand>, String> {
+    Reader::read(text, None)
 }
 
 /// Returns the words of one command with the values of `$NAME` in them; none if there is no word.
@@ -39,10 +37,10 @@ pub(crate) fn words(text: &str, variables: &Variables) -> Result<Vec<String>, St
 }
 
 /// One command of a text.
-struct ShellCommand {
+pub(crate) struct ShellCommand {
     /// As typed, on one line unless a quoted word has line ends.
-    text: String,
-    words: Vec<String>,
+    pub(crate) text: String,
+    pub(crate) words: Vec<String>,
 }
 
 /// Reads a text from its beginning to its end.
@@ -80,10 +78,10 @@ impl<'a> Reader<'a> {
     /// Handles a character outside of quotes, and the characters that belong to it.
     fn read_unquoted(&mut self, letter: char) -> Result<(), String> {
         match letter {
-            ' ' | '\t' => {
+            ' ' | '\t' | '\u{a0}' => {
                 self.end_word();
                 if !self.text.is_empty() {
-                    self.text.push(letter);
+                    self.text.push(' ');
                 }
             }
             '\n' | '\r' | ';' => self.end_command(),
@@ -100,25 +98,25 @@ impl<'a> Reader<'a> {
                     self.add_to_word(escaped);
                 }
             }
-            '\'' => {
-                self.begin_word(letter);
-                loop {
-                    let quoted = self.rest.next().ok_or(NO_END)?;
-                    self.add_to_text(quoted);
-                    match quoted {
-                        '\'' => break,
-                        quoted => self.add_to_word(quoted),
-                    }
+            '\'' => self.read_single_quoted(letter, &['\''])?,
+            '‘' => self.read_single_quoted(letter, &['’', '\''])?,
+            '"' => self.read_double_quoted(letter, &['"'])?,
+            '“' | '”' | '„' => self.read_double_quoted(letter, &['”', '“', '"'])?,
+            '–' | '—' if self.word.is_none() && self.peek().is_some_and(char::is_alphabetic) => {
+                for hyphen in ['-'; 2] {
+                    self.add_to_text(hyphen);
+                    self.add_to_word(hyphen);
                 }
             }
-            '"' => {
-                self.begin_word(letter);
-                self.read_double_quoted()?;
+            '&' if self.peek() == Some('&') && (self.word.is_some() || !self.words.is_empty()) => {
+                self.rest.next();
+                AND.chars().for_each(|letter| self.add_to_text(letter));
+                self.end_command();
             }
             // Ignore the prompt `$` before a pasted example.
             '$' if self.words.is_empty()
                 && self.word.is_none()
-                && matches!(self.peek(), Some(' ')) =>
+                && matches!(self.peek(), Some(' ' | '\u{a0}')) =>
             {
                 self.add_to_text('$');
             }
@@ -147,12 +145,26 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Reads up to the closing quote.
-    fn read_double_quoted(&mut self) -> Result<(), String> {
+    /// Reads up to one of the closing quotes.
+    fn read_single_quoted(&mut self, opening: char, closing: &[char]) -> Result<(), String> {
+        self.begin_word(opening);
+        loop {
+            let quoted = self.rest.next().ok_or(NO_END)?;
+            self.add_to_text(quoted);
+            if closing.contains(&quoted) {
+                return Ok(());
+            }
+            self.add_to_word(quoted);
+        }
+    }
+
+    /// Reads up to one of the closing quotes, with values in place of names.
+    fn read_double_quoted(&mut self, opening: char, closing: &[char]) -> Result<(), String> {
+        self.begin_word(opening);
         loop {
             match self.rest.next().ok_or(NO_END)? {
-                '"' => {
-                    self.add_to_text('"');
+                quote if closing.contains(&quote) => {
+                    self.add_to_text(quote);
                     return Ok(());
                 }
                 '$' => self.read_name()?,
@@ -244,8 +256,14 @@ mod tests {
     fn variables() -> Variables {
         Variables {
             values: [("M1".to_owned(), "host:1".to_owned())].into(),
-            endpoints: String::new(),
+            ..Variables::default()
         }
+    }
+
+    /// Returns the texts of the commands, or the whole text if it has none or cannot be read.
+    fn split(text: &str) -> Vec<String> {
+        let commands = commands(text).ok().filter(|commands| !commands.is_empty());
+        commands.map_or(vec![text.to_owned()], |all| all.into_iter().map(|it| it.text).collect())
     }
 
     #[test]
@@ -258,6 +276,7 @@ mod tests {
             ("put a 1; put b 2", &["put a 1", "put b 2"]),
             ("put a 1;put b 2;", &["put a 1", "put b 2"]),
             ("\n\n  put a 1  \n;;\n", &["put a 1"]),
+            ("put a 1 && put b 2&&\n put c '&&'", &["put a 1 &&", "put b 2&&", "put c '&&'"]),
             ("put a ';'", &["put a ';'"]),
             ("put a \"x;y\"; put b x\\;y", &["put a \"x;y\"", "put b x\\;y"]),
             ("put a 'one\ntwo'\nput b 2", &["put a 'one\ntwo'", "put b 2"]),
@@ -292,6 +311,8 @@ mod tests {
             ("put price '$5' \\$5 \"\\$5\"", &["put", "price", "$5", "$5", "$5"]),
             ("put a '|' \"&&\" x\\>y '<'", &["put", "a", "|", "&&", "x>y", "<"]),
             ("put a \"\\x\" 'it'\\''s'", &["put", "a", "\\x", "it's"]),
+            ("put “a b” ‘c d’ „e f“ it’s", &["put", "a b", "c d", "e f", "it’s"]),
+            ("$\u{a0}get\u{a0}a —prefix – '“'", &["get", "a", "--prefix", "–", "“"]),
             ("$ get a &", &["get", "a"]),
             ("put ä 'ö ü'", &["put", "ä", "ö ü"]),
         ] {
@@ -304,7 +325,7 @@ mod tests {
         for (text, sign) in [
             ("get a | cat", "`|`"),
             ("get a|cat", "`|`"),
-            ("get a && get b", "`&&`"),
+            ("&& get b", "`&&`"),
             ("get a||get b", "`||`"),
             ("get a > x", "`>`"),
             ("get a 2>/dev/null", "`>`"),

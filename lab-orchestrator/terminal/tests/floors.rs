@@ -7,7 +7,11 @@ fn no_import_goes_upward() {
         env!("CARGO_MANIFEST_DIR"),
         "lab_terminal",
         &[
-            ("line", 3),
+            ("line", 5),
+            ("help", 4),
+            ("commands", 3),
+            ("endpoints", 2),
+            ("process", 2),
             ("builtin", 2),
             ("words", 2),
             ("snapshots", 2),

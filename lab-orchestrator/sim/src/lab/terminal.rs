@@ -8,15 +8,17 @@
 //!
 //! `raft-ctl` also runs the lines for `etcdctl` and `etcdutl`: it has their commands and output.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use lab_core::decide;
 use lab_protocol::{CommandId, Event, MemberNo, TerminalOutput};
 use lab_terminal::{
     Desk, MAX_LINES, OUTPUT_BYTES, SnapshotList, TOOL_DEADLINE, Typed, Variables, added_id,
-    timed_out,
+    check_line_before, timed_out,
 };
 use node_ctl::{CommandOutput, EmbeddedCommand, Machine as _};
 
@@ -36,6 +38,8 @@ pub(super) struct Terminal {
     is_poll_due: bool,
     /// The id that the last `member add` printed.
     added_id: Option<String>,
+    /// The variables that the user has set.
+    exported: BTreeMap<String, String>,
     snapshots: SnapshotList,
 }
 
@@ -45,10 +49,21 @@ impl SimulatedLab {
         if self.terminal.tools.len() >= MAX_LINES {
             return Err(format!("{MAX_LINES} lines are in progress already; wait for one"));
         }
+        check_line_before(&self.state.terminal, id)?;
         let desk = self.desk();
         match lab_terminal::read(line, &self.variables(), &desk)? {
             None => {}
             Some(Typed::Node(node)) => self.start_typed_member(node)?,
+            Some(Typed::Process(command)) => {
+                // A command for the process of one member has one effect.
+                if let Some(effect) = decide(&self.state, &command)?.pop() {
+                    return self.perform(id, effect);
+                }
+            }
+            Some(Typed::Print(out)) => {
+                self.show_output(TerminalOutput { id, out, errors: String::new(), code: 0 });
+            }
+            Some(Typed::Export(exported)) => self.terminal.exported = exported,
             Some(Typed::Builtin(builtin)) => {
                 builtin.check_not_in_use(&desk, &self.dirs_in_use())?;
                 self.show_output(builtin.output(id, &desk));
@@ -131,6 +146,7 @@ impl SimulatedLab {
         let plans: Vec<_> = self.state.members.values().map(|member| member.plan.clone()).collect();
         let running: Vec<_> = self.running_members().collect();
         variables.add_state(&self.state, &plans, &running, self.terminal.added_id.as_deref());
+        variables.exported.clone_from(&self.terminal.exported);
         variables
     }
 

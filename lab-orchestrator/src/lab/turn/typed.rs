@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use lab_core::decide;
 use lab_protocol::{CommandId, Event, MemberNo, Process, TerminalOutput};
 use lab_terminal::{
     Desk, MAX_LINES, MemberAddresses, NodeLine, OUTPUT_BYTES, TOOL_DEADLINE, Tool, Typed,
-    Variables, added_id, timed_out,
+    Variables, added_id, check_line_before, timed_out,
 };
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
@@ -30,17 +31,33 @@ impl Loop {
         if self.terminal_lines.len() >= MAX_LINES {
             return Err(format!("{MAX_LINES} lines are in progress already; wait for one"));
         }
+        self.journal.with_state(|state| check_line_before(&state.terminal, id))?;
         let desk = Desk::real(self.parts.directory.desk().map_err(|error| with_causes(&error))?);
         match lab_terminal::read(line, &self.variables(), &desk)? {
             None => Ok(None),
             Some(Typed::Node(node)) => self.start_typed_member(&node).await.map(Some),
+            Some(Typed::Process(command)) => {
+                // A command for the process of one member has one effect.
+                let effect = self.journal.with_state(|state| decide(state, &command))?.pop();
+                let Some(effect) = effect else { return Ok(None) };
+                Box::pin(self.perform_effect(id, effect)).await
+            }
+            Some(Typed::Print(out)) => {
+                let output = TerminalOutput { id, out, errors: String::new(), code: 0 };
+                self.append(Event::Said(Box::new(output)));
+                Ok(None)
+            }
+            Some(Typed::Export(exported)) => {
+                self.exported = exported;
+                Ok(None)
+            }
             Some(Typed::Builtin(builtin)) => {
                 builtin.check_not_in_use(&desk, &self.dirs_in_use(&desk))?;
                 self.terminal_lines.spawn(run_blocking(move || builtin.output(id, &desk)));
                 Ok(Some(Await::LineEnded(id)))
             }
             Some(Typed::Tool { tool, words, variables }) => {
-                let program = self.program(tool);
+                let program = self.installed_program(tool);
                 self.terminal_lines.spawn(run_tool(id, program, words, variables, desk));
                 Ok(Some(Await::LineEnded(id)))
             }
@@ -74,7 +91,19 @@ impl Loop {
         let (running, added_id) = (self.running_members(), self.last_added_id.as_deref());
         self.journal
             .with_state(|state| variables.add_state(state, &self.parts.plans, &running, added_id));
+        variables.exported.clone_from(&self.exported);
         variables
+    }
+
+    /// Returns the program that runs a line. `raft-ctl` replaces a tool of etcd that is not
+    /// installed, as in a simulated lab.
+    fn installed_program(&self, tool: Tool) -> PathBuf {
+        let program = self.program(tool);
+        let folders = std::env::var_os("PATH").unwrap_or_default();
+        let is_in_path = std::env::split_paths(&folders).any(|dir| dir.join(&program).is_file());
+        // A path with a folder was chosen by the user, so a missing file is an error.
+        let is_chosen = program.components().count() > 1;
+        if is_in_path || is_chosen { program } else { self.program(Tool::RaftCtl) }
     }
 
     /// Returns the path of a tool. `raft-ctl` is taken from the folder of the members' program or

@@ -36,7 +36,7 @@ pub enum LineResult {
     Said(TerminalOutput),
     /// It was refused, with the reason.
     Refused(String),
-    /// It started a member and has no output.
+    /// It succeeded without output, for example the start of a member.
     Done,
 }
 

@@ -1,0 +1,62 @@
+//! The text of `help`, and advice for commands that do not exist here.
+
+use lab_scenario::nearest;
+
+use crate::commands::CLIENT_COMMANDS;
+use crate::process::VERBS;
+
+/// Examples with their descriptions.
+const HELP: [(&str, &str); 14] = [
+    ("raft-ctl put KEY VALUE", "Writes a key. get and del read and delete it."),
+    ("raft-ctl endpoint status -w table", "Asks each member for its state."),
+    ("raft-ctl --endpoints $M1 get KEY", "Asks only m1. Without the flag, any member answers."),
+    ("raft-ctl --help", "Lists all commands, such as member and snapshot."),
+    ("etcdctl, etcdutl", "Work like raft-ctl."),
+    ("raft-node --name m1 FLAGS", "Starts m1 with your flags."),
+    ("stop m1, start m1, restart m1", "Shut a member down, and start it again."),
+    ("crash m1", "Kills the process at once."),
+    ("pause m1, resume m1", "Freeze the process, and let it continue."),
+    ("wipe m1", "Deletes the data of a member that is down."),
+    ("ls, cp, rm, cat, cmp", "Work on the lab's files. m1.etcd is the directory of m1."),
+    ("export NAME=VALUE, unset NAME", "Set and remove a variable."),
+    ("echo $M1", "Shows the value of a variable."),
+    ("clear", "Empties the terminal."),
+];
+
+/// The commands that are neither a verb for a process nor a command of the client.
+const PROGRAMS: [&str; 15] = [
+    "raft-ctl",
+    "etcdctl",
+    "etcdutl",
+    "raft-node",
+    "etcd",
+    "ls",
+    "cp",
+    "rm",
+    "cat",
+    "cmp",
+    "export",
+    "unset",
+    "echo",
+    "clear",
+    "help",
+];
+
+/// Returns the output of `help`. Two or more spaces separate an example from its description.
+pub(crate) fn help() -> String {
+    HELP.map(|(example, description)| format!("{example:<33}  {description}\n")).concat()
+}
+
+/// Returns the message for a command that does not exist here.
+pub(crate) fn unknown_command(name: &str) -> String {
+    let known = [&PROGRAMS[..], &VERBS, &CLIENT_COMMANDS].concat();
+    match (name, nearest(name, &known)) {
+        ("systemctl" | "service" | "docker" | "pkill" | "killall", _) => format!(
+            "there is no `{name}` here; name the member, as in `stop m1`, `start m1` or `crash m1`"
+        ),
+        ("hint" | "done", _) => "use the buttons on the card of the drill".to_owned(),
+        ("cd", _) => "there is no `cd` here; write the path, as in `ls m1.etcd/member`".to_owned(),
+        (_, Some(near)) => format!("there is no `{name}` here; did you mean `{near}`?"),
+        (_, None) => format!("there is no `{name}` here; `help` lists the commands"),
+    }
+}
