@@ -73,8 +73,6 @@ pub struct App {
     typing: Typing,
     /// The page is part of another page (`?embed=1`).
     embed: bool,
-    /// A drill has ended since the last rendering, so its result must be scrolled into view.
-    show_drill_end: bool,
     /// The list of keys is open.
     keys: bool,
     /// The panel that shares the run is open.
@@ -177,7 +175,6 @@ impl Component for App {
             class: None,
             typing: Typing::default(),
             embed: false,
-            show_drill_end: false,
             keys: false,
             sharing: false,
             source: None,
@@ -235,9 +232,6 @@ impl Component for App {
         }
         if let Some(button_selector) = self.next_focus.take() {
             focus(&button_selector);
-        }
-        if std::mem::take(&mut self.show_drill_end) {
-            scroll_to(".drill-end");
         }
         let is_drawing = self.frames.borrow().is_some();
         match self.summary.connection == Connection::NoSession {
@@ -361,9 +355,9 @@ impl App {
                 let ended = |summary: &Summary| {
                     summary.drill.as_ref().is_some_and(|drill| drill.end.is_some())
                 };
-                self.show_drill_end |= ended(&summary) && !ended(&self.summary);
                 if let (Some(scenario), Some(points)) = (&summary.scenario, won_points(&store))
-                    && self.show_drill_end
+                    && ended(&summary)
+                    && !ended(&self.summary)
                 {
                     course::save_result(&scenario.name, Achieved { score: points, of: 100 });
                 }
@@ -619,13 +613,6 @@ fn find(selector: &str) -> Option<web_sys::Element> {
 /// Selector of an action's button.
 fn button_selector(action: MemberAction) -> String {
     format!("[data-action='{}']", action.name(None))
-}
-
-/// Scrolls to an element.
-fn scroll_to(selector: &str) {
-    if let Some(element) = find(selector) {
-        element.scroll_into_view();
-    }
 }
 
 fn focus(selector: &str) {

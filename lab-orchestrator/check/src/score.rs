@@ -4,12 +4,16 @@
 //! A drill is won only if its verdict is *valid*. Points are lost for damage that the events prove,
 //! and for hints.
 
+mod debrief;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
-use lab_protocol::{Event, Judgement, MemberNo, Numbered, Score, Verdict};
+use lab_protocol::{DrillEvent, Event, Judgement, MemberNo, Numbered, Score, Verdict};
 use lab_scenario::{CHECK_NAMES, Deductions, Drill, WrongSolution};
+use lab_state::LabState;
 
+use self::debrief::Debrief;
 use crate::Check as _;
 use crate::recovery::{IdentityKept, LostWrites};
 
@@ -29,6 +33,7 @@ pub struct Scorer {
     /// voters.
     forced: BTreeSet<MemberNo>,
     hints: u32,
+    debrief: Debrief,
 }
 
 impl Scorer {
@@ -42,6 +47,7 @@ impl Scorer {
             of_member: BTreeMap::new(),
             forced: BTreeSet::new(),
             hints: 0,
+            debrief: Debrief::default(),
         }
     }
 
@@ -49,6 +55,7 @@ impl Scorer {
     pub fn observe(&mut self, numbered: &Numbered) {
         self.lost.observe(numbered);
         self.identity.observe(numbered);
+        self.debrief.observe(numbered);
         match &numbered.event {
             Event::Identified { member, cluster, .. } => {
                 self.of_member.insert(*member, *cluster);
@@ -69,6 +76,18 @@ impl Scorer {
     /// Counts a hint that the reader asked for.
     pub fn hinted(&mut self) {
         self.hints += 1;
+    }
+
+    /// Records the state in which the person finds the cluster.
+    pub fn turn_begins(&mut self, state: &LabState) {
+        self.debrief.turn_begins(state);
+    }
+
+    /// Returns the debrief of this run. `state` is the state at the end.
+    pub fn debrief(&self, state: &LabState, verdict: &Verdict) -> Vec<DrillEvent> {
+        let sentences = self.debrief.sentences(state, verdict, self.lost.count() as u64);
+        let event = |(text, at_micros)| DrillEvent::Debriefed { text, at_micros };
+        sentences.into_iter().map(event).collect()
     }
 
     /// Computes the score from the verdict of the checks.

@@ -20,6 +20,25 @@ pub enum DrillEvent {
     },
     /// The current results of the checks, sent when they change, at most once a second.
     Goals(Vec<Goal>),
+    /// The person's turn has ended, and the lab judges the cluster.
+    Judging {
+        /// The present activity of the lab, as a sentence.
+        text: String,
+    },
+    /// A part of the debrief of this run. All parts come before the verdict.
+    Debriefed {
+        /// The text.
+        text: String,
+        /// The moment that shows it, microseconds of the run.
+        at_micros: Option<u64>,
+    },
+    /// A step of the best solution, for a person who has lost.
+    SolutionStep {
+        /// Its description.
+        say: String,
+        /// Its commands, as a person types them in the terminal.
+        lines: Vec<String>,
+    },
 }
 
 /// The description of a drill.

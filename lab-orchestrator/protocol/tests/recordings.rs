@@ -315,7 +315,17 @@ fn events_after_0_1() -> Vec<Event> {
     .into_iter()
     .chain(faults())
     .chain(lessons())
+    .chain(debrief())
     .collect()
+}
+
+fn debrief() -> [Event; 3] {
+    [
+        DrillEvent::Judging { text: "t".into() },
+        DrillEvent::Debriefed { text: "t".into(), at_micros: Some(300) },
+        DrillEvent::SolutionStep { say: "s".into(), lines: vec!["l".into()] },
+    ]
+    .map(Event::Drill)
 }
 
 fn backup(verdict: BackupVerdict) -> Backup {

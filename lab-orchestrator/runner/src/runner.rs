@@ -30,6 +30,9 @@ const STATUS_AGE: Duration = Duration::from_secs(2);
 /// Time between two updates of the goals that a person sees in a drill.
 const GOALS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The text of the step in which a person repairs the cluster.
+const PERSONS_STEP: &str = "you repair the cluster";
+
 /// Prints a line of progress for the user.
 pub type Progress<'a> = &'a mut (dyn FnMut(&str) + Send);
 
@@ -170,17 +173,45 @@ impl<'a> Runner<'a> {
         self.append_drill_event(DrillEvent::Told(Box::new(brief))).await?;
         let mut performed = self.perform_all_steps(scenario).await;
         if performed.is_ok() {
-            self.wait_for_person(drill).await?;
-            let before = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX);
-            performed = self.perform_steps(before, &drill.after).await;
+            // The person's turn is a step, so that questions about the failure end before it.
+            let number = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX).saturating_add(1);
+            self.session.lab.append(Event::Step { number, text: PERSONS_STEP.to_owned() }).await?;
+            self.wait_for_person(scenario, drill).await?;
+            self.say_judging("The lab tests the cluster as you left it.").await?;
+            performed = self.perform_steps(number, &drill.after).await;
         }
         if let Err(ActionError::Lab(error)) = performed {
             return Err(error);
         }
+        self.say_judging("The lab waits until all members agree. Then it reads every key.").await?;
         self.finish(End::AsLeft, scenario.workload.is_some()).await?;
         self.reveal_answers().await?;
-        let verdict = self.verdict(name);
+        let verdict = Verdict::of(name, persons_results(scenario, self.verdict(name).checks));
+        self.append_debrief(drill, &verdict).await?;
         self.append_results(verdict).await
+    }
+
+    async fn say_judging(&self, text: &str) -> Result<(), LabFailure> {
+        self.append_drill_event(DrillEvent::Judging { text: text.to_owned() }).await
+    }
+
+    /// Puts the debrief into the journal, and the solution if the person has lost.
+    async fn append_debrief(&mut self, drill: &Drill, verdict: &Verdict) -> Result<(), LabFailure> {
+        let scorer = self.session.checks.scorer.iter();
+        let state = self.session.known_state();
+        let mut events: Vec<_> = scorer.flat_map(|it| it.debrief(state, verdict)).collect();
+        if verdict.judgement != Judgement::Valid {
+            let step =
+                |(say, lines): (&str, _)| DrillEvent::SolutionStep { say: say.into(), lines };
+            events.extend(drill.solution_lines().map(step));
+        }
+        for event in events {
+            if let DrillEvent::Debriefed { text, .. } = &event {
+                self.say(&format!("     {text}"));
+            }
+            self.append_drill_event(event).await?;
+        }
+        Ok(())
     }
 
     /// Puts the verdict, and the score of a drill, into the journal.
@@ -199,8 +230,16 @@ impl<'a> Runner<'a> {
 
     /// Waits while a person repairs the cluster. Gives hints and shows the goals, until the person
     /// has finished or the time limit is reached.
-    async fn wait_for_person(&mut self, drill: &Drill) -> Result<(), LabFailure> {
+    async fn wait_for_person(
+        &mut self,
+        scenario: &Scenario,
+        drill: &Drill,
+    ) -> Result<(), LabFailure> {
         let deadline = self.session.now() + drill.time.duration(self.session.unit_lengths());
+        self.session.catch_up()?;
+        if let Some(scorer) = &mut self.session.checks.scorer {
+            scorer.turn_begins(&self.session.observed.counters.state);
+        }
         self.append_drill_event(DrillEvent::Opened).await?;
         self.say("     it is your turn");
         let (mut hints_given, mut shown_goals) = (0, Vec::new());
@@ -219,7 +258,7 @@ impl<'a> Runner<'a> {
             if self.session.observed.is_done || self.session.now() >= deadline {
                 return Ok(());
             }
-            let goals = self.goals();
+            let goals = self.goals(scenario);
             if goals != shown_goals {
                 self.append_drill_event(DrillEvent::Goals(goals.clone())).await?;
                 shown_goals = goals;
@@ -228,12 +267,15 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns the current results of the checks, which a person sees as goals in a drill.
-    fn goals(&self) -> Vec<Goal> {
+    fn goals(&self, scenario: &Scenario) -> Vec<Goal> {
         let goal = |result: CheckResult| {
             let CheckResult { check, guards, judgement, because, evidence: _ } = result;
             Goal { check, guards, judgement, because }
         };
-        self.session.checks.suite.results().into_iter().map(goal).collect()
+        persons_results(scenario, self.session.checks.suite.results())
+            .into_iter()
+            .map(goal)
+            .collect()
     }
 
     async fn append_drill_event(&self, event: DrillEvent) -> Result<(), LabFailure> {
@@ -360,6 +402,19 @@ impl<'a> Runner<'a> {
     pub(crate) fn say(&mut self, line: &str) {
         (self.progress)(line);
     }
+}
+
+/// Leaves out the expectations that end before the person's turn. They test the drill, and the
+/// person cannot change them.
+fn persons_results(scenario: &Scenario, mut results: Vec<CheckResult>) -> Vec<CheckResult> {
+    for (number, it) in (1..).zip(&scenario.expectations) {
+        let (_, end) =
+            scenario.period(it.during.as_deref(), it.from.as_deref(), it.until.as_deref());
+        if end as usize <= scenario.steps.len() + 1 {
+            results.retain(|result| result.check != it.name(number));
+        }
+    }
+    results
 }
 
 /// Returns a command that is undone after `lasts` milliseconds, if that is given.

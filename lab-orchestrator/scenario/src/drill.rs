@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use lab_protocol::Fog;
 
-use super::{Span, Step};
+use super::{Action, Span, Step, Verb};
 
 /// The part of a scenario that makes it a drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct Drill {
     /// Time limit for the person; 15 minutes when left out.
     #[serde(default = "quarter_of_an_hour")]
     pub time: Span,
-    /// Hints, from small to large. Each costs points.
+    /// Hints, from small to large. Each costs points. A command stands between backticks.
     #[serde(default)]
     pub hints: Vec<String>,
     /// The explanation that the person reads at the end.
@@ -53,6 +53,20 @@ pub struct Drill {
     /// Steps that follow after every solution, also after that of a person.
     #[serde(default)]
     pub after: Vec<Step>,
+}
+
+impl Drill {
+    /// Returns each step of the best solution with its actions. These are lines for the terminal,
+    /// unless the terminal has no such command.
+    pub fn solution_lines(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
+        let line = |action: &Action| match (action.verb(), action.text().strip_prefix("restart ")) {
+            (Verb::Type { line, .. }, _) => line.clone(),
+            // In the terminal, `restart` stops the member first.
+            (_, Some(members)) => format!("start {members}"),
+            (_, None) => action.text().to_owned(),
+        };
+        self.solution.iter().map(move |step| (&*step.say, step.actions.iter().map(line).collect()))
+    }
 }
 
 fn quarter_of_an_hour() -> Span {

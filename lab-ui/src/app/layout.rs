@@ -27,7 +27,7 @@ impl App {
             self.embed.then_some("embed"),
             guided.then_some("guided"),
             is_lesson.then_some("with-lesson"),
-            (is_lesson || !settings::get("text").is_empty()).then_some("one-panel"),
+            (guided || !settings::get("text").is_empty()).then_some("one-panel"),
             store.is_touring().then_some("touring"),
             summary.is_fogged().then_some("fogged"),
             summary.moment_micros.is_some().then_some("past"),

@@ -2,12 +2,30 @@
 
 use std::rc::Rc;
 
-use lab_protocol::Fog;
-use lab_protocol::Judgement;
+use lab_protocol::{CheckResult, Fog, Judgement, Score};
 use lab_state::{DrillState, LabState};
 
+/// The goals in plain words, by the names of their checks.
+const GOALS: [(&str, &str); 15] = [
+    ("election_safety", "No term has two leaders"),
+    ("acked_not_lost", "The members have every write that they must have"),
+    ("linearizable", "Clients see the writes in one order"),
+    ("members_equal", "All members have the same data"),
+    ("lost_writes", "No more writes are lost than necessary"),
+    ("identity_changed", "All members belong to one new cluster"),
+    ("identity_kept", "The cluster keeps its identity"),
+    ("writes_resumed", "Clients can write again"),
+    ("watches_see", "Watching clients see new changes"),
+    ("nobody_ended_by_itself", "No member exits with an error"),
+    ("voters", "The cluster has the right voters, and all of them run"),
+    ("tolerance_kept", "Enough members work all the time"),
+    ("leadership_handed_over", "Each leader hands over before it stops"),
+    ("restarted", "Every member was restarted"),
+    ("the end", "All members run and agree at the end"),
+];
+
 /// Content of the drill's card.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DrillSummary {
     /// Name in the catalogue, such as `DR-02`.
     pub id: String,
@@ -27,8 +45,29 @@ pub struct DrillSummary {
     pub hints: Vec<String>,
     /// Number of hints left, and the points that each costs.
     pub hints_left: (u32, u32),
-    /// The result: a heading, and the lines under it.
-    pub end: Option<(String, Vec<String>)>,
+    /// The activity of the lab, while it judges the cluster.
+    pub judging: Option<String>,
+    /// The result.
+    pub end: Option<DrillEnd>,
+}
+
+/// The result of a drill.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DrillEnd {
+    /// Whether all goals were reached.
+    pub won: bool,
+    /// The heading.
+    pub heading: String,
+    /// The sentence under the heading.
+    pub summary: String,
+    /// The deductions from the points of a win: the points, and the reason.
+    pub deductions: Vec<(String, String)>,
+    /// The debrief of this run: texts, each with the moment that shows it.
+    pub debrief: Vec<(String, Option<u64>)>,
+    /// The explanation of a known mistake, if there was one, and the lesson of the drill.
+    pub lessons: Vec<String>,
+    /// The steps of the best solution with their commands; empty after a win.
+    pub solution: Vec<(String, Vec<String>)>,
 }
 
 /// One goal.
@@ -36,9 +75,9 @@ pub struct DrillSummary {
 pub struct GoalSummary {
     /// The goal in words.
     pub what: String,
-    /// Whether it is reached: `yes`, `no` or `not yet`, and the CSS class for it.
+    /// Whether it is reached: `yes`, `no`, `not yet` or `unknown`, and the CSS class for it.
     pub status: (&'static str, &'static str),
-    /// The reason for this status.
+    /// The reason why it is not reached; empty if it is not shown.
     pub because: String,
 }
 
@@ -48,49 +87,104 @@ impl DrillSummary {
         let drill = state.drill.as_ref()?;
         let brief = &drill.brief;
         let given = u32::try_from(drill.hints.len()).unwrap_or(u32::MAX);
+        let fogged = brief.fog == Fog::Operator && drill.score.is_none();
         let goals = match &drill.verdict {
-            None => drill
-                .goals
+            None => {
+                let goals = drill.goals.iter().map(|goal| {
+                    // A reason can contain the state that the fog hides.
+                    let is_shown = goal.judgement == Judgement::Invalid && !fogged;
+                    GoalSummary {
+                        what: goal_words(&goal.check, &goal.guards),
+                        status: status(goal.judgement, "not yet"),
+                        because: if is_shown { goal.because.clone() } else { String::new() },
+                    }
+                });
+                goals.collect()
+            }
+            // Missed goals come first.
+            Some(verdict) => [Judgement::Invalid, Judgement::Unknown, Judgement::Valid]
                 .iter()
-                .map(|goal| GoalSummary::of(&goal.guards, goal.judgement, &goal.because))
-                .collect(),
-            Some(verdict) => verdict
-                .checks
-                .iter()
-                .map(|check| GoalSummary::of(&check.guards, check.judgement, &check.because))
+                .flat_map(|wanted| verdict.checks.iter().filter(|it| it.judgement == *wanted))
+                .map(GoalSummary::judged)
                 .collect(),
         };
-        let end = drill.score.as_ref().map(|score| {
-            let heading = match score.won {
-                true => format!("Won, {} of 100 points", score.points),
-                false => "Lost".to_owned(),
-            };
-            let harm = score.harm.iter().map(|(what, points)| format!("−{points}: {what}."));
-            (heading, harm.chain(score.debrief.iter().cloned()).collect())
-        });
+        let end = drill.score.as_ref().map(|score| DrillEnd::of(drill, score));
+        let is_judged = drill.finished_at_micros.is_some() && end.is_none();
         Some(Rc::new(Self {
             id: brief.id.clone(),
             title: brief.title.clone(),
             brief: brief.brief.clone(),
             clock: clock(drill, state.at_micros),
             open: drill.is_open(),
-            fogged: brief.fog == Fog::Operator && drill.score.is_none(),
+            fogged,
             goals,
             hints: drill.hints.clone(),
             hints_left: (brief.hints.saturating_sub(given), brief.hint_points),
+            judging: is_judged.then(|| drill.judging.clone()),
             end,
         }))
     }
 }
 
-impl GoalSummary {
-    fn of(what: &str, judgement: Judgement, because: &str) -> Self {
-        let status = match judgement {
-            Judgement::Valid => ("yes", "holds"),
-            Judgement::Unknown => ("not yet", "unknown"),
-            Judgement::Invalid => ("no", "fault"),
+impl DrillEnd {
+    fn of(drill: &DrillState, score: &Score) -> Self {
+        let Score { won, points, harm, debrief } = score;
+        let checks = drill.verdict.as_ref().map_or(&[][..], |verdict| &verdict.checks);
+        let missed = checks.iter().filter(|it| it.judgement == Judgement::Invalid).count();
+        let summary = match (won, missed) {
+            _ if drill.opened_at_micros.is_none() => {
+                "The drill stopped before your turn. This is not your mistake.".to_owned()
+            }
+            (true, _) => "You reached every goal.".to_owned(),
+            (false, 0) => "The lab could not confirm every goal.".to_owned(),
+            (false, 1) => "You missed one goal.".to_owned(),
+            (false, missed) => format!("You missed {missed} goals."),
         };
-        Self { what: what.to_owned(), status, because: because.to_owned() }
+        let deductions = harm.iter().filter(|_| *won);
+        Self {
+            won: *won,
+            heading: if *won { format!("Won, {points} of 100 points") } else { "Lost".to_owned() },
+            summary,
+            deductions: deductions.map(|(why, cost)| (format!("−{cost}"), why.clone())).collect(),
+            debrief: drill.debrief.clone(),
+            lessons: debrief.clone(),
+            solution: drill.solution.clone(),
+        }
+    }
+}
+
+impl GoalSummary {
+    /// Returns a goal after the end of the drill.
+    fn judged(result: &CheckResult) -> Self {
+        let CheckResult { check, guards, judgement, because, evidence: _ } = result;
+        // A failed wait names its condition in the words of scenario files, and then the members.
+        let members = because.split_once("`; then ").map(|(_, members)| members);
+        let because = match judgement {
+            Judgement::Valid => "",
+            Judgement::Invalid | Judgement::Unknown => members.unwrap_or(because),
+        };
+        let (what, status) = (goal_words(check, guards), status(*judgement, "unknown"));
+        Self { what, status, because: because.to_owned() }
+    }
+}
+
+/// Returns the words for a check, or for a step that has failed.
+fn goal_words(check: &str, guards: &str) -> String {
+    match GOALS.iter().find(|(name, _)| *name == check) {
+        Some((_, words)) => words,
+        // The condition of a step follows its text.
+        None if check.starts_with("step ") => guards.rsplit_once(": ").map_or(guards, |it| it.0),
+        None => guards,
+    }
+    .to_owned()
+}
+
+/// Returns the word for a judgement, and its CSS class.
+fn status(judgement: Judgement, unknown: &'static str) -> (&'static str, &'static str) {
+    match judgement {
+        Judgement::Valid => ("yes", "holds"),
+        Judgement::Unknown => (unknown, "unknown"),
+        Judgement::Invalid => ("no", "fault"),
     }
 }
 
@@ -99,10 +193,7 @@ fn clock(drill: &DrillState, now_micros: u64) -> (String, &'static str) {
     let limit_seconds = drill.brief.millis / 1_000;
     let formatted = |seconds: u64| format!("{}:{:02}", seconds / 60, seconds % 60);
     match (drill.opened_at_micros, drill.finished_at_micros) {
-        (None, _) => (
-            formatted(limit_seconds),
-            "left when your turn begins; the failures are still happening",
-        ),
+        (None, _) => (formatted(limit_seconds), "The failure is still happening."),
         (Some(opened), end) => {
             let until = end.unwrap_or(now_micros);
             let used = until.saturating_sub(opened) / 1_000_000;
@@ -114,7 +205,7 @@ fn clock(drill: &DrillState, now_micros: u64) -> (String, &'static str) {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{DrillBrief, DrillEvent, Event, Goal, Numbered, Score};
+    use lab_protocol::{DrillBrief, DrillEvent, Event, Goal, Numbered, Verdict};
 
     use super::*;
 
@@ -122,8 +213,7 @@ mod tests {
         state.apply(&Numbered { seq: state.seq + 1, at_micros, event }, true);
     }
 
-    #[test]
-    fn a_drill_is_fogged_until_it_is_scored() {
+    fn told() -> LabState {
         let mut state = LabState::default();
         assert_eq!(DrillSummary::of(&state), None);
         let brief = DrillBrief {
@@ -136,6 +226,12 @@ mod tests {
             hint_points: 5,
         };
         apply(&mut state, 1, Event::Drill(DrillEvent::Told(Box::new(brief))));
+        state
+    }
+
+    #[test]
+    fn a_drill_is_fogged_until_it_is_scored() {
+        let mut state = told();
         let summary = DrillSummary::of(&state).expect("played");
         assert!(summary.fogged && !summary.open);
         assert_eq!(summary.clock.0, "15:00");
@@ -163,7 +259,48 @@ mod tests {
         apply(&mut state, 94_000_000, Event::Scored(Box::new(score)));
         let won = DrillSummary::of(&state).expect("played");
         assert!(!won.fogged);
-        let expected = ("Won, 95 of 100 points".into(), vec!["−5: 1 hint.".into(), "Well.".into()]);
-        assert_eq!(won.end, Some(expected));
+        let end = won.end.as_ref().expect("ended");
+        assert_eq!(end.heading, "Won, 95 of 100 points");
+        assert_eq!(end.deductions, [("−5".into(), "1 hint".into())]);
+    }
+
+    /// Regression: nothing said that the cluster was being judged. Then a lost drill showed the
+    /// names of checks, and "not yet".
+    #[test]
+    fn a_drill_is_judged_at_its_time_limit_and_lost_in_plain_words() {
+        let mut state = told();
+        apply(&mut state, 2, Event::Drill(DrillEvent::Opened));
+        apply(&mut state, 900_000_002, Event::Drill(DrillEvent::Judging { text: "Tests.".into() }));
+        let judged = DrillSummary::of(&state).expect("played");
+        assert_eq!((judged.open, judged.judging.as_deref()), (false, Some("Tests.")));
+        let result = |check: &str, guards: &str, judgement, because: &str| CheckResult {
+            check: check.into(),
+            guards: guards.into(),
+            judgement,
+            because: because.into(),
+            evidence: Vec::new(),
+        };
+        let wait = "waited 6.0 s for `acked 20`; then m1 is down";
+        let checks = vec![
+            result("writes_resumed", "g", Judgement::Unknown, "no write"),
+            result("step 6", "clients write again: acked 20", Judgement::Invalid, wait),
+        ];
+        apply(&mut state, 901_000_000, Event::Judged(Box::new(Verdict::of("s", checks))));
+        let harm = vec![("1 hint".into(), 5)];
+        let score = Score { won: false, points: 0, harm, debrief: Vec::new() };
+        apply(&mut state, 901_000_000, Event::Scored(Box::new(score)));
+        let lost = DrillSummary::of(&state).expect("played");
+        let goals: Vec<_> =
+            lost.goals.iter().map(|it| (&*it.what, it.status.0, &*it.because)).collect();
+        assert_eq!(
+            goals,
+            [
+                ("clients write again", "no", "m1 is down"),
+                ("Clients can write again", "unknown", "no write")
+            ]
+        );
+        let end = lost.end.as_ref().expect("ended");
+        assert_eq!((&*end.heading, &*end.summary), ("Lost", "You missed one goal."));
+        assert!(end.deductions.is_empty() && lost.judging.is_none());
     }
 }

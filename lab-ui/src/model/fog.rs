@@ -91,18 +91,7 @@ mod tests {
     use crate::model::{drill::DrillSummary, summary::Condition};
 
     fn summary(fogged: bool) -> Summary {
-        let drill = DrillSummary {
-            id: "DR-02".into(),
-            title: "Two disks".into(),
-            brief: "Bring it back.".into(),
-            clock: ("15:00".into(), "left"),
-            open: true,
-            fogged,
-            goals: Vec::new(),
-            hints: Vec::new(),
-            hints_left: (3, 5),
-            end: None,
-        };
+        let drill = DrillSummary { fogged, ..DrillSummary::default() };
         let member = MemberSummary {
             no: MemberNo(2),
             condition: Condition::Up,

@@ -129,6 +129,7 @@ pub fn Stage(props: &StageProps) -> Html {
             </div>
             if *terminal {
                 <Terminal lines={summary.terminal.clone()} variables={summary.variables.clone()}
+                    recovery={summary.recovery.clone()}
                     disabled_reason={*disabled_reason} on_action={on_action.clone()} />
             }
             <span id="one-rem"></span>

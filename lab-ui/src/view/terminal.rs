@@ -8,6 +8,7 @@ use web_sys::{ClipboardEvent, Element, HtmlInputElement};
 use yew::prelude::*;
 
 use super::Action;
+use crate::model::{recovery::RecoverySummary, typing::complete};
 
 /// Properties of [`Terminal`].
 #[derive(Clone, PartialEq, Properties)]
@@ -16,32 +17,34 @@ pub struct TerminalProps {
     pub lines: Rc<Vec<TerminalLine>>,
     /// Variables and their values.
     pub variables: Rc<Vec<(String, String)>>,
+    /// The snapshot files, whose names are completed.
+    pub recovery: Rc<RecoverySummary>,
     /// Why the input is disabled; `None` while it is enabled.
     pub disabled_reason: Option<&'static str>,
     /// Receives the user's actions.
     pub on_action: Callback<Action>,
 }
 
-/// Programs and keyboard keys with their descriptions, for the help.
-const TOOLS: [(&str, &str); 6] = [
-    ("raft-ctl", "get, put, endpoint status, snapshot save, status, restore, …"),
-    ("etcdctl, etcdutl", "etcd's own, where they are installed"),
-    ("raft-node --name m1 …", "starts the lab's member m1 with your flags"),
-    ("cp  ls  rm  cat  cmp", "files on the desk; m1.etcd is m1's directory"),
-    ("\u{2191} \u{2193}", "recall earlier lines"),
-    ("Escape", "closes the terminal"),
+/// Words and keys with their descriptions.
+const KEYS: [(&str, &str); 4] = [
+    ("help", "Lists the commands."),
+    ("Tab", "Completes a word."),
+    ("\u{2191} \u{2193}", "Recall earlier lines."),
+    ("Escape", "Closes the terminal."),
 ];
 
 /// The terminal.
 #[component]
 pub fn Terminal(props: &TerminalProps) -> Html {
-    let TerminalProps { lines, variables, disabled_reason, on_action } = props;
+    let TerminalProps { lines, variables, recovery, disabled_reason, on_action } = props;
     let (input, log) = (use_node_ref(), use_node_ref());
     // Number of lines that the arrow keys have gone back.
     let back = use_mut_ref(|| 0_usize);
+    // The line at the last Tab, and the words that could complete it.
+    let choices = use_state(|| (String::new(), String::new()));
     let ended = lines.iter().filter(|line| line.result.is_some()).count();
     let newest = lines.last().map_or(0, |line| line.id.0);
-    use_effect_with((newest, ended), {
+    use_effect_with((newest, ended, choices.1.len()), {
         let log = log.clone();
         move |_| {
             if let Some(log) = log.cast::<Element>() {
@@ -59,18 +62,35 @@ pub fn Terminal(props: &TerminalProps) -> Html {
     });
     let onkeydown = {
         let (input, lines, act) = (input.clone(), Rc::clone(lines), on_action.clone());
-        let can_type = disabled_reason.is_none();
+        let (variables, recovery) = (Rc::clone(variables), Rc::clone(recovery));
+        let (can_type, choices) = (disabled_reason.is_none(), choices.clone());
         Callback::from(move |event: KeyboardEvent| {
             let Some(field) = input.cast::<HtmlInputElement>() else { return };
-            let earlier: Vec<&String> = lines.iter().map(|line| &line.line).collect();
+            let earlier: Vec<&str> =
+                lines.iter().map(|line| line.line.trim_end_matches("&&").trim_end()).collect();
             let mut back = back.borrow_mut();
             match event.key().as_str() {
                 "Enter" if can_type => {
                     let line = field.value().trim().to_owned();
-                    if !line.is_empty() {
+                    choices.set(Default::default());
+                    // As in a shell, a command goes on after a backslash.
+                    if let Some(begun) = line.strip_suffix(" \\") {
+                        field.set_value(&format!("{begun} "));
+                    } else if !line.is_empty() {
                         act.emit(Action::Type(vec![line]));
                         field.set_value("");
                         *back = 0;
+                    }
+                }
+                // If Tab has nothing new to show, it moves the focus as usual.
+                "Tab" if !event.shift_key() => {
+                    let line = field.value();
+                    let files: Vec<_> = recovery.files.iter().map(|file| &*file.name).collect();
+                    let Some(found) = complete(&line, &variables, &files) else { return };
+                    if found.line != line || (!found.choices.is_empty() && choices.0 != line) {
+                        event.prevent_default();
+                        field.set_value(&found.line);
+                        choices.set((found.line, found.choices.join("  ")));
                     }
                 }
                 "ArrowUp" => {
@@ -85,7 +105,7 @@ pub fn Terminal(props: &TerminalProps) -> Html {
                     event.prevent_default();
                     *back = back.saturating_sub(1);
                     let line = earlier.len().checked_sub(*back).and_then(|at| earlier.get(at));
-                    field.set_value(line.map_or("", |line| line.as_str()));
+                    field.set_value(line.unwrap_or(&""));
                 }
                 "Escape" => act.emit(Action::ShowTerminal(false)),
                 _ => {}
@@ -113,28 +133,32 @@ pub fn Terminal(props: &TerminalProps) -> Html {
             }
         })
     };
-    let typed = lines.iter().map(render_line);
-    let tools = TOOLS.iter().map(|(name, what)| {
-        html! { <div key={*name}><dt>{*name}</dt><dd>{*what}</dd></div> }
-    });
-    let named = variables.iter().map(|(name, value)| {
-        html! { <div key={name.clone()}><dt>{name.clone()}</dt><dd>{value.clone()}</dd></div> }
-    });
+    let cleared = lines.iter().rposition(|line| line.line == "clear").map_or(0, |at| at + 1);
+    let typed = lines[cleared..].iter().map(render_line);
+    let keys = KEYS.iter().map(|(name, what)| render_entry(name, what));
+    let named = variables.iter().map(|(name, value)| render_entry(name, value));
     html! {
         <section class="terminal" id="terminal" aria-label="Terminal">
             <details class="terminal-help">
                 <summary>{"What can be typed here"}</summary>
-                <dl>{for tools}{for named}</dl>
+                <dl>{for keys}{for named}</dl>
             </details>
             <div class="terminal-lines" id="terminal-lines" role="log" aria-live="polite"
                 aria-label="Lines and their output" tabindex="0" ref={log}>{for typed}</div>
-            <label class="terminal-line"><span class="prompt">{"operator@lab"}</span>{" $ "}
+            <p class="terminal-choices" role="status" translate="no">{choices.1.clone()}</p>
+            <label class="terminal-line"><span class="prompt" translate="no">{"operator@lab"}</span>{" $ "}
                 <input id="terminal-input" ref={input} {onkeydown} {onpaste} spellcheck="false"
                     aria-label="A line for the terminal" autocomplete="off" autocapitalize="off"
                     maxlength="4000" disabled={disabled_reason.is_some()}
-                    placeholder={disabled_reason.unwrap_or_default()} /></label>
+                    placeholder={disabled_reason.unwrap_or("Type help for the commands")} /></label>
         </section>
     }
+}
+
+/// Renders a command or a variable with its description or its value.
+fn render_entry(name: &str, what: &str) -> Html {
+    let translate = if what.contains(' ') { "yes" } else { "no" };
+    html! { <div><dt translate="no">{name.to_owned()}</dt><dd {translate}>{what.to_owned()}</dd></div> }
 }
 
 /// Renders a line with its output and exit code.
@@ -142,10 +166,16 @@ fn render_line(line: &TerminalLine) -> Html {
     let TerminalLine { id, line, result, .. } = line;
     let (out, errors, last) = match result {
         None => ("", "", html! { <p class="under-way">{"under way …"}</p> }),
-        // Only a line that starts a member has this result.
-        Some(LineResult::Done) => ("", "", html! { <p class="muted">{"started"}</p> }),
+        Some(LineResult::Done) => ("", "", html! { <p class="muted">{"done"}</p> }),
         Some(LineResult::Refused(why)) => {
-            ("", "", html! { <p class="fault">{format!("not done: {why}")}</p> })
+            let refusal = html! { <p class="fault"><b>{"Not done:"}</b>{" "}{why.clone()}</p> };
+            ("", "", refusal)
+        }
+        // The help is a text of the lab, not the output of a program.
+        Some(LineResult::Said(output)) if line == "help" => {
+            let entries = output.out.lines().filter_map(|entry| entry.split_once("  "));
+            let entries = entries.map(|(name, what)| render_entry(name, what.trim()));
+            ("", "", html! { <dl class="terminal-commands">{for entries}</dl> })
         }
         Some(LineResult::Said(output)) => {
             let last = match output.code {
@@ -164,12 +194,12 @@ fn render_line(line: &TerminalLine) -> Html {
     };
     html! {
         <div class="typed" key={id.0} data-state={state}>
-            <p class="line"><span class="prompt">{"operator@lab"}</span>{" $ "}{line.clone()}</p>
+            <p class="line" translate="no"><span class="prompt">{"operator@lab"}</span>{" $ "}{line.clone()}</p>
             if !out.is_empty() {
-                <pre>{out.to_owned()}</pre>
+                <pre translate="no">{out.to_owned()}</pre>
             }
             if !errors.is_empty() {
-                <pre class="errors">{errors.to_owned()}</pre>
+                <pre class="errors" translate="no">{errors.to_owned()}</pre>
             }
             {last}
         </div>

@@ -378,6 +378,7 @@ fn a_line_of_the_terminal_has_its_result() {
             result,
         };
         TerminalProps {
+            recovery: Rc::default(),
             lines: Rc::new((1..).zip(results).map(line).collect()),
             variables: Rc::new(Vec::new()),
             disabled_reason: None,
@@ -386,12 +387,12 @@ fn a_line_of_the_terminal_has_its_result() {
     });
     for expected in [
         "under way",
-        "<pre>a\n1</pre>",
+        "<pre translate=\"no\">a\n1</pre>",
         ">exit 0<",
         "&lt;no&gt;",
         ">exit 3<",
-        "not done: there is no `bash` here",
-        ">started<",
+        "Not done:</b> there is no `bash` here",
+        ">done<",
     ] {
         assert!(html.contains(expected), "{expected} in {html}");
     }
@@ -400,13 +401,14 @@ fn a_line_of_the_terminal_has_its_result() {
 #[test]
 fn the_terminal_is_a_log_and_lists_its_variables() {
     let html = render::<Terminal>(|| TerminalProps {
+        recovery: Rc::default(),
         lines: Rc::new(Vec::new()),
         variables: Rc::new(vec![("$M1".into(), "127.0.0.1:2379".into())]),
         disabled_reason: Some("this is a recording"),
         on_action: Callback::noop(),
     });
     assert!(html.contains("role=\"log\""), "{html}");
-    assert!(html.contains("<dt>$M1</dt><dd>127.0.0.1:2379</dd>"), "{html}");
+    assert!(html.contains(">$M1</dt><dd translate=\"no\">127.0.0.1:2379</dd>"), "{html}");
     assert!(html.contains("placeholder=\"this is a recording\""), "{html}");
 }
 

@@ -19,6 +19,12 @@ pub struct DrillState {
     pub asked_to_finish: Option<CommandId>,
     /// The time when the drill ended.
     pub finished_at_micros: Option<u64>,
+    /// The present activity of the lab while it judges the cluster.
+    pub judging: String,
+    /// The debrief of this run: texts, each with the moment that shows it.
+    pub debrief: Vec<(String, Option<u64>)>,
+    /// The steps of the best solution with their commands, if the person has lost.
+    pub solution: Vec<(String, Vec<String>)>,
     /// The verdict.
     pub verdict: Option<Verdict>,
     /// The score.
@@ -41,6 +47,9 @@ impl DrillState {
                 goals: Vec::new(),
                 asked_to_finish: None,
                 finished_at_micros: None,
+                judging: String::new(),
+                debrief: Vec::new(),
+                solution: Vec::new(),
                 verdict: None,
                 score: None,
             });
@@ -50,6 +59,16 @@ impl DrillState {
             Event::Drill(DrillEvent::Opened) => drill.opened_at_micros = Some(at_micros),
             Event::Drill(DrillEvent::Hinted { text, .. }) => drill.hints.push(text.clone()),
             Event::Drill(DrillEvent::Goals(goals)) => drill.goals.clone_from(goals),
+            Event::Drill(DrillEvent::Judging { text }) => {
+                drill.finished_at_micros.get_or_insert(at_micros);
+                drill.judging.clone_from(text);
+            }
+            Event::Drill(DrillEvent::Debriefed { text, at_micros }) => {
+                drill.debrief.push((text.clone(), *at_micros));
+            }
+            Event::Drill(DrillEvent::SolutionStep { say, lines }) => {
+                drill.solution.push((say.clone(), lines.clone()));
+            }
             Event::Asked { id, command: Command::FinishDrill, .. } => {
                 drill.asked_to_finish = Some(*id);
             }

@@ -32,12 +32,16 @@ pub(super) async fn drill(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(DRILL_FILE).display().to_string();
     let lab_page = LabPage::open_page(environment, &["--drill", &file]).await?;
+    let skip = "[data-lesson='skip'][aria-disabled='false']";
+    let is_asked = format!("document.querySelector({skip:?}) !== null");
+    lab_page.tab.wait("the question is asked", &is_asked, CARD, TIMEOUT).await?;
+    lab_page.tab.click(skip).await?;
     let hint = "[...document.querySelectorAll('.drill-acts button')].some(button => \
                 button.textContent.startsWith('Hint') && button.ariaDisabled === 'false')";
     lab_page.tab.wait("it is the user's turn", hint, CARD, TIMEOUT).await?;
     let heading = lab_page.tab.text("document.querySelector('.crumb').textContent").await?;
     ensure!(
-        heading == "Drills / M-03 Replace a dead member",
+        heading == "Drills / Replace a dead member",
         "see the drill's name in the heading: it is {heading}"
     );
     ensure_hidden(&lab_page).await?;
@@ -50,7 +54,7 @@ pub(super) async fn drill(environment: &Environment) -> Result<()> {
         run_in_terminal(&lab_page, typed, "done").await?;
     }
     let all_voters_run = "[...document.querySelectorAll('.drill .row')].find(row => row.textContent\
-                 .startsWith('all voters run')).lastChild.textContent === 'yes'";
+                 .includes('the right voters')).lastChild.textContent === 'yes'";
     lab_page.tab.wait("all voters run", all_voters_run, CARD, TIMEOUT).await?;
     ensure_hidden(&lab_page).await?;
     lab_page.tab.click_named("I am done").await?;
@@ -68,7 +72,9 @@ pub(super) async fn drill(environment: &Environment) -> Result<()> {
             TIMEOUT,
         )
         .await?;
-    let end = "document.querySelector('.drill-end').getBoundingClientRect()";
+    let debrief = lab_page.tab.text(CARD).await?;
+    ensure!(debrief.contains("No acknowledged write was lost."), "see the debrief in {debrief}");
+    let end = "document.querySelector('.drill-end h2').getBoundingClientRect()";
     let seen = format!("(box => box.top >= 0 && box.bottom <= innerHeight)({end})");
     lab_page
         .tab
