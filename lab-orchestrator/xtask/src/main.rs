@@ -100,6 +100,12 @@ enum Task {
     Book,
     /// Build a page that needs no server, with a simulated lab: static files for any web server.
     Site,
+    /// Add the page's new texts to the message files, and list what is not translated.
+    Messages {
+        /// Change no file; fail if a translation is incomplete.
+        #[arg(long)]
+        check: bool,
+    },
 }
 
 fn main() -> ExitCode {
@@ -114,6 +120,7 @@ fn main() -> ExitCode {
         Task::Gate { name, arguments } => gate::run(name.as_deref(), &arguments),
         Task::Book => book::build(false),
         Task::Site => site::build_all(),
+        Task::Messages { check } => messages::run(check),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

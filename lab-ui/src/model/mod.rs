@@ -4,7 +4,6 @@
 //! time. A recording uses the same code as the past of a live lab.
 
 pub mod branches;
-pub mod catalog;
 pub mod clients;
 pub mod clock;
 pub mod course;
@@ -12,7 +11,6 @@ pub mod drill;
 pub mod flights;
 pub mod fog;
 pub mod fragment;
-pub mod glossary;
 pub mod headline;
 pub mod identity;
 pub mod lens;

@@ -1,8 +1,12 @@
-//! Small elements inside text: the logo, badges of ids, and highlighted member names and terms.
+//! Small elements inside text: the logo, badges of ids, highlighted member names and terms, and
+//! words of the glossary.
 
 use yew::prelude::*;
 
-use crate::{model::identity, scene::palette};
+use crate::{language, model::identity, scene::palette};
+
+/// Stands before and after each word of the glossary in a marked text.
+const WORD_MARK: char = '\u{1f}';
 
 /// The logo.
 #[component]
@@ -40,7 +44,7 @@ pub fn Badge(props: &BadgeProps) -> Html {
     let digits: Vec<_> =
         identity::grouped(props.id).split(' ').take(props.groups).map(str::to_owned).collect();
     html! {
-        <span class="badge" title={format!("{:016x}", props.id)}>
+        <span class="badge" translate="no" title={format!("{:016x}", props.id)}>
             <svg width="9" height="9" viewBox="0 0 9 9" aria-hidden="true">
                 <path class={format!("hue{first}")} d="M0 0H9L0 9Z" />
                 <path class={format!("hue{second}")} d="M9 0V9H0Z" />
@@ -57,8 +61,8 @@ pub enum Piece {
     Words(String),
     /// A member's name.
     Member(String),
-    /// A term, with its number.
-    Term(u64),
+    /// A term: its number, and its words.
+    Term(u64, String),
 }
 
 /// Splits a text at member names and terms.
@@ -99,30 +103,79 @@ fn member_at(text: &str) -> Option<(Piece, usize)> {
 
 /// Returns the term at the start of the text, and its length in bytes.
 fn term_at(text: &str) -> Option<(Piece, usize)> {
-    let digits = text.strip_prefix("term ")?;
+    let digits = text.strip_prefix("term ").or_else(|| text.strip_prefix("Term "))?;
     let length = digits.bytes().take_while(u8::is_ascii_digit).count();
     let term = digits[..length].parse().ok()?;
-    Some((Piece::Term(term), "term ".len() + length))
+    let words = &text[..text.len() - digits.len() + length];
+    Some((Piece::Term(term, words.to_owned()), words.len()))
 }
 
 /// Renders a text with bold member names and coloured terms.
 pub fn highlighted(text: &str) -> Html {
+    in_pieces(text, render_pieces)
+}
+
+/// Renders a text of a lesson or drill. The words of the glossary explain themselves.
+pub fn explained(text: &str) -> Html {
+    in_pieces(text, |text| render_words(&language::with_marked_words(text)))
+}
+
+/// Translates a whole text, and then lets `render` split it into several nodes. The page's own
+/// translation would see only the pieces.
+pub fn in_pieces(text: &str, render: fn(&str) -> Html) -> Html {
+    // Tests on the host have no translation.
+    if !cfg!(target_arch = "wasm32") {
+        return render(text);
+    }
+    html! { <Translated text={text.to_owned()} {render} /> }
+}
+
+fn render_pieces(text: &str) -> Html {
     pieces(text)
         .into_iter()
         .map(|piece| match piece {
             Piece::Words(words) => html! { {words} },
             Piece::Member(name) => html! { <b>{name}</b> },
-            Piece::Term(term) => {
+            Piece::Term(term, words) => {
                 let hue = palette::term_hue(term);
-                html! { <span class={format!("tag term{hue}")}>{format!("term {term}")}</span> }
+                html! { <span class={format!("tag term{hue}")}>{words}</span> }
             }
         })
         .collect()
 }
 
-/// Renders a text of a lesson or drill. The words of the glossary explain themselves.
-pub fn explained(text: &str) -> Html {
-    highlighted(text)
+/// Renders a text with marked words. Only the first is a tab stop; arrow keys lead to the others.
+fn render_words(marked: &str) -> Html {
+    let parts = marked.split(WORD_MARK).enumerate().map(|(index, part)| match index % 2 {
+        0 => render_pieces(part),
+        _ => html! {
+            <span class="word" role="button" tabindex={if index == 1 { "0" } else { "-1" }}
+                data-word={part.to_owned()}>{part.to_owned()}</span>
+        },
+    });
+    parts.collect()
+}
+
+/// Properties of [`Translated`].
+#[derive(Properties)]
+struct TranslatedProps {
+    text: String,
+    render: fn(&str) -> Html,
+}
+
+impl PartialEq for TranslatedProps {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text && std::ptr::fn_addr_eq(self.render, other.render)
+    }
+}
+
+/// A text in the user's language.
+#[component]
+fn Translated(props: &TranslatedProps) -> Html {
+    let lang = language::use_language();
+    let pieces = (props.render)(&language::translated(&props.text));
+    // The attribute `lang` keeps the pieces from being translated again.
+    html! { <span class="pieces" {lang}>{pieces}</span> }
 }
 
 #[cfg(test)]
@@ -137,12 +190,13 @@ mod tests {
             [
                 Piece::Member("m1".into()),
                 words(" has 2 of 3: "),
-                Piece::Term(12),
+                Piece::Term(12, "term 12".into()),
                 words(". Am1, m10, "),
                 Piece::Member("m2".into()),
                 words("."),
             ]
         );
         assert_eq!(pieces("term for term"), [words("term for term")]);
+        assert_eq!(pieces("in Term 3"), [words("in "), Piece::Term(3, "Term 3".into())]);
     }
 }

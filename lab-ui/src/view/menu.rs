@@ -27,6 +27,7 @@ pub struct MenuProps {
 #[component]
 pub fn Menu(props: &MenuProps) -> Html {
     let update = use_force_update();
+    let shown_language = language::use_language();
     let choices = |setting: &'static str, label, values: &[(&'static str, &'static str)], now| {
         let buttons = values.iter().map(|&(value, name)| {
             let (update, on_change) = (update.clone(), props.on_change.clone());
@@ -62,7 +63,7 @@ pub fn Menu(props: &MenuProps) -> Html {
                 <div class="acts" onclick={|_: MouseEvent| _ = close()}>{props.children.clone()}</div>
                 {choices("text", "Text size", &TEXT_SIZES, text.as_str())}
                 {choices("theme", "Theme", &THEMES, theme)}
-                {choices("language", "Language", &language::LANGUAGES, language::current())}
+                {choices("language", "Language", &language::LANGUAGES, shown_language)}
             </div>
         </details>
     }

@@ -78,6 +78,10 @@ pub fn render_next(next: &Entry, text: &'static str) -> Html {
 
 /// Renders a text. Its parts between backticks become code that one click selects.
 pub fn with_code(text: &str) -> Html {
+    super::marks::in_pieces(text, render_code)
+}
+
+fn render_code(text: &str) -> Html {
     let parts = text.split('`').enumerate().map(|(index, part)| match index % 2 {
         0 => Html::from(part.to_owned()),
         _ => html! { <code class="shell" translate="no">{part.to_owned()}</code> },

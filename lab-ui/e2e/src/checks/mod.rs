@@ -5,6 +5,7 @@ mod drill;
 mod faults;
 mod frames;
 mod injected;
+mod language;
 mod lesson;
 mod members;
 mod recording;
@@ -84,6 +85,11 @@ pub(crate) const CHECKS: &[Check] = &[
         name: "crash",
         description: "a click kills the leader, another leader is shown, restart brings it back",
         run: |environment| Box::pin(faults::crash(environment)),
+    },
+    Check {
+        name: "language",
+        description: "German is complete, a browser's translation breaks nothing, words explain themselves",
+        run: |environment| Box::pin(language::language(environment)),
     },
     Check {
         name: "keyboard",

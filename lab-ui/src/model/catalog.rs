@@ -1,1 +1,0 @@
-//! A catalog of messages: English texts and their translations.

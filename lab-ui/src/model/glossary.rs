@@ -1,1 +1,0 @@
-//! The words of the glossary that explain themselves on the page.
