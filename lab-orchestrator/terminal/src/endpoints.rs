@@ -1,8 +1,8 @@
-//! Chooses the endpoints of a client. They are always members of the lab.
+//! Chooses the endpoints of a client.
 //!
 //! Without endpoints both clients connect to `127.0.0.1:2379`, where another cluster may listen.
 //! Examples in guides name this address too. So a line without endpoints gets those of the lab, and
-//! any other address is refused.
+//! port 2379 is refused unless a member has it. Other addresses are the user's own choice.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,8 @@ pub(crate) fn with_endpoints(
     Ok(named.into_iter().map(|list| format!("{FLAG}={list}")).chain(others).collect())
 }
 
-/// Checks that each endpoint of a list is the client address of a member.
+/// Refuses an endpoint that is probably a mistake: port 2379 outside the lab, or another address
+/// of a member.
 ///
 /// # Errors
 /// A message for the user, with the variable to use instead.
@@ -91,6 +92,7 @@ pub(crate) fn check(list: &str, lab: &Variables) -> Result<(), String> {
             Some(number) => {
                 format!("`{endpoint}` is not the address for clients; write `$M{number}`")
             }
+            None if !typed.ends_with(":2379") => continue,
             None => format!(
                 "`{endpoint}` is not a member of this lab; write `$M1` for m1, or `$ENDPOINTS` for \
                  all members"

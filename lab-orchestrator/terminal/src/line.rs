@@ -439,12 +439,12 @@ mod tests {
 
     /// Regression: an example of a guide reached the machine's own port 2379.
     #[test]
-    fn endpoints_outside_the_lab_are_refused() {
+    fn port_2379_outside_the_lab_is_refused() {
         for (line, advice) in [
             ("etcdctl --endpoints=127.0.0.1:2379 put a b", "`$ENDPOINTS`"),
             ("raft-ctl get a --endpoints $M1,http://localhost:2379", "`$ENDPOINTS`"),
-            ("ETCDCTL_ENDPOINTS=other.test:1 etcdctl get a", "`$ENDPOINTS`"),
-            ("ETCDCTL_ENDPOINTS=other.test:1 etcdctl --endpoints $M1 get a", "`$ENDPOINTS`"),
+            ("ETCDCTL_ENDPOINTS=other.test:2379 etcdctl get a", "`$ENDPOINTS`"),
+            ("ETCDCTL_ENDPOINTS=other.test:2379 etcdctl --endpoints $M1 get a", "`$ENDPOINTS`"),
             ("export ETCDCTL_ENDPOINTS=127.0.0.1:2379", "`$ENDPOINTS`"),
             ("raft-ctl --endpoints $M2_PEER get a", "write `$M2`"),
             ("raft-ctl --endpoints m3:2379 get a", "write `$M3`"),
@@ -456,6 +456,7 @@ mod tests {
         }
         typed("sudo ./etcdctl --endpoints http://localhost:4001/ snapshot save a.db");
         typed("raft-ctl snapshot save --help");
+        typed("raft-ctl --endpoints 127.0.0.1:32379 get a");
     }
 
     #[test]
