@@ -50,8 +50,10 @@ pub struct RunArgs {
     /// disks. A run takes about a second and is not recorded.
     #[arg(long, conflicts_with_all = ["runs", "junit", "second_client"])]
     pub simulated: bool,
-    /// Number of seeds with which each scenario is performed, from `--seed` on.
+    /// With `--simulated`: number of seeds with which each scenario is performed, from `--seed` on.
+    /// For real processes, use `raft-lab matrix`.
     #[arg(long, value_name = "COUNT", default_value_t = 1, requires = "simulated",
+        conflicts_with_all = ["runs", "junit", "second_client"],
         value_parser = clap::value_parser!(u32).range(1..))]
     pub seeds: u32,
     /// Print the reports as JSON (also when the output is not a terminal).
