@@ -54,7 +54,6 @@ pub(crate) fn chosen(arguments: &[String]) -> Result<(Vec<String>, Vec<PathBuf>)
         arguments.iter().cloned().partition(|argument| argument.starts_with('-'));
     let mut files = places::scenarios()?;
     files.extend(places::catalogue()?);
-    files.extend(places::lessons()?);
     files.extend(places::drills()?);
     if !wanted.is_empty() {
         files.retain(|file| wanted.iter().any(|wanted| name(file).starts_with(wanted.as_str())));
