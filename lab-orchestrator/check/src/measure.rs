@@ -409,7 +409,7 @@ mod tests {
         prediction: Prediction,
     ) -> (QuestionResult, Grade) {
         let guess = Guess { prediction, confidence_percent: 50 };
-        let answer = run.reveal(predict.measure.expect("a measure"), &predict, guess, ET);
+        let answer = run.reveal(predict.measure.expect("a measure"), predict, guess, ET);
         let grade = answer.grade;
         (answer, grade)
     }

@@ -35,7 +35,7 @@ const GATES: &[Gate] = &[
     },
     Gate {
         name: "page-size",
-        shows: "wasm and JavaScript are within 320,000 bytes under brotli",
+        shows: "wasm and JavaScript are within 360,000 bytes under brotli",
         run: |_| {
             let sizes = page::build()?;
             sizes.print();

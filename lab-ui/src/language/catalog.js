@@ -7,6 +7,7 @@
 //   3. 1 and 2 with another first letter, or without the punctuation around the text;
 //   4. its sentences, or the parts of a list, one by one.
 // If all leave English words, the result with the fewest wins, and the text is reported as missing.
+// A translation that is given again stays as it is, also if it was cut and ends with `…`.
 // The cases in `lab-ui/e2e/src/checks/language/catalog.js` test this file.
 
 // Limits for one text. They bound the time for any input.
@@ -30,7 +31,8 @@ const JOINTS = [/( [·–—→] )/, /(; )/, /(: )/, /( ?[()] ?)/, /(, )/];
 const EDGES = /^((?:[^\p{L}`]|\bm\d+\b)*)(.*?)((?:[^\p{L}`]|\bm\d+\b){0,40})$/su;
 
 // Code, names with a digit or a sign in them, abbreviations and units are the same in all languages.
-const NEUTRAL = /`[^`]*`|\/s\b|\b(?:ms|min|kB|etcd|Raftlab|Raft|[A-Z]{2,})\b/g;
+// So are the values after a condition, as in "`up = 2`; up: 3".
+const NEUTRAL = /`[^`]*`(?:; [\w ,]+: [\d.]+(?: m?s)?(?=;|\.?$))*|\/s\b|\b(?:ms|min|kB|etcd|Raftlab|Raft|[A-Z]{2,})\b/g;
 const NAME = /[\d_/$=@\\]|\w\.\w|^--|^raft-|^[a-f]{4}\W*$/;
 
 // Returns the number of letters in the English words of a text.
@@ -49,7 +51,7 @@ function readings({ literals }, text) {
     if (from > end) return;
     if (values.length === literals.length - 2) return found.push([...values, text.slice(from, end)]);
     const literal = literals[values.length + 1];
-    for (const at of places(text, literal, from, end)) {
+    for (const at of places(text, literal, from, end, literals[values.length + 2])) {
       if (tries-- <= 0 || found.length >= MAX_READINGS) return;
       read(at + literal.length, [...values, text.slice(from, at)]);
     }
@@ -58,16 +60,18 @@ function readings({ literals }, text) {
   return found;
 }
 
-// Yields the offsets at which a literal of a pattern can stand.
-function* places(text, literal, from, end) {
+// Yields the offsets at which a literal of a pattern can stand. `next` is the literal after it.
+function* places(text, literal, from, end, next) {
   if (literal) {
     for (let at = from - 1; (at = text.indexOf(literal, at + 1)) >= 0; ) yield at;
     return;
   }
   // Between two placeholders: a clause begins, or the second is empty, or a word begins.
-  for (const sign of [/[,:;] | \(/g, /$/g, / /g]) {
-    for (const { index } of text.slice(from, end).matchAll(sign)) yield from + index;
-  }
+  const offsets = (sign) => [...text.slice(from, end).matchAll(sign)].map((it) => from + it.index);
+  yield* offsets(/[,:;] | \(/g);
+  if (next) yield* places(text, next, from, end);
+  yield end;
+  yield* offsets(/ /g);
 }
 
 const joined = (parts) => ({
@@ -83,6 +87,7 @@ export class Catalog {
   #exact = new Map();
   #patterns = [];
   #cache = new Map();
+  #results = new Set();
   #parts = new Map();
   #steps = 0;
   #missing;
@@ -107,11 +112,20 @@ export class Catalog {
     if (text.length > MAX_LENGTH) return text;
     let translation = this.#cache.get(text);
     if (translation === undefined) {
+      if (this.#isResult(text)) return text;
       translation = text.replace(/\S(?:.*\S)?/g, (line) => this.#line(line));
-      if (this.#cache.size >= MAX_TEXTS) this.#cache.clear();
+      if (this.#cache.size >= MAX_TEXTS) [this.#cache, this.#results].forEach((all) => all.clear());
       this.#cache.set(text, translation);
+      if (translation !== text) this.#results.add(translation);
     }
     return translation;
+  }
+
+  #isResult(text) {
+    if (this.#exact.has(text)) return false;
+    if (!text.endsWith("…")) return this.#results.has(text);
+    const start = text.slice(0, -1);
+    return [...this.#results].some((result) => result.startsWith(start));
   }
 
   #line(line) {
@@ -152,6 +166,10 @@ export class Catalog {
     if (/[.:,;?]$/.test(text)) yield around("", this.#resolve(text.slice(0, -1)), text.at(-1));
     if (before) yield around(before, this.#resolve(core + after), "");
     if (after) yield around("", this.#resolve(before + core), after);
+    // An entry that ends with a colon introduces the rest.
+    const colon = text.indexOf(": ") + 1;
+    const lead = colon && this.#entry(text.slice(0, colon));
+    if (lead?.left === 0) yield joined([lead, kept(" "), this.#resolve(text.slice(colon + 1))]);
     for (const joint of JOINTS) {
       const parts = text.split(joint);
       // One part, and all that follows it: an entry can contain the joint too.
@@ -186,9 +204,12 @@ export class Catalog {
   }
 
   #fill({ names, literals, weight, translation }, values) {
-    // A value has several sentences only at the very end, or if an entry has them.
-    const inner = literals.at(-1) ? values : values.slice(0, -1);
+    // A value has several sentences only at the end of both texts, or if an entry has them.
+    const isLast = !literals.at(-1) && translation.endsWith("}");
+    const inner = isLast ? values.slice(0, -1) : values;
     if (inner.some((value) => SENTENCE_END.test(value) && !this.#exact.has(value))) return;
+    // The full stop after a value must not move with it.
+    if (!isLast && !literals.at(-1) && values.at(-1).endsWith(".")) return;
     let left = 0;
     const text = translation.replace(PLACEHOLDER, (_, name, mark, at) => {
       const value = values[names.indexOf(name)] ?? "";

@@ -100,10 +100,11 @@ export class Glossary {
     if (!this.#shown?.isConnected) return this.#hide();
     const word = this.#shown.getBoundingClientRect();
     const { offsetWidth: width, offsetHeight: height, style } = this.#box;
-    const fitsBelow = word.bottom + height + GAP <= innerHeight;
+    // Above the word, the box does not cover the buttons that follow a text.
+    const fitsAbove = word.top >= height;
     const right = document.documentElement.clientWidth - GAP;
     style.left = `${Math.max(GAP, Math.min(word.left, right - width))}px`;
-    style.top = `${fitsBelow ? word.bottom : Math.max(0, word.top - height)}px`;
+    style.top = `${fitsAbove ? word.top - height : word.bottom}px`;
     this.#frame = requestAnimationFrame(() => this.#follow());
   }
 

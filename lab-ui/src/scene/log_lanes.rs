@@ -396,11 +396,11 @@ fn caption(view: &LanesView<'_>, grid: &Grid) -> String {
             _ => format!("{no}, {index}, term {term}: not on disk yet"),
         };
         let content = match brief.map(|brief| brief.text.as_str()) {
-            Some("") => translated("empty, of a new leader"),
-            Some(text) => text.into(),
+            Some("") => "empty, of a new leader",
+            Some(text) => text,
             None => return place,
         };
-        return format!("{}; {content}", translated(&place));
+        return format!("{place}; {content}");
     }
     match grid.scale {
         1 if view.newest.is_empty() => String::new(),

@@ -354,7 +354,11 @@ fn draw_text(
             picture.text(line(1.0), text, TERM_FACE, Colour::Muted, align);
         }
         (Process::Down { ended, wiped, .. }, _) => {
-            let text = format!("{} {}", circle.no, wording::down_word(ended, *wiped));
+            let text = format!(
+                "{} {}",
+                circle.no,
+                wording::down_word(ended, *wiped || member.has_lost_disk)
+            );
             picture.text(line(0.0), text, ROLE_FACE, Colour::Ink, align);
             let text = format!("{} ago", wording::ago(since));
             picture.text(line(1.0), text, TERM_FACE, Colour::Fault, align);
@@ -403,7 +407,7 @@ fn short_text(member: &MemberState) -> (&'static str, Colour) {
     match (&member.process, &member.status) {
         _ if member.standing == Standing::Removed => ("removed", Colour::Muted),
         (Process::Down { ended, wiped, .. }, _) => {
-            (wording::down_word(ended, *wiped), Colour::Fault)
+            (wording::down_word(ended, *wiped || member.has_lost_disk), Colour::Fault)
         }
         (Process::Paused { .. }, _) => ("paused", Colour::Fault),
         (Process::Planned, _) => ("not started", Colour::Muted),
@@ -447,8 +451,8 @@ pub(super) fn has_removed_member(state: &LabState, link: Link) -> bool {
 }
 
 /// Returns whether a link in this condition is drawn as disturbed.
-pub(super) fn is_disturbed(_state: &LabState, condition: LinkCondition) -> bool {
-    condition != LinkCondition::Open
+pub(super) fn is_disturbed(state: &LabState, condition: LinkCondition) -> bool {
+    !state.is_link_usual(condition)
 }
 
 /// Returns the condition in which a link is drawn.

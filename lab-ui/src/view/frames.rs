@@ -15,7 +15,6 @@ use super::{
 };
 use crate::{
     feed::page_millis,
-    language::translated,
     model::{Store, clients},
     paint::Surface,
     scene::{
@@ -400,7 +399,7 @@ fn describe_clients(view: &RingView<'_>) {
     let requests = clients::requests(view.state, view.now_micros, view.is_still);
     let mut label = String::new();
     for text in clients::descriptions(view.state, requests) {
-        label.push_str(&translated(&text));
+        label.push_str(&text);
         label.push_str(". ");
     }
     element.set_attribute("aria-label", &label).ok(); // The name is valid.

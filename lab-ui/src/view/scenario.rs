@@ -30,7 +30,7 @@ pub fn render_card(scenario: &ScenarioSummary) -> Html {
         }
     });
     html! {
-        <section class="card drill" aria-label="The scenario">
+        <section class="card drill" aria-label="Scenario">
             <div>
                 <p class="drill-id">{"Scenario"}</p>
                 <h1>{scenario.title.clone()}</h1>

@@ -118,6 +118,8 @@ pub fn Stage(props: &StageProps) -> Html {
                 <Legend />
                 if !summary.has_state && summary.connection != Connection::NoRun {
                     <p class="empty">{"Waiting for the first data from the lab."}</p>
+                } else if summary.is_fogged() {
+                    <p class="empty">{crate::model::fog::HIDDEN_TEXT}</p>
                 }
             </div>
             if let Some(comparison) = &summary.twins {

@@ -232,7 +232,7 @@ impl Story {
                 self.add_line(at_micros, Tone::Asked, capitalize(&text));
                 for result in verdict.checks.iter().filter(|check| check.is_violated()) {
                     let why = capitalize(&result.because);
-                    let text = format!("Failed check: {}. {why}", result.check);
+                    let text = format!("This did not hold: {}. {why}", result.guards);
                     self.add_line(at_micros, Tone::Fault, text);
                 }
             }
@@ -512,13 +512,17 @@ impl Story {
                         );
                     }
                     (pre, false) => {
-                        let verb = if *pre { "would not" } else { "does not" };
                         let because = colon_reason(&reason_of_refusal(state, why));
                         let kind = Kind::Refuses(candidate);
                         self.combine(kind, Some(member), at_micros, Tone::Seen, |merge| {
                             let names = join_names(merge.members.iter().copied());
                             match (merge.members.len(), *pre) {
-                                (1, _) => format!("{member} {verb} vote for {candidate}{because}."),
+                                (1, true) => {
+                                    format!("{member} would not vote for {candidate}{because}.")
+                                }
+                                (1, false) => {
+                                    format!("{member} does not vote for {candidate}{because}.")
+                                }
                                 (_, true) => format!("{names} would not vote for {candidate}."),
                                 (_, false) => format!("{names} do not vote for {candidate}."),
                             }
@@ -551,10 +555,10 @@ impl Story {
                     // Each member has its own first entry.
                     match merge.members.len() {
                         1 => format!(
-                            "{member} drops its log before entry {first}; it is in the state."
+                            "{member} drops its log before entry {first}; its keys have these changes."
                         ),
                         _ => {
-                            format!("{names} drop their older log entries; these are in the state.")
+                            format!("{names} drop their older log entries; their keys have these changes.")
                         }
                     }
                 });

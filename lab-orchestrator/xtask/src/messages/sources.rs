@@ -14,7 +14,7 @@ use crate::places;
 pub(super) type Areas = Vec<(String, Vec<Entry>)>;
 
 /// The areas of Rust source, each with its folder or file.
-const RUST: [(&str, &str); 9] = [
+const RUST: [(&str, &str); 12] = [
     ("view", "lab-ui/src/view"),
     ("model", "lab-ui/src/model"),
     ("page", "lab-ui/src"),
@@ -24,6 +24,9 @@ const RUST: [(&str, &str); 9] = [
     ("refusals", "lab-orchestrator/core/src"),
     ("terminal", "lab-orchestrator/terminal/src"),
     ("checks", "lab-orchestrator/check/src"),
+    ("lab", "lab-orchestrator/runner/src"),
+    ("lab", "lab-orchestrator/sim/src/lab"),
+    ("lab", "lab-orchestrator/src/lab"),
 ];
 
 /// Files of which only some literals are shown: area, file, and the code before each literal.
@@ -39,30 +42,30 @@ const SHOWN_KEYS: &str = "title about say hook explain misconception try ask mea
     hints debrief unit";
 
 /// Tables of a scenario file whose steps the page does not show.
-const HIDDEN_TABLES: [&str; 4] = ["on_etcd", "covers", "solution", "checks"];
+const HIDDEN_TABLES: [&str; 3] = ["on_etcd", "covers", "checks"];
 
 /// Returns all texts. A text is only in the first area that contains it.
 pub(super) fn areas() -> Result<Areas> {
     let ignored = read(&places::ui().join("messages/ignored.txt"))?;
     let mut found = Found { seen: ignored.lines().map(str::to_owned).collect(), areas: Vec::new() };
     let root = places::root();
-    found.add("glossary", &root.join(glossary::FILE), glossary::words()?.concat());
+    found.add("glossary", &root.join(glossary::FILE), &glossary::words()?.concat());
     for (area, folder) in RUST {
         for path in rust_files(&root.join(folder)) {
-            found.add(area, &path, literals::texts(&read(&path)?));
+            found.add(area, &path, &literals::texts(&read(&path)?));
         }
     }
     for (area, file, call) in CALLS {
         let path = root.join(file);
         let source = read(&path)?;
         let texts = source.split(call).skip(1).filter_map(|rest| rest.split('"').next());
-        found.add(area, &path, texts.map(literals::with_plain_placeholders).collect());
+        found.add(area, &path, &texts.map(literals::with_plain_placeholders).collect::<Vec<_>>());
     }
     let course = places::ui().join("course.toml");
-    found.add("course", &course, shown_texts(&course)?);
+    found.add("course", &course, &shown_texts(&course)?);
     for (kind, paths) in [("lessons", places::lessons()?), ("drills", places::drills()?)] {
         for path in paths {
-            found.add(&scenario_area(kind, &path), &path, shown_texts(&path)?);
+            found.add(&scenario_area(kind, &path), &path, &shown_texts(&path)?);
         }
     }
     Ok(found.areas)
@@ -76,7 +79,7 @@ struct Found {
 }
 
 impl Found {
-    fn add(&mut self, area: &str, path: &Path, texts: Vec<String>) {
+    fn add(&mut self, area: &str, path: &Path, texts: &[String]) {
         let source = path.strip_prefix(places::root()).unwrap_or(path).display().to_string();
         if self.seen.contains(&source) {
             return;

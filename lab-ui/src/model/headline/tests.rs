@@ -584,7 +584,7 @@ fn fog_shows_only_what_clients_see() {
             ),
             (
                 |lab| lab.crash(1).crash(2).pass(4_000),
-                "No client writes now | Only a write can show whether it succeeds. |",
+                "No client writes now | Send a write to see whether it succeeds. |",
             ),
         ],
     );

@@ -106,7 +106,7 @@ impl Writes {
             (Availability::Slow, _) => "The clients' writes are acknowledged late.".to_owned(),
             (Availability::Waiting, _) => "The clients' writes get no answer.".to_owned(),
             (Availability::Unavailable, _) => "The clients' writes fail.".to_owned(),
-            (Availability::Idle, _) => "Only a write can show whether it succeeds.".to_owned(),
+            (Availability::Idle, _) => "Send a write to see whether it succeeds.".to_owned(),
         }
     }
 }

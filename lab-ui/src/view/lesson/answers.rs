@@ -131,7 +131,7 @@ fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Ht
         Grade::Right if answer.was == Some(own) => ("right", entry("You were right", "holds", own)),
         Grade::Right => ("right", html! { <>{entry("You were right", "holds", own)}{was}</> }),
         Grade::Wrong | Grade::Close => {
-            ("wrong", html! { <>{entry("You said, but it was not so", "fault", own)}{was}</> })
+            ("wrong", html! { <>{entry("Your answer was not right", "fault", own)}{was}</> })
         }
         Grade::Skipped => ("skipped", was.unwrap_or_default()),
         Grade::Unknown => {

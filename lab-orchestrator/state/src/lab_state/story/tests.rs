@@ -320,8 +320,8 @@ fn the_story_names_a_simulation_and_the_failed_check() {
     });
     lab.event(Event::Process { member: MemberNo(1), process: Process::Up { pid: 0 } });
     let check = |check: &str, judgement| CheckResult {
-        check: check.into(),
-        guards: String::new(),
+        check: "name".into(),
+        guards: check.into(),
         judgement,
         because: "5 is missing".into(),
         evidence: vec![],
@@ -338,7 +338,7 @@ fn the_story_names_a_simulation_and_the_failed_check() {
              code; time, network and disks are simulated.",
             "m1 starts.",
             "The run is judged: invalid.",
-            "Failed check: all writes are kept. 5 is missing",
+            "This did not hold: all writes are kept. 5 is missing",
         ]
     );
 }

@@ -195,13 +195,13 @@ pub(super) fn colon_reason(why: &str) -> String {
 /// member reports it. It usually lacks a subject (`has voted for 8e9e05c5 in term 8`), so this adds
 /// `it`, and replaces the id by the member's name.
 pub(super) fn reason_of_refusal(state: &LabState, why: &str) -> String {
-    let voted = why.strip_prefix("has voted for ").and_then(|rest| rest.split_once(' '));
-    let named = voted.and_then(|(id, rest)| {
+    let voted = why.strip_prefix("has voted for ").and_then(|rest| rest.split_once(" in term "));
+    let named = voted.and_then(|(id, term)| {
         let known = |(_, member): &(_, &MemberState)| {
             member.id.is_some_and(|(known, _)| known.to_string() == id)
         };
         let (no, _) = state.members.iter().find(known)?;
-        Some(format!("it has already voted for {no} {rest}"))
+        Some(format!("it has already voted for {no} in term {term}"))
     });
     named.unwrap_or_else(|| match why.is_empty() || why.starts_with("its ") {
         true => why.to_owned(),
