@@ -285,6 +285,26 @@ impl Tab {
         found.map(drop).with_context(|| format!("click the button `{name}`"))
     }
 
+    /// Clicks the element that shows this text.
+    pub(crate) async fn click_text(&self, text: &str) -> Result<()> {
+        let path = format!("//*[text()='{text}']");
+        let found = self.click_target(Target::XPath(&path)).await;
+        found.map(drop).with_context(|| format!("click the text `{text}`"))
+    }
+
+    /// Presses a key, wherever the focus is.
+    pub(crate) async fn press_key(&self, key: &str) -> Result<()> {
+        let pressed = async {
+            self.page.find_element("html").await?.press_key(key).await?;
+            anyhow::Ok(())
+        };
+        match pressed.await {
+            // The key can open another page before it is released.
+            Err(_) if key == "Enter" => Ok(()),
+            pressed => pressed.with_context(|| format!("press `{key}`")),
+        }
+    }
+
     /// Focuses an element and presses a key.
     pub(crate) async fn press(&self, selector: &str, key: &str) -> Result<()> {
         let pressed = async {

@@ -20,6 +20,8 @@ pub(crate) struct Lab {
     child: Child,
     /// Reads the lab's output, so that the lab never blocks on a full pipe.
     drain: JoinHandle<()>,
+    /// The folder for the progress, so that no check changes that of the user.
+    own_progress: Option<tempfile::TempDir>,
     /// The page's address with the one-time token.
     pub(crate) url: String,
     /// `http://127.0.0.1:PORT`.
@@ -30,24 +32,37 @@ impl Lab {
     /// Starts a lab of three members, without opening a browser. Its clients are off: a check that
     /// needs them turns them on.
     pub(crate) async fn start(program: &Path, arguments: &[&str]) -> Result<Self> {
-        Self::run(program, &[&["up", "--no-workload"], arguments].concat()).await
+        let progress = tempfile::tempdir().context("make a folder")?;
+        let mut lab = Self::start_with_progress(program, arguments, progress.path()).await?;
+        lab.own_progress = Some(progress);
+        Ok(lab)
+    }
+
+    /// Starts a lab that keeps the learner's progress in this folder.
+    pub(crate) async fn start_with_progress(
+        program: &Path,
+        arguments: &[&str],
+        progress: &Path,
+    ) -> Result<Self> {
+        let mut command = Command::new(program);
+        command.args(["up", "--no-workload"]).args(arguments).env("XDG_STATE_HOME", progress);
+        Self::run(&mut command).await
     }
 
     /// Replays a recorded run, without opening a browser.
     pub(crate) async fn replay(program: &Path, run: &str) -> Result<Self> {
-        Self::run(program, &["replay", run]).await
+        Self::run(Command::new(program).args(["replay", run])).await
     }
 
-    async fn run(program: &Path, arguments: &[&str]) -> Result<Self> {
-        let mut child = Command::new(program)
-            .args(arguments)
+    async fn run(command: &mut Command) -> Result<Self> {
+        let mut child = command
             .args(["--port", "0", "--no-open"])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true)
             .spawn()
-            .with_context(|| format!("start {}", program.display()))?;
+            .context("start raft-lab")?;
         let output = child.stdout.take().context("read what the lab prints")?;
         let mut lines = BufReader::new(output).lines();
         let url = timeout(TIMEOUT, async {
@@ -64,7 +79,7 @@ impl Lab {
         let origin = origin.trim_end_matches('/').to_owned();
         #[expect(clippy::disallowed_methods, reason = "aborted on drop")]
         let drain = tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-        Ok(Self { child, drain, url, origin })
+        Ok(Self { child, drain, own_progress: None, url, origin })
     }
 
     /// `127.0.0.1:PORT`.

@@ -17,6 +17,7 @@ mod browser;
 mod checks;
 mod lab;
 mod lab_page;
+mod learner;
 mod static_server;
 
 use std::path::PathBuf;

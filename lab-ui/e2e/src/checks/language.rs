@@ -17,7 +17,7 @@ const LESSON_FILE: &str = "../../scenarios/lessons/leader-dies.toml";
 const PAGE: &str = "document.body.innerText.replace(/[«»]/g, '')";
 
 /// The text of the headline, without these marks.
-const HEADLINE: &str = "document.querySelector('.question').innerText.replace(/[«»]/g, '')";
+const HEADLINE: &str = "document.querySelector('.now .sub span').innerText.replace(/[«»]/g, '')";
 
 /// The text of the definition that is shown.
 const DEFINITION: &str = "document.querySelector('#definition').innerText";
@@ -86,11 +86,11 @@ async fn translated_by_the_browser(lab_page: &LabPage) -> Result<()> {
     lab_page.tab.value(include_str!("language/translator.js")).await?;
     replace_leader(lab_page).await?;
     let leader = member_with(lab_page, "[data-role=leader]").await?;
-    let is_current = format!("/^[^.]*{leader} leads[^.]*$/.test({HEADLINE})");
+    let is_current = format!("{HEADLINE}.startsWith('{leader} leads in term')");
     lab_page.tab.wait("the headline names the leader", &is_current, HEADLINE, TIMEOUT).await?;
     let headline = lab_page.tab.text(HEADLINE).await?;
-    ensure!(headline.matches("lead").count() == 1, "show one headline: {headline}");
-    let is_translated = "document.querySelector('.question font') !== null";
+    ensure!(headline.matches("leads in").count() == 1, "show one headline: {headline}");
+    let is_translated = "document.querySelector('.now .sub font') !== null";
     lab_page.tab.wait("the headline is translated", is_translated, HEADLINE, TIMEOUT).await?;
     Ok(())
 }

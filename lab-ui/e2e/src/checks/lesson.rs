@@ -1,118 +1,215 @@
-//! Plays a lesson. It starts only after the user has predicted the answers to all questions. The
-//! predictions are compared with what really happened, even if this is unusual.
+//! The course: the first lesson on real processes, and every lesson without a server.
 //!
 //! Error texts complete the sentence "failed to …".
 
-use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
+use super::simulated::{Site, TEXT};
+use super::site_drills::wait_for;
+use super::visible_controls::reason_hidden;
 use crate::Environment;
-use crate::accessible::axe_source;
-use crate::checks::recovery::check_appearance;
-use crate::checks::workload::events;
-use crate::lab_page::{LabPage, TIMEOUT};
+use crate::accessible::{axe_source, ensure_accessible};
+use crate::browser::{Appearance, Chromium, Tab};
+use crate::lab::Lab;
+use crate::lab_page::TIMEOUT;
+use crate::learner::{CARD, Input, Learner};
 
-/// The file of the lesson: the leader crashes, and another member becomes leader.
-const LESSON_FILE: &str = "../../scenarios/leader-failure.toml";
+/// The windows in which headline, task and picture must be in sight.
+const SIZES: [(i64, i64); 4] = [(390, 844), (1280, 720), (1440, 789), (1920, 1080)];
 
-/// The text of the lesson's card.
-const CARD: &str = "document.querySelector('.lesson')?.innerText ?? ''";
+/// A usual speed of silent reading.
+const WORDS_PER_MINUTE: f64 = 200.0;
 
-/// The time limit of a lesson's run, which takes about half a minute.
-const RUN_TIMEOUT: Duration = Duration::from_secs(75);
+/// Longest time from opening the page to the explanation of a leader's death.
+const FIRST_LESSON_LIMIT: Duration = Duration::from_secs(180);
 
-/// Answers a question with a choice or a member.
-async fn choose_answer(lab_page: &LabPage, question: &str, answer: &str) -> Result<()> {
-    lab_page.tab.click(&format!("[data-question={question}] [data-answer='{answer}']")).await
-}
-
-/// Answers a question with a number.
-async fn enter_number(lab_page: &LabPage, question: &str, number: &str) -> Result<()> {
-    lab_page.tab.enter(&format!("[data-question={question}] [data-answer]"), number).await
-}
-
-/// The grade of a question's prediction.
-async fn grade(lab_page: &LabPage, question: &str) -> Result<String> {
-    lab_page
-        .tab
-        .text(&format!("document.querySelector('[data-revealed={question}]').dataset.grade"))
-        .await
-}
-
-/// Plays the lesson until its answers are revealed. Predicts that the first leader leads at the
-/// end. With `hand_back`, the test makes the first leader lead again after its restart. This step
-/// is not in the lesson's file.
-async fn play(environment: &Environment, axe: &str, hand_back: bool) -> Result<(LabPage, String)> {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(LESSON_FILE).display().to_string();
-    let lab_page = LabPage::open_page(environment, &["--lesson", &file]).await?;
-    lab_page.wait_for_roles(1, 2).await?;
-    let asks = "document.querySelectorAll('[data-question]').length === 4";
-    lab_page.tab.wait("four questions", asks, CARD, TIMEOUT).await?;
-    let leader = lab_page.leader().await?;
-    // Before the predictions are complete, no fault can be injected and nothing runs.
-    let locked = "document.querySelector('[data-action=Crash]').ariaDisabled === 'true'";
-    lab_page.tab.wait("the actions are disabled", locked, CARD, TIMEOUT).await?;
-    let waits = "document.querySelector('[data-lesson=predict]').ariaDisabled === 'true'";
-    lab_page.tab.wait("answers are missing", waits, CARD, TIMEOUT).await?;
-    enter_number(&lab_page, "gap", "1.5").await?;
-    choose_answer(&lab_page, "who", &leader).await?;
-    choose_answer(&lab_page, "lost", "None").await?;
-    enter_number(&lab_page, "terms", "1").await?;
-    if !hand_back {
-        check_appearance(&lab_page, environment, axe, "lesson-asks").await?;
-        let journal = events(&lab_page, 0).await?;
-        let begun = journal.iter().find(|event| event["event"].get("Step").is_some());
-        ensure!(begun.is_none(), "wait for the predictions: a step has begun: {begun:?}");
-    }
-    lab_page.tab.click("[data-lesson=predict]").await?;
-    let runs = format!("({CARD}).includes('It runs')");
-    lab_page.tab.wait("it runs", &runs, CARD, TIMEOUT).await?;
-    lab_page.wait_for_process(&leader, "down").await?;
-    lab_page.wait_for_other_leader(&leader).await?;
-    if hand_back {
-        // The lesson itself restarts the member.
-        lab_page.wait_for_process(&leader, "up").await?;
-        lab_page.wait_for_roles(1, 2).await?;
-        lab_page.show_membership_actions().await?;
-        lab_page.select_member(&leader).await?;
-        lab_page.click_action("Make leader").await?;
-        lab_page.wait_for_role(&leader, "leader").await?;
-    }
-    let revealed = "document.querySelectorAll('[data-revealed]').length === 4";
-    lab_page.tab.wait("the answers are revealed", revealed, CARD, RUN_TIMEOUT).await?;
-    Ok((lab_page, leader))
-}
-
-/// Plays the lesson twice: once as usual, once with a different result.
+/// The first lesson is taken on real processes, and the next one begins. Then another lab, on
+/// another port and in another browser, shows the first lesson as done.
 pub(super) async fn lesson(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
-    let (lab_page, leader) = play(environment, &axe, false).await?;
-    let other = lab_page.leader().await?;
-    ensure!(other != leader, "elect another leader: {leader} still leads");
-    ensure!(grade(&lab_page, "who").await? == "wrong", "grade a wrong prediction as wrong");
-    ensure!(grade(&lab_page, "lost").await? == "right", "grade a right prediction as right");
-    let card = lab_page.tab.text(CARD).await?;
-    for words in
-        [&format!("You said {leader}, 50 % sure."), &format!("It was {other}."), "Many believe"]
-    {
-        ensure!(card.contains(words), "read `{words}` in: {card}");
-    }
-    // The page shows the same answers as the journal.
-    let journal = events(&lab_page, 0).await?;
-    let revealed = journal.iter().find_map(|event| event["event"]["Lesson"].get("Revealed"));
-    let answers = &revealed.context("find the reveal in the journal")?["answers"];
-    ensure!(answers[1]["was"]["Member"] == other[1..].parse::<u64>()?, "find {other}: {answers}");
-    ensure!(answers[1]["grade"] == "Wrong" && answers[2]["grade"] == "Right", "grades: {answers}");
-    lab_page.tab.value("document.querySelector('.lesson').scrollIntoView()").await?;
-    check_appearance(&lab_page, environment, &axe, "lesson-revealed").await?;
-    lab_page.end().await?;
+    let progress = tempfile::tempdir().context("make a folder")?;
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    check_sizes(&tab, environment, "start", &["[data-way=first]"]).await?;
+    ensure_accessible(&tab, &axe, "on the start page").await?;
+    let learner = Learner { tab: &tab, input: Input::Pointer };
+    learner.activate("[data-way=first]").await?;
+    let mut seen = Vec::new();
+    let look = async |page: &'static str| {
+        if !seen.contains(&page) {
+            let task = if page == "end" { "#next" } else { ".lesson-acts .strong" };
+            let name = format!("lesson-{page}");
+            check_sizes(&tab, environment, &name, &[".now", task, "#ring-box"]).await?;
+            ensure_accessible(&tab, &axe, &name).await?;
+        }
+        seen.push(page);
+        // The learner has said that a new leader takes over at once.
+        let card = tab.text(CARD).await?;
+        let is_corrected = card.contains("was not right") && card.contains("No member is told");
+        ensure!(page != "answer" || is_corrected, "read the reason of a wrong answer in: {card}");
+        Ok(())
+    };
+    learner.take_lesson(look).await?;
+    let moments = seen.iter().filter(|page| **page == "moment").count();
+    ensure!(moments == 3, "hold the picture three times: {seen:?}");
+    wait_for(&tab, "[data-action=Crash][aria-disabled=false]").await?;
+    learner.activate("#next").await?;
+    wait_for(&tab, "[data-question]").await?;
+    tab.ensure_no_console_errors()?;
+    chromium.close().await?;
+    lab.end().await?;
 
-    let (lab_page, leader) = play(environment, &axe, true).await?;
-    let now = lab_page.leader().await?;
-    let graded = grade(&lab_page, "who").await?;
-    ensure!(now == leader, "make {leader} lead again: {now} leads");
-    ensure!(graded == "right", "grade the prediction by the actual run: it is {graded}");
-    lab_page.end().await
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    let done = "[...document.querySelectorAll('.done a')].map(link => link.dataset.entry).join()";
+    let done = tab.text(done).await?;
+    ensure!(done == "leader-dies", "see that the first lesson is done, not `{done}`");
+    chromium.close().await?;
+    lab.end().await
+}
+
+/// Measures the time from opening the page to the explanation of a leader's death. The script finds
+/// the lesson by the words on the screen, and waits as long as a person needs to read each text.
+pub(super) async fn first_lesson(environment: &Environment) -> Result<()> {
+    let progress = tempfile::tempdir().context("make a folder")?;
+    let began = Instant::now();
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    let mut all_words = 0;
+    let mut read = async |text: String| {
+        let words = text.split_whitespace().count();
+        all_words += words;
+        tokio::time::sleep(Duration::from_secs_f64(words as f64 * 60.0 / WORDS_PER_MINUTE)).await;
+    };
+    let top =
+        "[...document.querySelectorAll('h1, .lead, .ways')].map(part => part.innerText).join(' ')";
+    read(tab.text(top).await?).await;
+    tab.click_text("See it fail").await?;
+    let mut explained = None;
+    let look = async |page: &'static str| {
+        if explained.is_none() {
+            read(tab.text(CARD).await?).await;
+            explained = (page == "why").then(|| began.elapsed());
+        }
+        Ok(())
+    };
+    Learner { tab: &tab, input: Input::Pointer }.take_lesson(look).await?;
+    let took = explained.context("read the explanation")?;
+    println!("        explained after {:.0} s, with {all_words} words read", took.as_secs_f64());
+    ensure!(took <= FIRST_LESSON_LIMIT, "explain a leader's death within three minutes");
+    chromium.close().await?;
+    lab.end().await
+}
+
+/// Without a server, the first lesson is taken in German with the keyboard alone.
+pub(super) async fn by_keyboard(environment: &Environment) -> Result<()> {
+    take_lessons(environment, Input::Keyboard, "de", 1).await
+}
+
+/// Without a server, every lesson is taken in English with the pointer.
+pub(super) async fn every_lesson(environment: &Environment) -> Result<()> {
+    take_lessons(environment, Input::Pointer, "en", usize::MAX).await
+}
+
+/// Without a server, every lesson is taken in German with the keyboard alone.
+pub(super) async fn every_lesson_by_keyboard(environment: &Environment) -> Result<()> {
+    take_lessons(environment, Input::Keyboard, "de", usize::MAX).await
+}
+
+async fn take_lessons(
+    environment: &Environment,
+    input: Input,
+    language: &str,
+    count: usize,
+) -> Result<()> {
+    let axe = axe_source(&environment.screenshots).await?;
+    let site = Site::open_address(environment, "course").await?;
+    let (tab, start_page) = (&site.tab, format!("{}?lang={language}#course", site.url));
+    tab.set_appearance(Appearance { width: 1280, height: 720, ..Appearance::DESKTOP }).await?;
+    tab.open(&start_page).await?;
+    wait_for(tab, "[data-entry]").await?;
+    ensure_accessible(tab, &axe, "on the start page").await?;
+    let names = "[...document.querySelectorAll('[data-entry]:not(:has(.entry-kind))')]\
+         .map(link => link.dataset.entry).join()";
+    let (learner, mut failed) = (Learner { tab, input }, Vec::new());
+    for (index, name) in tab.text(names).await?.split(',').take(count).enumerate() {
+        let picture = environment.screenshots.join(format!("course-{language}-{name}.png"));
+        let mut seen = Vec::new();
+        let look = async |page: &'static str| {
+            if seen.is_empty() {
+                // A higher speed shortens the check.
+                tab.press_key("+").await?;
+                tab.press_key("+").await?;
+            }
+            if !seen.contains(&page) && (index == 0 || page == "moment") {
+                ensure_accessible(tab, &axe, page).await?;
+                tab.screenshot(&picture).await?;
+            }
+            seen.push(page);
+            let is_unanswered = "document.querySelector('[data-grade=\"not measured\"]') !== null";
+            ensure!(tab.value(is_unanswered).await? == false, "answer: {}", tab.text(CARD).await?);
+            Ok(())
+        };
+        if let Err(error) = take_repeat_and_leave(&learner, name, look).await {
+            println!("        {name}: failed to {error:#}");
+            failed.push(name.to_owned());
+            tab.open("about:blank").await?;
+            tab.open(&start_page).await?;
+        }
+    }
+    ensure!(failed.is_empty(), "take the lessons {}", failed.join(", "));
+    site.end().await
+}
+
+/// Begins and ends on the start page.
+async fn take_repeat_and_leave(
+    learner: &Learner<'_>,
+    name: &str,
+    look: impl AsyncFnMut(&'static str) -> Result<()>,
+) -> Result<()> {
+    let tab = learner.tab;
+    learner.activate(&format!("[data-entry='{name}']")).await?;
+    learner.take_lesson(look).await?;
+    let untranslated = tab.text("[...window.raftlabMissing ?? []].join(' | ')").await?;
+    learner.activate("#again").await?;
+    wait_for(tab, ".lesson [data-question]").await?;
+    learner.activate(".course-button").await?;
+    wait_for(tab, &format!(".done [data-entry='{name}']")).await?;
+    ensure!(untranslated.is_empty(), "translate: {untranslated}");
+    Ok(())
+}
+
+/// Starts a lab that keeps its progress in this folder, and opens the address that it prints.
+async fn open_start_page(
+    environment: &Environment,
+    progress: &std::path::Path,
+) -> Result<(Lab, Chromium, Tab)> {
+    let lab = Lab::start_with_progress(&environment.program, &[], progress).await?;
+    let mut chromium = Chromium::start(&environment.chromium).await?;
+    let tab = chromium.tab().await?;
+    tab.set_appearance(Appearance::DESKTOP).await?;
+    tab.open(&lab.url).await?;
+    let has_course = "document.querySelector('[data-entry]') !== null";
+    tab.wait("the start page has the course", has_course, TEXT, TIMEOUT).await?;
+    Ok((lab, chromium, tab))
+}
+
+/// Checks in each window that these elements are in sight without scrolling, and takes screenshots.
+async fn check_sizes(
+    tab: &Tab,
+    environment: &Environment,
+    name: &str,
+    selectors: &[&str],
+) -> Result<()> {
+    for (width, height) in SIZES {
+        let mobile = width < 900;
+        tab.set_appearance(Appearance { width, height, mobile, ..Appearance::DESKTOP }).await?;
+        tab.value("scrollTo(0, 0)").await?;
+        for selector in selectors {
+            let (what, reason) = (format!("`{selector}` is in sight"), reason_hidden(selector));
+            let in_sight = tab.wait(&what, &format!("{reason} === ''"), &reason, TIMEOUT).await;
+            in_sight.with_context(|| format!("show `{name}` at {width}x{height}"))?;
+        }
+        tab.screenshot(&environment.screenshots.join(format!("{name}-{width}.png"))).await?;
+    }
+    tab.set_appearance(Appearance::DESKTOP).await
 }

@@ -1,6 +1,7 @@
 //! The list of all checks. Each check uses the page in a real browser.
 
 mod branches;
+mod class;
 mod drill;
 mod faults;
 mod frames;
@@ -25,7 +26,7 @@ mod visible_controls;
 mod workload;
 
 use anyhow::Result;
-use futures_util::future::BoxFuture;
+use futures_util::future::LocalBoxFuture;
 
 use crate::Environment;
 
@@ -36,7 +37,7 @@ pub(crate) struct Check {
     /// Description of the tested behaviour, for the output.
     pub(crate) description: &'static str,
     /// Function that performs the check.
-    pub(crate) run: for<'a> fn(&'a Environment) -> BoxFuture<'a, Result<()>>,
+    pub(crate) run: for<'a> fn(&'a Environment) -> LocalBoxFuture<'a, Result<()>>,
 }
 
 /// The checks of every test run, in the order in which they run.
@@ -163,8 +164,18 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "lesson",
-        description: "a lesson grades predictions by its actual run, even if that is unusual",
+        description: "the first lesson is taken at four window sizes; progress survives a restart",
         run: |environment| Box::pin(lesson::lesson(environment)),
+    },
+    Check {
+        name: "lesson-keys",
+        description: "without a server, a lesson is taken, repeated and left in German by keyboard",
+        run: |environment| Box::pin(lesson::by_keyboard(environment)),
+    },
+    Check {
+        name: "class",
+        description: "a viewer votes on the teacher's lesson; the votes are hidden until shown",
+        run: |environment| Box::pin(class::class(environment)),
     },
     Check {
         name: "reload",
@@ -226,9 +237,24 @@ pub(crate) const GATE_CHECKS: &[Check] = &[
         run: |environment| Box::pin(site_drills::every_drill(environment)),
     },
     Check {
-        name: "site-lessons",
-        description: "without a server, a lesson and scenarios run to their end",
-        run: |environment| Box::pin(site_drills::lessons(environment)),
+        name: "site-scenarios",
+        description: "without a server, scenarios run to their end",
+        run: |environment| Box::pin(site_drills::scenarios(environment)),
+    },
+    Check {
+        name: "first-lesson",
+        description: "a leader's death is predicted, seen and explained within three minutes",
+        run: |environment| Box::pin(lesson::first_lesson(environment)),
+    },
+    Check {
+        name: "every-lesson",
+        description: "without a server, every lesson is taken, repeated and left by pointer",
+        run: |environment| Box::pin(lesson::every_lesson(environment)),
+    },
+    Check {
+        name: "every-lesson-keys",
+        description: "the same in German with the keyboard alone",
+        run: |environment| Box::pin(lesson::every_lesson_by_keyboard(environment)),
     },
     Check {
         name: "first-leader",

@@ -55,7 +55,12 @@ pub(super) async fn recording(environment: &Environment) -> Result<()> {
 /// Starts the scenario. Returns pictures of the live page, spread over the whole run.
 async fn watch(tab: &Tab) -> Result<Vec<String>> {
     wait_for_text(tab, "[data-lesson=skip]", "Skip").await?;
-    tab.click("[data-lesson=skip]").await?;
+    for _ in 0..tab
+        .number("document.querySelector('.lesson-position span').innerText.at(-1)")
+        .await? as u32
+    {
+        tab.click("[data-lesson=skip]").await?;
+    }
     let judged = format!(
         "((window.pictures ??= new Set()).add({}), \
          document.querySelector('#story').textContent.includes('The run is judged'))",

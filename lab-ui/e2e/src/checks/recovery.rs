@@ -39,6 +39,10 @@ pub(super) async fn recovery(environment: &Environment) -> Result<()> {
 
     lab_page.select_member("m3").await?;
     lab_page.tab.click("#save-snapshot").await?;
+    // The ring stays until the user asks for the recovery view.
+    let has_switch = "document.querySelector('#stage:not(.recovering) [data-view]') !== null";
+    lab_page.tab.wait("the recovery view is offered", has_switch, LOST, TIMEOUT).await?;
+    lab_page.tab.click("[data-view='Recovery']").await?;
     let verified = "document.querySelector('#integrity')?.textContent === 'verified'";
     lab_page.tab.wait("the snapshot is verified", verified, LOST, TIMEOUT).await?;
     let more = lab_page.tab.number(WRITES).await? + 60.0;

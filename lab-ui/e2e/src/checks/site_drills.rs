@@ -1,4 +1,4 @@
-//! Plays drills, a lesson and a scenario on the page without a server.
+//! Plays drills and scenarios on the page without a server.
 //!
 //! The solution of a drill comes from its file. Each action is done with the page's own controls.
 //!
@@ -30,8 +30,7 @@ const CARDS: &str = "document.querySelector('.left')?.innerText.slice(0, 2500)";
 /// DR-02 is chosen from the list, lost, tried again and won.
 pub(super) async fn two_disks(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
-    let site = Site::open(environment).await?;
-    site.tab.click(".lessons-button").await?;
+    let site = Site::open_address(environment, "course").await?;
     lose_and_win(&site.tab, "DR-02-two-disks").await?;
     ensure_accessible(&site.tab, &axe, "after the drill").await?;
     site.end().await
@@ -40,12 +39,14 @@ pub(super) async fn two_disks(environment: &Environment) -> Result<()> {
 /// Every drill of the list is lost without an action, and won with its solution.
 pub(super) async fn every_drill(environment: &Environment) -> Result<()> {
     let site = Site::open(environment).await?;
-    let (tab, list) = (&site.tab, format!("{}lessons.html", site.url));
-    tab.open(&list).await?;
-    let names = "[...document.querySelectorAll('#drills + p + ul li > a')]\
-         .map(link => link.hash.split('=')[1]).join()";
+    let (tab, list) = (&site.tab, format!("{}#course", site.url));
+    tab.click(".course-button").await?;
+    wait_for(tab, "[data-entry]").await?;
+    let names = "[...document.querySelectorAll('[data-entry]:has(.entry-kind)')]\
+         .map(link => link.dataset.entry).join()";
     let mut failed = Vec::new();
     for name in tab.text(names).await?.split(',') {
+        tab.open("about:blank").await?;
         tab.open(&list).await?;
         match lose_and_win(tab, name).await {
             Ok(result) => println!("        {name}: Lost; {result}"),
@@ -59,15 +60,14 @@ pub(super) async fn every_drill(environment: &Environment) -> Result<()> {
     site.end().await
 }
 
-/// A lesson shows its answers, and a scenario its verdict or the line for real processes.
-pub(super) async fn lessons(environment: &Environment) -> Result<()> {
+/// A scenario shows its verdict, or the line for real processes.
+pub(super) async fn scenarios(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
     let site = Site::open(environment).await?;
     let (tab, list) = (&site.tab, format!("{}lessons.html", site.url));
     tab.open(&list).await?;
     take_pictures(tab, environment, &axe, "lessons").await?;
     for (name, end) in [
-        ("leader-failure", "Many believe"),
         ("grow-3-to-5", "The run is judged: valid."),
         ("few-open-files", "Run raft-lab run scenarios/faults/few-open-files.toml"),
     ] {
@@ -83,8 +83,8 @@ pub(super) async fn lessons(environment: &Environment) -> Result<()> {
 
 /// Chooses a scenario from the list, and returns its file.
 async fn choose(tab: &Tab, name: &str) -> Result<Value> {
-    click_when_shown(tab, &format!("a[href='./#scenario={name}']")).await?;
-    wait_for(tab, "#again").await?;
+    click_when_shown(tab, &format!("a[href$='#scenario={name}']")).await?;
+    wait_for(tab, "#again, .lesson").await?;
     let file = format!("fetch('scenarios/{name}.json').then(answer => answer.json())");
     Ok(tab.value(&file).await?["scenario"].take())
 }
@@ -95,7 +95,9 @@ async fn lose_and_win(tab: &Tab, name: &str) -> Result<String> {
     skip_questions(tab, &scenario).await?;
     finish(tab, "Lost").await?;
     tab.click("#again").await?;
-    wait_for(tab, "#again:not(.strong)").await?;
+    let has_begun =
+        "document.querySelector('.lab') !== null && !document.querySelector('.drill-end')";
+    tab.wait("the drill begins again", has_begun, TEXT, TIMEOUT).await?;
     skip_questions(tab, &scenario).await?;
     wait_for(tab, DONE).await?;
     for step in scenario["drill"]["solution"].as_array().context("find the solution")? {
@@ -112,7 +114,7 @@ async fn lose_and_win(tab: &Tab, name: &str) -> Result<String> {
 }
 
 async fn skip_questions(tab: &Tab, scenario: &Value) -> Result<()> {
-    if scenario.get("learn").is_some() {
+    for _ in scenario["learn"]["predict"].as_array().into_iter().flatten() {
         click_when_shown(tab, SKIP).await?;
     }
     // A higher speed shortens the check.
@@ -126,7 +128,7 @@ async fn finish(tab: &Tab, expected: &str) -> Result<String> {
     wait_for(tab, ".drill-end").await?;
     let result = tab.text("document.querySelector('.drill-end h2').textContent").await?;
     let reasons = "[...document.querySelectorAll('.drill .row:not(:has(.holds))')]\
-         .map(row => row.title).join('; ')";
+         .map(row => row.innerText).join('; ')";
     ensure!(
         result.starts_with(expected),
         "see `{expected}`, not `{result}`: {}",

@@ -90,10 +90,10 @@ pub(super) async fn offline(environment: &Environment) -> Result<()> {
     drop(server);
     start_chapter_lab(&tab, &url).await?;
     tab.click("header .lab").await?;
-    tab.wait("a leader is shown", &format!("{LEADER} !== ''"), TEXT, TIMEOUT).await?;
-    tab.click(".lessons-button").await?;
+    wait_for(&tab, "#all-scenarios").await?;
+    tab.click("#all-scenarios").await?;
     wait_for(&tab, "#next").await?;
-    tab.click("a[href='./#scenario=leader-failure']").await?;
+    tab.click("a[href='./#scenario=leader-dies']").await?;
     wait_for(&tab, ".lesson").await?;
     tab.ensure_no_console_errors()?;
     chromium.close().await
@@ -111,7 +111,7 @@ pub(super) async fn first_leader(environment: &Environment) -> Result<()> {
             let mut chromium = Chromium::start(&environment.chromium).await?;
             let tab = chromium.tab().await?;
             tab.set_appearance(appearance).await?;
-            tab.open(&format!("http://{}/", server.address)).await?;
+            tab.open(&format!("http://{}/#lab", server.address)).await?;
             tab.wait("a leader is shown", &format!("{LEADER} !== ''"), TEXT, TIMEOUT).await?;
             times.push(tab.number("performance.now()").await?);
             ensure_accessible(&tab, &axe, name).await?;

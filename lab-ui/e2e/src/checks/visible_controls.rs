@@ -96,7 +96,7 @@ pub(super) async fn headline(environment: &Environment) -> Result<()> {
 ///
 /// The expression checks the middle and the corners: the topmost element there must be this element
 /// or a part of it.
-fn reason_hidden(selector: &str) -> String {
+pub(super) fn reason_hidden(selector: &str) -> String {
     format!(
         "(element => {{ if (!element) return 'is not on the page'; \
          const {{ left, right, top, bottom, width, height }} = element.getBoundingClientRect(); \

@@ -15,6 +15,11 @@
     "m9 leads in term 9.": "Neun.",
     "Not done: {why}.": "Nicht ausgeführt: {why}.",
     "Newest entry: {0}": "Neuester Eintrag: {0}",
+    "{by} restarted {member}:": "{member} wurde durch {by} neu gestartet:",
+    "crashed": "abgestürzt",
+    "{by} crashed {member}": "Absturz durch {by}: {member}",
+    "{text}{title}. It is gone.{after}": "{text}{title}. Es ist weg.{after}",
+    "use {member}": "{member} nutzen",
     "get {key}": "get {key!}",
     "there is no `{name}`": "`{name}` fehlt",
     "{count} command{plural}": "Befehle: {count}{plural-}",
@@ -42,6 +47,8 @@
     ["2 commands", "Befehle: 2"],
     ["The lab healed the link.", "Durch das Labor repariert."],
     ["m1 leads, the leader of term 2. It stops.", "m1 führt, der Leader von Term 2. Es stoppt."],
+    ["The lab crashed m1. It is gone. Go on", "Absturz durch das Labor: m1. Es ist weg. Weiter"],
+    ["`leader = 1`; leader: 2", "`leader = 1`; leader: 2"],
     // Numbers.
     ["No write for 1.25 s.", "Seit 1,25 s nichts."],
     ["18.20", "18,20"],
@@ -49,7 +56,12 @@
     // Joined texts.
     ["m1 leads in term 3. One. Two. It is down.", "In Term 3 führt m1. Eins und zwei. Es läuft nicht."],
     ["m2: leader, it is down", "m2: Leader, es läuft nicht"],
+    ["You restarted m1: it is down.", "m1 wurde durch Sie neu gestartet: es läuft nicht."],
+    ["use m1. Go on.", "m1 nutzen. Weiter."],
     ["m1, m2 and m3", "m1, m2 und m3"],
+    // Translations stay, whole or cut.
+    ["In Term 3 führt m1.", "In Term 3 führt m1."],
+    ["Nicht ausgeführt: es lä…", "Nicht ausgeführt: es lä…"],
     // Unknown texts stay English, and are reported.
     ["Go on. Never seen.", "Weiter. Never seen."],
     ["cats and dogs", "cats and dogs"],

@@ -1,0 +1,102 @@
+//! A learner who takes lessons with the pointer or with the keyboard.
+//!
+//! The learner knows no lesson. It chooses the first answer, and presses the card's main button.
+//!
+//! Error texts complete the sentence "failed to …".
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+
+use crate::browser::Tab;
+
+/// The text of the lesson's card.
+pub(crate) const CARD: &str = "document.querySelector('.lesson')?.innerText ?? ''";
+
+/// The card's main button, while it can be pressed.
+const MAIN_BUTTON: &str = ".lesson-acts button.strong[aria-disabled=false]";
+
+/// The kind of page that the card shows, or an empty text while the learner must wait.
+const PAGE: &str = "[['#lesson-end', 'end'], ['[data-revealed]', 'answer'], ['#explanation', 'why'], \
+     ['[data-question=transfer] .verdict', 'checked'], ['[data-question=transfer]', 'transfer'], \
+     ['[data-question]', 'question'], ['#moment', 'moment']]\
+     .find(([selector]) => document.querySelector(selector))?.[1] ?? ''";
+
+/// The longest time between two pages of a lesson.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// More presses of Tab than a page has controls.
+const MAX_TABS: usize = 200;
+
+/// The way in which the learner operates the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Input {
+    Pointer,
+    /// Only Tab, Space and Enter.
+    Keyboard,
+}
+
+/// A learner in front of a page.
+pub(crate) struct Learner<'a> {
+    pub(crate) tab: &'a Tab,
+    pub(crate) input: Input,
+}
+
+impl Learner<'_> {
+    /// Waits for a link, button or choice, and activates it.
+    pub(crate) async fn activate(&self, selector: &str) -> Result<()> {
+        let element = format!("document.querySelector({selector:?})");
+        let (what, exists) = (format!("`{selector}` is shown"), format!("{element} !== null"));
+        self.tab
+            .wait(&what, &exists, "document.body.innerText.slice(0, 600)", PAGE_TIMEOUT)
+            .await?;
+        if self.input == Input::Pointer {
+            return self.tab.click(selector).await;
+        }
+        // Focused, or else the key that activates the element.
+        let key = format!(
+            "document.activeElement !== {element} ? 'Tab' : {element}.type === 'radio' ? ' ' : 'Enter'"
+        );
+        for _ in 0..MAX_TABS {
+            let key = self.tab.text(&key).await?;
+            self.tab.press_key(&key).await?;
+            if key != "Tab" {
+                return Ok(());
+            }
+        }
+        bail!("reach `{selector}` with the key Tab")
+    }
+
+    /// Takes the open lesson to its last page. `look` gets the kind of each page, before the
+    /// learner leaves it: `question`, `moment`, `answer`, `why`, `transfer`, `checked` or `end`.
+    pub(crate) async fn take_lesson(
+        &self,
+        mut look: impl AsyncFnMut(&'static str) -> Result<()>,
+    ) -> Result<()> {
+        // The button *Skip to the answers* appears at any time, so the buttons are left out.
+        let content = "[...document.querySelectorAll('.lesson > :not(.lesson-acts)')]\
+             .map(part => part.textContent).join()";
+        loop {
+            self.tab
+                .wait("the lesson goes on", &format!("({PAGE}) !== ''"), CARD, PAGE_TIMEOUT)
+                .await?;
+            let page = self.tab.text(PAGE).await?;
+            let kinds = ["question", "moment", "answer", "why", "transfer", "checked", "end"];
+            let kind = kinds.into_iter().find(|kind| *kind == page).context("know the page")?;
+            look(kind).await?;
+            match kind {
+                "end" => return Ok(()),
+                "question" | "transfer" => {
+                    self.activate(".lesson .option input").await?;
+                    let is_ready = format!("document.querySelector('{MAIN_BUTTON}') !== null");
+                    self.tab.wait("the answer is accepted", &is_ready, CARD, PAGE_TIMEOUT).await?;
+                }
+                _ => {}
+            }
+            self.tab.value(&format!("window.cardBefore = {content}")).await?;
+            self.activate(MAIN_BUTTON).await?;
+            let has_changed = format!("window.cardBefore !== {content}");
+            self.tab.wait("the card changes", &has_changed, CARD, PAGE_TIMEOUT).await?;
+        }
+    }
+}
