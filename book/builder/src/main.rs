@@ -18,6 +18,7 @@ mod contents;
 mod frame;
 mod links;
 mod sources;
+mod worksheet;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -62,7 +63,8 @@ fn build(source: &Path, output: &Path) -> Result<usize> {
     }
     let mut pages = BTreeMap::new();
     for (index, entry) in contents.chapters().enumerate() {
-        let markdown = sources::with_includes(&source.join(&entry.file))?;
+        let file = source.join(&entry.file);
+        let markdown = worksheet::with_worksheets(&sources::with_includes(&file)?, &file)?;
         let page = frame::page(&contents, index, &chapter::html(&markdown));
         // The first chapter is also the start page.
         if index == 0 {
