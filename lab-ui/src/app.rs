@@ -416,7 +416,7 @@ impl App {
         // Only the newest four lines: reading more aloud would take too long.
         let mut texts: Vec<_> = new_lines.take(4).map(|line| line.text.as_str()).collect();
         texts.reverse();
-        self.announcement = texts.join(" ");
+        self.announcement = texts.join("\n");
         self.last_announced = last.number;
         true
     }

@@ -83,7 +83,7 @@ impl App {
         html! {
             <Menu on_change={act.reform(|()| Action::ApplySettings)}>
                 <button class="button keys-button" type="button" id="open-keys" aria-keyshortcuts="?"
-                    onclick={act.reform(move |_| Action::ShowKeys(open))} aria-expanded={self.keys.to_string()}>{"Keys"}</button>
+                    onclick={act.reform(move |_| Action::ShowKeys(open))} aria-expanded={self.keys.to_string()}>{"Keyboard"}</button>
                 <button class="button" type="button" id="open-share"
                     onclick={act.reform(|_| Action::ShowShare(true))}>{"Share"}</button>
             </Menu>

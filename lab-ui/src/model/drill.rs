@@ -197,7 +197,7 @@ fn clock(drill: &DrillState, now_micros: u64) -> (String, &'static str) {
         (Some(opened), end) => {
             let until = end.unwrap_or(now_micros);
             let used = until.saturating_sub(opened) / 1_000_000;
-            let words = if end.is_some() { "were left" } else { "left" };
+            let words = if end.is_some() { "were left" } else { "remaining" };
             (formatted(limit_seconds.saturating_sub(used)), words)
         }
     }
@@ -247,7 +247,7 @@ mod tests {
         apply(&mut state, 93_000_002, Event::Drill(DrillEvent::Goals(vec![goal])));
         let open = DrillSummary::of(&state).expect("played");
         assert!(open.open);
-        assert_eq!(open.clock, ("13:27".into(), "left"));
+        assert_eq!(open.clock, ("13:27".into(), "remaining"));
         assert_eq!(open.hints_left, (2, 5));
         assert_eq!(open.goals[0].status, ("not yet", "unknown"));
         let score = Score {

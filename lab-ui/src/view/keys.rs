@@ -35,7 +35,7 @@ pub fn Keys(props: &KeysProps) -> Html {
     let members = MemberAction::all().map(|action| row(action.key(), action.name(None)));
     let close = props.on_action.reform(|_: MouseEvent| Action::ShowKeys(false));
     html! {
-        <section class="keys" id="keys" aria-label="Keys">
+        <section class="keys" id="keys" aria-label="Keyboard">
             <h2 class="heading"><span>{"Time"}</span>
                 <button type="button" class="button" onclick={close} aria-keyshortcuts="Escape">{"Close"}</button>
             </h2>

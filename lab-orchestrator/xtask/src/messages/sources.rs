@@ -14,7 +14,7 @@ use crate::places;
 pub(super) type Areas = Vec<(String, Vec<Entry>)>;
 
 /// The areas of Rust source, each with its folder or file.
-const RUST: [(&str, &str); 12] = [
+const RUST: [(&str, &str); 13] = [
     ("view", "lab-ui/src/view"),
     ("model", "lab-ui/src/model"),
     ("page", "lab-ui/src"),
@@ -27,6 +27,7 @@ const RUST: [(&str, &str); 12] = [
     ("lab", "lab-orchestrator/runner/src"),
     ("lab", "lab-orchestrator/sim/src/lab"),
     ("lab", "lab-orchestrator/src/lab"),
+    ("lab", "lab-orchestrator/src/http/stall.rs"),
 ];
 
 /// Files of which only some literals are shown: area, file, and the code before each literal.
