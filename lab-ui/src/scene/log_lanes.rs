@@ -142,7 +142,7 @@ pub fn entry_at(view: &LanesView<'_>, pointer: Point) -> Option<(MemberNo, u64)>
     let (&no, member) = view.state.members.iter().nth(row)?;
     let cells = f64::from((pointer.x - grid.left) / grid.pitch) + grid.first;
     let index = (cells * grid.scale as f64).floor() as u64 + 1;
-    let status = member.status.as_ref()?;
+    let status = member.status.as_ref().filter(|_| !member.has_lost_disk)?;
     (status.first.0..=status.last.0).contains(&index).then_some((no, index))
 }
 
@@ -227,8 +227,11 @@ fn draw_lane(
     let top = y + (grid.row - height) / 2.0 - 1.0;
     let width = grid.pitch - 5.0;
     let first_visible = (grid.first.ceil() as u64) * grid.scale + 1;
-    if status.last.0 < first_visible {
-        let text = format!("ends at {}", status.last);
+    if member.has_lost_disk || status.last.0 < first_visible {
+        let text = match member.has_lost_disk {
+            true => "the log was lost with the disk".to_owned(),
+            false => format!("ends at {}", status.last),
+        };
         let at = Point::new(grid.left, y + grid.row / 2.0 + 4.5);
         picture.text(at, text, CAPTION_FACE, Colour::Muted, Align::Start);
         return;
@@ -496,6 +499,16 @@ mod tests {
         draw(&view(&etcd, &Lens::default()), &mut Labels::default(), &mut picture);
         let words = picture.words();
         assert!(words.contains(&"etcd does not tell what is in its log"), "{words:?}");
+    }
+
+    #[test]
+    fn the_log_of_a_wiped_disk_is_not_drawn() {
+        let mut state = state();
+        state.members.values_mut().for_each(|member| member.has_lost_disk = true);
+        let mut picture = Picture::default();
+        draw(&view(&state, &Lens::default()), &mut Labels::default(), &mut picture);
+        let words = picture.words();
+        assert!(words.contains(&"the log was lost with the disk"), "{words:?}");
     }
 
     #[test]

@@ -354,11 +354,7 @@ fn draw_text(
             picture.text(line(1.0), text, TERM_FACE, Colour::Muted, align);
         }
         (Process::Down { ended, wiped, .. }, _) => {
-            let text = format!(
-                "{} {}",
-                circle.no,
-                wording::down_word(ended, *wiped || member.has_lost_disk)
-            );
+            let text = format!("{} {}", circle.no, wording::down_word(ended, *wiped));
             picture.text(line(0.0), text, ROLE_FACE, Colour::Ink, align);
             let text = format!("{} ago", wording::ago(since));
             picture.text(line(1.0), text, TERM_FACE, Colour::Fault, align);
@@ -407,7 +403,7 @@ fn short_text(member: &MemberState) -> (&'static str, Colour) {
     match (&member.process, &member.status) {
         _ if member.standing == Standing::Removed => ("removed", Colour::Muted),
         (Process::Down { ended, wiped, .. }, _) => {
-            (wording::down_word(ended, *wiped || member.has_lost_disk), Colour::Fault)
+            (wording::down_word(ended, *wiped), Colour::Fault)
         }
         (Process::Paused { .. }, _) => ("paused", Colour::Fault),
         (Process::Planned, _) => ("not started", Colour::Muted),
