@@ -144,31 +144,11 @@ pub fn descriptions(state: &LabState, groups: Vec<RequestGroup>) -> Vec<String> 
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use lab_protocol::{Event, MemberPlan, Numbered, WorkloadSpec};
+mod tests {
+    use lab_protocol::WorkloadSpec;
 
     use super::*;
-
-    /// Returns the state of a lab whose members have not started.
-    pub(crate) fn planned(members: u8) -> LabState {
-        let plan = |no| MemberPlan {
-            member: MemberNo(no),
-            client_url: String::new(),
-            peer_url: String::new(),
-        };
-        let event = Event::RunStarted {
-            run: String::new(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: (1..=members).map(plan).collect(),
-        };
-        let mut state = LabState::default();
-        state.apply(&Numbered { seq: 1, at_micros: 0, event }, true);
-        state
-    }
+    use crate::model::fixtures::planned;
 
     /// Returns the texts after ten seconds in which each bucket is `bucket(number)`.
     fn texts(bucket: fn(u64) -> Bucket) -> Vec<String> {

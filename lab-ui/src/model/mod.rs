@@ -8,6 +8,8 @@ pub mod clients;
 pub mod clock;
 pub mod course;
 pub mod drill;
+#[cfg(test)]
+pub(crate) mod fixtures;
 pub mod flights;
 pub mod fog;
 pub mod fragment;

@@ -127,10 +127,11 @@ fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Event, MemberPlan, Numbered};
+    use lab_protocol::{Event, Numbered};
     use node_protocol::{ClusterId, MemberId, Role, Status};
 
     use super::*;
+    use crate::model::fixtures::{plan, run_started};
 
     /// Returns the quorum of a cluster in which the members in `down` do not run, and all links to
     /// the members in `unreachable` are cut.
@@ -145,22 +146,7 @@ mod tests {
         condition: LinkCondition,
     ) -> Quorum {
         let mut state = LabState::default();
-        let plans = (1..=members)
-            .map(|n| MemberPlan {
-                member: MemberNo(n),
-                client_url: String::new(),
-                peer_url: String::new(),
-            })
-            .collect();
-        let mut events = vec![Event::RunStarted {
-            run: String::new(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: plans,
-        }];
+        let mut events = vec![run_started("", (1..=members).map(plan))];
         for n in (1..=members).filter(|n| !down.contains(n)) {
             let process = Process::Up { pid: 1 };
             events.push(Event::Process { member: MemberNo(n), process });
@@ -195,20 +181,7 @@ mod tests {
     fn a_membership_change_counts_after_a_member_has_reported_it() {
         let configured = |voters: std::ops::RangeInclusive<u64>, learners: &[u64]| {
             let mut state = LabState::default();
-            let members = (1..=4).map(|n| MemberPlan {
-                member: MemberNo(n),
-                client_url: String::new(),
-                peer_url: String::new(),
-            });
-            let mut events = vec![Event::RunStarted {
-                run: String::new(),
-                seed: 0,
-                version: String::new(),
-                engine: String::new(),
-                token: String::new(),
-                wall_millis: 0,
-                members: members.collect(),
-            }];
+            let mut events = vec![run_started("", (1..=4).map(plan))];
             for n in 1..=4 {
                 let member = MemberNo(n);
                 let (id, cluster) = (MemberId(n.into()), ClusterId(1));

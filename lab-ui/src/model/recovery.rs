@@ -320,10 +320,11 @@ fn run_time(micros: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Answer, Call, ClientNo, Ended, Event, MemberPlan, Numbered, OpId, Outcome};
+    use lab_protocol::{Answer, Call, ClientNo, Ended, Event, Numbered, OpId, Outcome};
     use node_protocol::{ClusterId, MemberId, Revision, Status};
 
     use super::*;
+    use crate::model::fixtures::{plan, run_started};
 
     fn apply(state: &mut LabState, event: Event) {
         let at_micros = 41_200_000 + state.seq * 100_000;
@@ -348,20 +349,7 @@ mod tests {
     /// Three members, a snapshot at revision 1 204, and two writes after it.
     fn lab() -> LabState {
         let mut state = LabState::default();
-        let plan = |no| MemberPlan {
-            member: MemberNo(no),
-            client_url: String::new(),
-            peer_url: String::new(),
-        };
-        let start = Event::RunStarted {
-            run: String::new(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: (1..=3).map(plan).collect(),
-        };
+        let start = run_started("", (1..=3).map(plan));
         apply(&mut state, start);
         for no in 1..=3 {
             start_member(&mut state, no, 1, 1_206);

@@ -135,26 +135,14 @@ fn describe(message: &Message) -> String {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Delivery, MemberPlan};
+    use lab_protocol::Delivery;
     use node_protocol::{FrameKind, Index, Status, Term};
 
     use super::*;
+    use crate::model::fixtures::{plan, run_started};
 
     fn state(events: Vec<Event>) -> LabState {
-        let members = (1..=2).map(|n| MemberPlan {
-            member: MemberNo(n),
-            client_url: String::new(),
-            peer_url: String::new(),
-        });
-        let started = Event::RunStarted {
-            run: "r".into(),
-            seed: 1,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: members.collect(),
-        };
+        let started = run_started("r", (1..=2).map(plan));
         let mut state = LabState::default();
         for (seq, event) in (1..).zip(std::iter::once(started).chain(events)) {
             state.apply(&Numbered { seq, at_micros: seq, event }, true);

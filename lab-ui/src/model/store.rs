@@ -404,26 +404,14 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{DrillBrief, DrillEvent, Event, Fog, MemberPlan, Numbered};
+    use lab_protocol::{DrillBrief, DrillEvent, Event, Fog, Numbered};
 
     use super::*;
     use crate::model::Summary;
+    use crate::model::fixtures::{plan, run_started};
 
     fn started(seq: u64, run: &str) -> Numbered {
-        let plan = |n| MemberPlan {
-            member: MemberNo(n),
-            client_url: String::new(),
-            peer_url: String::new(),
-        };
-        let event = Event::RunStarted {
-            run: run.into(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: vec![plan(1), plan(2)],
-        };
+        let event = run_started(run, [plan(1), plan(2)]);
         Numbered { seq, at_micros: 0, event }
     }
 

@@ -243,6 +243,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::model::fixtures::run_started;
 
     fn apply(state: &mut LabState, event: Event) {
         let numbered = Numbered { seq: state.seq + 1, at_micros: 1, event };
@@ -256,15 +257,7 @@ mod tests {
             peer_url: format!("http://m{no}.test:2380"),
         };
         let mut state = LabState::default();
-        let start = Event::RunStarted {
-            run: String::new(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: vec![plan(1), plan(2)],
-        };
+        let start = run_started("", [plan(1), plan(2)]);
         apply(&mut state, start);
         state
     }

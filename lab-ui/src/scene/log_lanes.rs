@@ -414,24 +414,15 @@ fn caption(view: &LanesView<'_>, grid: &Grid) -> String {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Event, MemberPlan, Numbered};
+    use lab_protocol::{Event, Numbered};
     use node_protocol::{Revision, Term, telemetry::TermRun};
 
     use super::*;
+    use crate::model::fixtures::{plan, run_started};
 
     fn state() -> LabState {
         let mut state = LabState::default();
-        let plan =
-            MemberPlan { member: MemberNo(1), client_url: String::new(), peer_url: String::new() };
-        let started = Event::RunStarted {
-            run: String::new(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: vec![plan],
-        };
+        let started = run_started("", [plan(1)]);
         let status = Status {
             at_micros: 0,
             role: Role::Leader,

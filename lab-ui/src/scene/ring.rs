@@ -460,7 +460,7 @@ pub(super) fn condition(state: &LabState, link: Link) -> LinkCondition {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::model::clients::tests::planned;
+    use crate::model::fixtures::planned;
 
     /// Draws a ring of members that have not started.
     pub(crate) fn planned_ring(count: u8, size: (f32, f32)) -> (RingLayout, Picture) {

@@ -2,12 +2,13 @@
 
 use lab_protocol::{
     Answer, Call, ClientNo, Command, Ended, Event, Fault, Integrity, Link, LinkCondition, MemberNo,
-    MemberPlan, Numbered, OpId, Outcome, Process, SnapshotFile, WorkloadSpec,
+    Numbered, OpId, Outcome, Process, SnapshotFile, WorkloadSpec,
 };
 use lab_state::Pace;
 use node_protocol::{ClusterId, MemberId, Role, Status, Term};
 
 use super::*;
+use crate::model::fixtures::{plan, run_started};
 
 /// A lab with three voters.
 struct Lab {
@@ -20,23 +21,11 @@ const M1: MemberNo = MemberNo(1);
 const M2: MemberNo = MemberNo(2);
 const M3: MemberNo = MemberNo(3);
 
-fn plan(no: u8) -> MemberPlan {
-    MemberPlan { member: MemberNo(no), client_url: String::new(), peer_url: String::new() }
-}
-
 impl Lab {
     /// The processes run and have not reported yet.
     fn started() -> Self {
         let mut lab = Self { state: LabState::default(), at_millis: 0, last_op: 0 };
-        lab.event(Event::RunStarted {
-            run: String::new(),
-            seed: 0,
-            version: String::new(),
-            engine: String::new(),
-            token: String::new(),
-            wall_millis: 0,
-            members: (1..=3).map(plan).collect(),
-        });
+        lab.event(run_started("", (1..=3).map(plan)));
         for no in 1..=3 {
             lab.join(no);
         }
