@@ -31,6 +31,7 @@ use crate::{
     settings::{self, DARK_MODE, REDUCED_MOTION},
     view::{
         Action, ActionGroup, MemberAction,
+        elements::focus,
         frames::{self, CanvasView, Frames, PointerCallbacks},
         states::NoSession,
     },
@@ -606,18 +607,7 @@ fn won_points(store: &Store) -> Option<u32> {
     score.won.then_some(score.points)
 }
 
-fn find(selector: &str) -> Option<web_sys::Element> {
-    web_sys::window()?.document()?.query_selector(selector).ok().flatten()
-}
-
 /// Selector of an action's button.
 fn button_selector(action: MemberAction) -> String {
     format!("[data-action='{}']", action.name(None))
-}
-
-fn focus(selector: &str) {
-    if let Some(element) = find(selector).and_then(|it| it.dyn_into::<web_sys::HtmlElement>().ok())
-    {
-        element.focus().ok(); // An element that cannot be focused stays as it is.
-    }
 }

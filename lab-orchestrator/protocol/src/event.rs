@@ -11,6 +11,10 @@ use crate::{
     WatchResponse, WorkloadSpec,
 };
 
+/// The text of the [`Event::Step`] after a scenario's last step, when faults are healed and all keys
+/// are read.
+pub const THE_END: &str = "the end";
+
 /// An event with its number and time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Numbered {

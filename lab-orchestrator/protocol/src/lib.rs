@@ -35,7 +35,7 @@ pub use engine::{Ability, EngineKind, ReportKind, SIMULATION};
 pub use event::{
     Backup, BackupVerdict, ClockMove, CommandId, CommandSource, Delivery, Ended, Event, Integrity,
     LinkTraffic, LossReason, MemberPlan, Message, Numbered, Process, ReadBack, SnapshotFile,
-    TelemetryState, TerminalOutput,
+    THE_END, TelemetryState, TerminalOutput,
 };
 pub use fault::{
     Damage, Fault, FaultPlace, HeldOrder, LinkCondition, Mangling, MemberFile, MessageKinds,

@@ -2,6 +2,7 @@
 //!
 //! The grammar is in `words/expectations.txt`.
 
+use lab_protocol::THE_END;
 use serde::{Deserialize, Serialize};
 
 use super::{Condition, Scenario, Span};
@@ -62,9 +63,6 @@ pub struct Expectation {
     #[serde(default)]
     pub only: Vec<String>,
 }
-
-/// Name of the time after the last step, when faults are healed and all keys are read.
-pub const THE_END: &str = "the end";
 
 /// The condition under which an expectation counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -46,7 +46,8 @@ pub use checks::{
 };
 pub use condition::Condition;
 pub use drill::{Deductions, Drill, OtherSolution, WrongSolution};
-pub use expect::{Expectation, Owed, THE_END, When};
+pub use expect::{Expectation, Owed, When};
+pub use lab_protocol::THE_END;
 pub use learn::{CANDIDATE, Choice, HoldAt, Learn, Predict, TransferAnswer, TransferQuestion};
 pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};
 pub use nearest::{did_you_mean, nearest};

@@ -1,4 +1,4 @@
-//! Finds, measures and places elements in the units of the canvases: 1/16 rem.
+//! Finds and focuses elements, and measures and places them in the units of the canvases: 1/16 rem.
 
 use wasm_bindgen::JsCast as _;
 use web_sys::HtmlElement;
@@ -8,6 +8,13 @@ use crate::scene::{Point, geometry::Area};
 /// Returns the first element that matches a selector.
 pub(super) fn find(selector: &str) -> Option<HtmlElement> {
     web_sys::window()?.document()?.query_selector(selector).ok()??.dyn_into().ok()
+}
+
+/// Gives the focus to the first element that matches a selector.
+pub(crate) fn focus(selector: &str) {
+    if let Some(element) = find(selector) {
+        element.focus().ok(); // An element that cannot be focused stays as it is.
+    }
 }
 
 /// Returns the number of CSS pixels in one unit. It grows with the size of the text.

@@ -9,13 +9,12 @@ mod questions;
 
 use std::rc::Rc;
 
-use lab_protocol::MemberNo;
+use lab_protocol::{MemberNo, THE_END};
 use lab_state::{ClassSummary, LessonState};
-use wasm_bindgen::JsCast as _;
 use yew::prelude::*;
 
 use self::{answers::Answers, questions::Questions};
-use super::{Action, marks::explained};
+use super::{Action, elements::focus, marks::explained};
 use crate::model::{course::Entry, tour::TourSummary, wording};
 
 /// Properties of [`Lesson`].
@@ -84,9 +83,6 @@ fn Watch(props: &LessonProps) -> Html {
     card(lesson, "Watch".to_owned(), body, buttons)
 }
 
-/// The description of the last step of every run.
-const THE_END: &str = "the end";
-
 /// Renders the frame of the card. Its buttons stay in sight while its body scrolls.
 fn card(lesson: &LessonState, position: String, body: Html, buttons: Html) -> Html {
     html! {
@@ -108,14 +104,6 @@ fn button(
     html! {
         <button type="button" class={classes!("button", is_main.then_some("strong"))} data-lesson={name}
             aria-disabled={onclick.is_none().to_string()} onclick={onclick.unwrap_or_default()}>{text}</button>
-    }
-}
-
-/// Moves the focus to the new content of the card, for the keyboard and for screen readers.
-fn focus(selector: &str) {
-    let find = || web_sys::window()?.document()?.query_selector(selector).ok()?;
-    if let Some(element) = find().and_then(|it| it.dyn_into::<web_sys::HtmlElement>().ok()) {
-        element.focus().ok(); // An element that cannot be focused stays as it is.
     }
 }
 

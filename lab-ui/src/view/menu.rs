@@ -1,8 +1,8 @@
 //! The menu in the top bar: text size, theme and language, and the buttons of the page around it.
 
-use wasm_bindgen::JsCast as _;
 use yew::prelude::*;
 
+use super::elements::{find, focus};
 use crate::{language, scene::Theme, settings};
 
 /// The values of the setting `text`, each with its name.
@@ -71,10 +71,8 @@ pub fn Menu(props: &MenuProps) -> Html {
 
 /// Closes the menu, and gives the focus to its button. Returns whether it was open.
 pub fn close() -> bool {
-    let find = || web_sys::window()?.document()?.query_selector(".menu[open]").ok()?;
-    let Some(menu) = find() else { return false };
+    let Some(menu) = find(".menu[open]") else { return false };
     menu.remove_attribute("open").ok(); // The name is valid.
-    let button = menu.first_element_child().and_then(|it| it.dyn_into().ok());
-    button.iter().for_each(|button: &web_sys::HtmlElement| drop(button.focus()));
+    focus("#open-menu");
     true
 }

@@ -12,7 +12,7 @@ pub mod class;
 pub mod clients;
 pub mod course;
 pub mod drill;
-mod elements;
+pub(crate) mod elements;
 pub mod faults;
 pub mod frames;
 pub mod keys;
