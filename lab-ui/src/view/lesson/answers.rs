@@ -145,6 +145,9 @@ fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Ht
     html! {
         <div data-revealed={question.id.clone()} data-grade={word}>
             <h2 class="question">{explained(&question.ask)}</h2>
+            if class.is_none() && own != Prediction::Skipped {
+                <p class="sub confidence-given">{confidence_in_words(answer.guess.confidence_percent)}</p>
+            }
             {entries}
             <p class="measured"><b>{"Measured in this run"}</b><span>{explained(&answer.because)}</span>
                 {show.map(|show| button("show", "Show the moment", false, Some(show)))}
@@ -156,6 +159,15 @@ fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Ht
                 })}
             }
         </div>
+    }
+}
+
+/// Says how sure the user was before the run. Old recordings have any percentage.
+fn confidence_in_words(percent: u8) -> &'static str {
+    match percent {
+        ..=40 => "You said that you guess.",
+        41..=75 => "You said that you are fairly sure.",
+        76.. => "You said that you are certain.",
     }
 }
 
