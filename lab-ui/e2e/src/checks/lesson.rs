@@ -100,6 +100,34 @@ pub(super) async fn first_lesson(environment: &Environment) -> Result<()> {
     lab.end().await
 }
 
+/// A lesson with named measurements asks for numbers. An instant failover was once graded *close*.
+pub(super) async fn numbers(environment: &Environment) -> Result<()> {
+    let site = Site::open_address(environment, "scenario=leader-failure&seed=1").await?;
+    let tab = &site.tab;
+    let learner = Learner { tab, input: Input::Pointer };
+    wait_for(tab, "[data-question=gap]").await?;
+    ensure!(tab.text(CARD).await?.contains("seconds"), "ask for the pause in seconds");
+    tab.press_key("+").await?;
+    tab.enter("[data-answer=gap]", "0.2").await?;
+    for control in [
+        "[data-lesson=next][aria-disabled=false]",
+        "[data-question=who] [data-answer=No]",
+        "[data-lesson=next][aria-disabled=false]",
+        ".lesson:has([data-question=lost]) [data-lesson=skip]",
+    ] {
+        learner.activate(control).await?;
+    }
+    wait_for(tab, "[data-question=terms]").await?;
+    tab.enter("[data-answer=terms]", "1").await?;
+    learner.activate("[data-lesson=predict][aria-disabled=false]").await?;
+    let grades = [("gap", "wrong"), ("who", "right"), ("lost", "skipped"), ("terms", "right")];
+    for (question, grade) in grades {
+        wait_for(tab, &format!("[data-revealed={question}][data-grade={grade}]")).await?;
+        learner.activate("[data-lesson=next]").await?;
+    }
+    site.end().await
+}
+
 /// Without a server, the first lesson is taken in German with the keyboard alone.
 pub(super) async fn by_keyboard(environment: &Environment) -> Result<()> {
     take_lessons(environment, Input::Keyboard, "de", 1).await

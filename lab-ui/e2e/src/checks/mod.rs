@@ -168,6 +168,11 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(lesson::lesson(environment)),
     },
     Check {
+        name: "lesson-numbers",
+        description: "a lesson that asks for numbers grades them by its run, and never as close",
+        run: |environment| Box::pin(lesson::numbers(environment)),
+    },
+    Check {
         name: "lesson-keys",
         description: "without a server, a lesson is taken, repeated and left in German by keyboard",
         run: |environment| Box::pin(lesson::by_keyboard(environment)),

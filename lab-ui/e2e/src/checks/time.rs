@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::replayed::PAGE_STATE;
 use super::simulated::{LEADER, Site, TEXT};
@@ -197,12 +197,8 @@ async fn unchanged_state(tab: &Tab) -> Result<String> {
 
 /// Presses a key while no control has the focus.
 pub(super) async fn press_key(tab: &Tab, key: &str) -> Result<()> {
-    let event = format!(
-        "(document.activeElement?.blur(), document.body.dispatchEvent(\
-         new KeyboardEvent('keydown', {{ key: '{key}', bubbles: true }})), true)"
-    );
-    tab.value(&event).await.with_context(|| format!("press `{key}`"))?;
-    Ok(())
+    tab.value("document.activeElement?.blur()").await?;
+    tab.press_key(key).await
 }
 
 /// Takes a screenshot in each window, and runs the accessibility checker.
