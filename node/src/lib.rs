@@ -6,6 +6,7 @@
 
 pub mod admin;
 pub mod api;
+pub mod auth;
 pub mod clocks;
 pub mod control;
 pub mod corruption;

@@ -92,6 +92,7 @@ impl Server {
         planted::change_config(&mut config, planted);
         let controls = config.lab_control.is_some().then(|| host.controls.clone());
         let clock = control::clock(controls.as_ref());
+        let secrets = crate::auth::secrets(&config.auth).map_err(ServerError::Tokens)?;
         let ports = Ports::bind(&config)?;
         let storage = MemberStorage { disk: host.disk, files: &RealFiles, options: host.options };
         let (opened, removed_members) = open(&config, &*clock, storage, &TcpPeers(&config)).await?;
@@ -131,7 +132,7 @@ impl Server {
 
         // Clients, metrics and telemetry.
         let copies = CopyWriter::new(shared.clone(), &config.data_dir, config.snapshot_count);
-        let api = Arc::new(ApiState::new(handle.clone(), flush, &config, stop.clone()));
+        let api = Arc::new(ApiState::new(handle.clone(), flush, &config, secrets, stop.clone()));
         let (quota_api, quota_stop) = (api.clone(), stop.clone());
         tasks.spawn(async move { quota_stop.run_until_cancelled(quota_api.guard_quota()).await });
         if let Some(retention) = config.auto_compaction {

@@ -19,6 +19,7 @@ fn no_import_goes_upward() {
             ("control", 2),
             ("training", 2),
             ("telemetry_reader", 1),
+            ("auth", 1),
             ("disk", 1),
             ("clocks", 1),
         ],

@@ -37,6 +37,7 @@ mod run;
 mod saved;
 mod scenario;
 mod scripted;
+mod secrets;
 mod service;
 mod shrink;
 mod tally;

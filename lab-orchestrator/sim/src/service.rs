@@ -25,6 +25,7 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use crate::machine::ToolCall;
+use crate::secrets::SimulatedSecrets;
 
 /// Minimum time between two copies of the keys, per byte of the last copy. So a large state is
 /// copied less often, as in `raft-node`.
@@ -53,7 +54,9 @@ impl Service {
     ) -> Self {
         let handle = &member.handle;
         let flush = member.flush_queue.clone();
-        let api = Arc::new(ApiState::new(handle.clone(), flush, config, Default::default()));
+        let secrets = Arc::new(SimulatedSecrets::new(handle.shared()));
+        let api =
+            Arc::new(ApiState::new(handle.clone(), flush, config, secrets, Default::default()));
         let quota = api.clone();
         let mut tasks = vec![
             Request::new(handle, |handle| {

@@ -20,6 +20,7 @@ fn no_import_goes_upward() {
             ("world", 3),
             ("member", 2),
             ("service", 2),
+            ("secrets", 1),
             ("machine", 2),
             ("addresses", 0),
             ("files", 1),

@@ -19,9 +19,26 @@ use tonic::Code;
 use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, OWN_VERSION};
 
 /// All served gRPC methods, as path and kind, sorted by path.
-pub const METHODS: [(&str, MethodKind); 26] = {
+pub const METHODS: [(&str, MethodKind); 51] = {
     use MethodKind::{BidiStream, ServerStream, Unary};
     [
+        ("/etcdserverpb.Auth/AuthDisable", Unary),
+        ("/etcdserverpb.Auth/AuthEnable", Unary),
+        ("/etcdserverpb.Auth/AuthStatus", Unary),
+        ("/etcdserverpb.Auth/Authenticate", Unary),
+        ("/etcdserverpb.Auth/RoleAdd", Unary),
+        ("/etcdserverpb.Auth/RoleDelete", Unary),
+        ("/etcdserverpb.Auth/RoleGet", Unary),
+        ("/etcdserverpb.Auth/RoleGrantPermission", Unary),
+        ("/etcdserverpb.Auth/RoleList", Unary),
+        ("/etcdserverpb.Auth/RoleRevokePermission", Unary),
+        ("/etcdserverpb.Auth/UserAdd", Unary),
+        ("/etcdserverpb.Auth/UserChangePassword", Unary),
+        ("/etcdserverpb.Auth/UserDelete", Unary),
+        ("/etcdserverpb.Auth/UserGet", Unary),
+        ("/etcdserverpb.Auth/UserGrantRole", Unary),
+        ("/etcdserverpb.Auth/UserList", Unary),
+        ("/etcdserverpb.Auth/UserRevokeRole", Unary),
         ("/etcdserverpb.Cluster/MemberAdd", Unary),
         ("/etcdserverpb.Cluster/MemberList", Unary),
         ("/etcdserverpb.Cluster/MemberPromote", Unary),
@@ -31,6 +48,7 @@ pub const METHODS: [(&str, MethodKind); 26] = {
         ("/etcdserverpb.KV/DeleteRange", Unary),
         ("/etcdserverpb.KV/Put", Unary),
         ("/etcdserverpb.KV/Range", Unary),
+        ("/etcdserverpb.KV/RangeStream", ServerStream),
         ("/etcdserverpb.KV/Txn", Unary),
         ("/etcdserverpb.Lease/LeaseGrant", Unary),
         ("/etcdserverpb.Lease/LeaseKeepAlive", BidiStream),
@@ -48,6 +66,13 @@ pub const METHODS: [(&str, MethodKind); 26] = {
         ("/etcdserverpb.Watch/Watch", BidiStream),
         ("/grpc.health.v1.Health/Check", Unary),
         ("/grpc.health.v1.Health/Watch", ServerStream),
+        ("/v3electionpb.Election/Campaign", Unary),
+        ("/v3electionpb.Election/Leader", Unary),
+        ("/v3electionpb.Election/Observe", ServerStream),
+        ("/v3electionpb.Election/Proclaim", Unary),
+        ("/v3electionpb.Election/Resign", Unary),
+        ("/v3lockpb.Lock/Lock", Unary),
+        ("/v3lockpb.Lock/Unlock", Unary),
     ]
 };
 

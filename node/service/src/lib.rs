@@ -21,3 +21,4 @@ pub mod open;
 pub mod planted;
 pub mod publish;
 pub mod rejection;
+pub mod secrets;

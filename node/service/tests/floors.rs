@@ -17,6 +17,7 @@ fn no_import_goes_upward() {
             ("planted", 2),
             ("config", 1),
             ("carried", 1),
+            ("secrets", 1),
             ("publish", 1),
             ("rejection", 1),
         ],

@@ -94,7 +94,10 @@ impl Dispatch {
             "etcdserverpb.Cluster" => self.cluster.clone().call(request),
             "etcdserverpb.Maintenance" => self.maintenance.clone().call(request),
             "grpc.health.v1.Health" => self.health.clone().call(request),
-            other => unreachable!("the table of methods names the service {other}"),
+            other => {
+                let status = Status::unimplemented(format!("unknown service {other}"));
+                ready(Ok(status.into_http())).boxed()
+            }
         }
     }
 }

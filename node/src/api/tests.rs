@@ -133,6 +133,7 @@ impl TestServer {
         let stop = CancellationToken::new();
         let metrics = handle.shared().metrics.clone();
         let api = Arc::new(ApiState {
+            secrets: crate::auth::secrets(&Default::default()).expect("the default settings"),
             handle,
             flush: flush_queue,
             limits: Limits {
@@ -142,6 +143,7 @@ impl TestServer {
                 quota_bytes: 1 << 30,
                 election_timeout: Duration::from_millis(20),
                 watch_progress_interval: Duration::from_secs(600),
+                token_ttl: Duration::from_secs(300),
             },
             token: "token".into(),
             lease_ids: LeaseIds::new(MEMBER, 1, 0),

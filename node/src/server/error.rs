@@ -14,6 +14,9 @@ pub enum ServerError {
     /// A port cannot be opened.
     #[error(transparent)]
     Listen(#[from] api::ListenError),
+    /// The keys for signed tokens cannot be used.
+    #[error("cannot use --auth-token: {0}")]
+    Tokens(String),
     /// The data directory cannot be opened or filled.
     #[error(transparent)]
     Open(#[from] OpenError),

@@ -18,6 +18,7 @@ use tonic::{Status, metadata::MetadataMap};
 
 use super::error::ClientError;
 use crate::config::Config;
+use crate::secrets::Secrets;
 use node_core::causes::with_causes;
 use node_core::clock::sleep;
 use node_core::flush::FlushItem;
@@ -47,6 +48,8 @@ pub struct Limits {
     pub election_timeout: Duration,
     /// Interval of progress notifications for watches that request them.
     pub watch_progress_interval: Duration,
+    /// Time without use after which a simple token expires.
+    pub token_ttl: Duration,
 }
 
 impl From<&Config> for Limits {
@@ -58,6 +61,7 @@ impl From<&Config> for Limits {
             quota_bytes: config.quota_backend_bytes,
             election_timeout: config.election_timeout,
             watch_progress_interval: config.watch_progress_interval,
+            token_ttl: config.auth.token_ttl,
         }
     }
 }
@@ -111,6 +115,8 @@ pub struct ApiState {
     pub token: String,
     /// Generates the id of a lease if the client does not choose one.
     pub lease_ids: LeaseIds,
+    /// Makes tokens and checks passwords.
+    pub secrets: Arc<dyn Secrets>,
     /// Cancelled when the member stops, which ends all streams.
     pub stop: CancellationToken,
     /// Called when this member cannot read its own state. This function must stop the process.
@@ -130,6 +136,7 @@ impl ApiState {
         handle: Handle,
         flush: flume::WeakSender<FlushItem>,
         config: &Config,
+        secrets: Arc<dyn Secrets>,
         stop: CancellationToken,
     ) -> Self {
         let shared = handle.shared().clone();
@@ -143,6 +150,7 @@ impl ApiState {
                 shared.pending.boot(),
                 shared.clock.wall_millis(),
             ),
+            secrets,
             stop,
             // The process stops with this error.
             on_unreadable_state: Arc::new(move |error| shared.fail(with_causes(error))),
@@ -155,7 +163,7 @@ impl ApiState {
     }
 
     /// Returns a complete response header with this revision.
-    pub(super) fn header(&self, revision: i64) -> ResponseHeader {
+    pub fn header(&self, revision: i64) -> ResponseHeader {
         let Shared { cluster, member, status, .. } = self.shared();
         ResponseHeader {
             cluster_id: cluster.0,
@@ -172,7 +180,7 @@ impl ApiState {
     }
 
     /// Returns a complete response header with the current revision.
-    pub(super) fn current_header(&self) -> ResponseHeader {
+    pub fn current_header(&self) -> ResponseHeader {
         let revision = self.handle.store().revision();
         self.header(revision.0)
     }

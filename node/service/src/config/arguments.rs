@@ -10,12 +10,9 @@ use super::{ConfigError, flags, flags::Flags};
 /// Flags of etcd that have no effect here. They are accepted with a warning, so that a command line
 /// for etcd works unchanged. A trailing `*` matches any suffix.
 const IGNORED: &[&str] = &[
-    "auth-token",
-    "auth-token-ttl",
     "backend-batch-interval",
     "backend-batch-limit",
     "backend-bbolt-freelist-type",
-    "bcrypt-cost",
     "cipher-suites",
     "client-crl-file",
     "cors",

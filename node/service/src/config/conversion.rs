@@ -32,6 +32,23 @@ pub struct PeerProxy {
     pub port: u16,
 }
 
+/// Settings for passwords and tokens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuthConfig {
+    /// Value of `--auth-token`: the kind of tokens and its options.
+    pub token: String,
+    /// Time without use after which a simple token expires.
+    pub token_ttl: Duration,
+    /// Cost of a password hash, from 4 to 31.
+    pub bcrypt_cost: u32,
+}
+
+impl Default for AuthConfig {
+    fn default() -> Self {
+        Self { token: "simple".to_owned(), token_ttl: Duration::from_secs(300), bcrypt_cost: 10 }
+    }
+}
+
 /// Configuration of a member.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -88,6 +105,8 @@ pub struct Config {
     pub strict_reconfig_check: bool,
     /// Whether to compare all keys with the running members before serving clients.
     pub initial_corrupt_check: bool,
+    /// Settings for passwords and tokens.
+    pub auth: AuthConfig,
     /// Proxy for connections to peers, if any.
     pub peer_proxy: Option<PeerProxy>,
     /// Unix socket on which the lab injects faults, if any.
@@ -213,6 +232,7 @@ impl Config {
 
         let (tick, heartbeat_ticks, election_timeout, election_ticks) =
             parse_timers(&flags.heartbeat_interval, &flags.election_timeout)?;
+        let auth = auth_config(&flags, &mut warnings)?;
         let name = flags.name;
         let initial_cluster = flags.initial_cluster.unwrap_or_else(|| {
             let urls = initial_advertise_peer_urls.iter();
@@ -274,6 +294,7 @@ impl Config {
                 "experimental-initial-corrupt-check",
                 &flags.initial_corrupt_check,
             )?,
+            auth,
             peer_proxy: flags.peer_proxy.as_deref().map(parse_peer_proxy).transpose()?,
             lab_control: flags.lab_control,
             exit_on_stdin_eof: parse_bool("exit-on-stdin-eof", &flags.exit_on_stdin_eof)?,
@@ -321,6 +342,22 @@ impl Config {
     pub fn client_urls(&self) -> Vec<String> {
         self.advertise_client_urls.iter().map(|url| url.as_str().to_owned()).collect()
     }
+}
+
+/// Reads the flags for passwords and tokens. As in etcd, a value out of range means the default.
+fn auth_config(flags: &Flags, warnings: &mut Vec<String>) -> Result<AuthConfig, ConfigError> {
+    let mut auth = AuthConfig { token: flags.auth_token.clone(), ..AuthConfig::default() };
+    if let seconds @ 1.. = parse_number("auth-token-ttl", &flags.auth_token_ttl, 0)? {
+        auth.token_ttl = Duration::from_secs(seconds);
+    }
+    match u32::try_from(parse_number("bcrypt-cost", &flags.bcrypt_cost, 0)?) {
+        Ok(cost @ 4..=31) => auth.bcrypt_cost = cost,
+        _ => warnings.push(format!(
+            "--bcrypt-cost {} is not between 4 and 31; {} is used",
+            flags.bcrypt_cost, auth.bcrypt_cost
+        )),
+    }
+    Ok(auth)
 }
 
 fn version_lines() -> String {

@@ -157,6 +157,17 @@ pub(super) struct Flags {
     )]
     pub(super) watch_progress_interval: String,
 
+    /// Kind of the tokens that users get: "simple", or "jwt" with options, for example
+    /// jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.
+    #[arg(long, value_name = "KIND", default_value = "simple", help_heading = "Users")]
+    pub(super) auth_token: String,
+    /// Time without use after which a simple token expires.
+    #[arg(long, value_name = "SECONDS", default_value = "300", help_heading = "Users")]
+    pub(super) auth_token_ttl: String,
+    /// Cost of a password hash, from 4 to 31. Each step doubles the time of a login.
+    #[arg(long, value_name = "COST", default_value = "10", help_heading = "Users")]
+    pub(super) bcrypt_cost: String,
+
     /// Log level on standard error: debug, info, warn or error.
     #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Monitoring")]
     pub(super) log_level: String,

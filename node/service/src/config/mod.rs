@@ -17,4 +17,6 @@ mod flags;
 #[cfg(test)]
 mod tests;
 
-pub use conversion::{Config, ConfigError, InitialState, Invocation, PeerProxy, Retention};
+pub use conversion::{
+    AuthConfig, Config, ConfigError, InitialState, Invocation, PeerProxy, Retention,
+};

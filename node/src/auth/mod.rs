@@ -1,0 +1,5 @@
+//! The cryptography of authentication: password hashes and tokens.
+
+mod secrets;
+
+pub use secrets::secrets;
