@@ -1,1 +1,28 @@
-//! Certificates for members and their clients.
+//! Certificate files, a development CA, and client connections with TLS and a user.
+//!
+//! - `files` reads certificates and keys, for members and clients.
+//! - `authority` issues and revokes certificates, for `raft-ctl certs`, the lab and tests.
+//! - `options` turns etcdctl's certificate flags into a configuration of rustls.
+//! - `connect` opens connections with these options, and explains why a handshake failed.
+//! - `login` adds the token of a user to each call, and renews the token.
+//!
+//! The server side of TLS is in the package `node`.
+
+mod authority;
+mod connect;
+mod files;
+mod login;
+mod options;
+
+pub use authority::{
+    AuthorityError, CertificateAuthority, CertificateSpec, CertificateUsage, IssuedCertificate,
+    Validity,
+};
+pub use connect::{ConnectError, FirstBytes, ObservedStream, channel, channel_with, start_tls};
+pub use files::{
+    CertificateFileError, crypto_provider, parse_certificates, parse_private_key,
+    read_certificates, read_certified_key, read_private_key, read_roots, write_private_file,
+};
+pub use login::{Credentials, UserConnection, UserPassword, is_token_error};
+pub use options::TlsOptions;
+pub use tokio_rustls::rustls;
