@@ -116,20 +116,21 @@ impl Observer {
             let origin = format!("http://127.0.0.1:{port}").parse().expect("an address");
             (member, origin, ExpectedMember::Named, lines.remove(&member))
         });
-        Self::start_pollers(polled.collect(), clock, events)
+        Self::start_pollers(polled.collect(), &Dialler::default(), clock, events)
     }
 
     /// Like [`poll`](Self::poll), for members that the lab did not start. Each is recognised by its
     /// id and polled at its own address. The output of their processes is not read.
     pub fn poll_external(
         members: Vec<(MemberNo, MemberId, Uri)>,
+        dialler: &Dialler,
         clock: RunClock,
         events: &mpsc::Sender<Event>,
     ) -> Self {
         let polled = members
             .into_iter()
             .map(|(member, id, origin)| (member, origin, ExpectedMember::Known(id), None));
-        let observer = Self::start_pollers(polled.collect(), clock, events);
+        let observer = Self::start_pollers(polled.collect(), dialler, clock, events);
         for (_, sender) in &observer.members {
             sender.send_replace(ExpectedReports::Regular);
         }
@@ -138,10 +139,11 @@ impl Observer {
 
     fn start_pollers(
         members: Vec<(MemberNo, Uri, ExpectedMember, Option<Lines>)>,
+        dialler: &Dialler,
         clock: RunClock,
         events: &mpsc::Sender<Event>,
     ) -> Self {
-        let dialler = Dialler::default();
+        let dialler = dialler.sibling();
         let mut tasks = JoinSet::new();
         let members = members
             .into_iter()

@@ -144,7 +144,12 @@ impl Loop {
         let polled = members
             .into_iter()
             .filter_map(|(member, found)| Some((member, found.id, found.origin.clone()?)));
-        let observer = Observer::poll_external(polled.collect(), self.clock, &self.observations);
+        let observer = Observer::poll_external(
+            polled.collect(),
+            &self.dialler,
+            self.clock,
+            &self.observations,
+        );
         self.observers.push(observer);
     }
 

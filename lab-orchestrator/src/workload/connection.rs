@@ -4,12 +4,14 @@
 //! tonic's own channel reconnects by itself and does not report it. The lab's clients report their
 //! reconnections, and the benchmark needs as little overhead as possible, so both use hyper's
 //! connection directly.
+//!
+//! An `https://` address is dialled with TLS. With a user, each connection logs in at its first call
+//! and renews its token when a member refuses it.
 
 use std::error::Error;
 use std::fmt;
 use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
@@ -19,17 +21,18 @@ use bytes::Bytes;
 use etcd_api::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
     LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, ResponseHeader,
-    cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
-    maintenance_client::MaintenanceClient, watch_client::WatchClient,
+    auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient,
+    lease_client::LeaseClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
 };
+use futures_util::future::BoxFuture;
 use futures_util::stream;
 use http::Uri;
-use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{Answer, Call, Outcome};
+use node_tls::{ConnectError, Credentials, TlsOptions, UserConnection};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +40,7 @@ use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-/// Timeout of a connection attempt. Members run on this machine, so a second is long.
+/// Timeout of a TCP connection attempt. The handshakes have none, because a fault can delay them.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Dials members and owns the tasks that drive their connections.
@@ -45,12 +48,15 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Dialler {
     tasks: TaskTracker,
     ending: CancellationToken,
+    credentials: Arc<Credentials>,
 }
 
 /// A connection to a member. Cheap to clone; requests of all clones share it.
 #[derive(Clone)]
 pub struct Connection {
     sender: http2::SendRequest<Body>,
+    /// Sends through `sender`, and adds the user's token.
+    calls: UserConnection,
     origin: Uri,
     /// Id of the cluster that answered last, from the header of its answer; 0 before the first
     /// answer.
@@ -70,6 +76,14 @@ pub enum DialError {
         at: String,
         /// Why.
         source: io::Error,
+    },
+    /// The TLS handshake failed, or a certificate file cannot be used.
+    #[error("cannot connect to {at} with TLS")]
+    Tls {
+        /// Where.
+        at: String,
+        /// Why.
+        source: ConnectError,
     },
     /// The other side does not speak HTTP/2.
     #[error("{at} does not speak HTTP/2")]
@@ -152,7 +166,22 @@ where
 }
 
 impl Dialler {
-    /// Connects to `http://host:port`.
+    /// Returns a dialler whose connections use these credentials. The default has none.
+    pub fn new(credentials: Credentials) -> Self {
+        Self { credentials: Arc::new(credentials), ..Self::default() }
+    }
+
+    /// Returns a dialler with the same credentials, and with its own connections.
+    pub fn sibling(&self) -> Self {
+        Self { credentials: self.credentials.clone(), ..Self::default() }
+    }
+
+    /// The certificate options for `https://` addresses.
+    pub fn tls(&self) -> &TlsOptions {
+        &self.credentials.tls
+    }
+
+    /// Connects to `http://host:port` or `https://host:port`.
     ///
     /// Cancel safe: an unused connection is closed.
     pub async fn dial(&self, origin: &Uri) -> Result<Connection, DialError> {
@@ -176,13 +205,35 @@ impl Dialler {
     where
         IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
+        if origin.scheme_str() != Some("https") {
+            return self.start_http2(origin, carrier).await;
+        }
+        let tls_error = |source| {
+            let at = origin.authority().map(ToString::to_string).unwrap_or_default();
+            DialError::Tls { at, source }
+        };
+        let handshake = Box::pin(node_tls::start_tls(carrier, origin, self.tls()));
+        let (stream, first_bytes) = handshake.await.map_err(tls_error)?;
+        let connection = self.start_http2(origin, stream).await;
+        first_bytes.wait().await.map_err(tls_error)?;
+        connection
+    }
+
+    async fn start_http2<IO>(&self, origin: &Uri, carrier: IO) -> Result<Connection, DialError>
+    where
+        IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
         let (sender, connection) = http2::Builder::new(self.clone())
             .handshake(TokioIo::new(carrier))
             .await
             .map_err(|source| DialError::Handshake { at: origin.to_string(), source })?;
         // An error of the connection is not needed here: each request on it gets this error too.
         self.execute(async move { connection.await.ok().unwrap_or(()) });
-        Ok(Connection { sender, origin: origin.clone(), cluster: Arc::default() })
+        let calls = UserConnection::new(origin.clone(), self.credentials.user.clone(), {
+            let sender = sender.clone();
+            move |request| Box::pin(send(sender.clone(), request))
+        });
+        Ok(Connection { sender, calls, origin: origin.clone(), cluster: Arc::default() })
     }
 
     /// Closes every connection and waits until their tasks have ended.
@@ -231,6 +282,16 @@ impl Connection {
     /// A client of the membership service on this connection.
     pub fn cluster(&self) -> ClusterClient<Self> {
         ClusterClient::with_origin(self.clone(), self.origin.clone())
+    }
+
+    /// A client of the service for users and roles on this connection.
+    pub fn auth(&self) -> AuthClient<Self> {
+        AuthClient::with_origin(self.clone(), self.origin.clone())
+    }
+
+    /// Logs in now instead of at the first call. Does nothing without a user.
+    pub async fn log_in(&self) -> Result<(), CallError> {
+        self.calls.log_in().await.map_err(|status| classify(&status))
     }
 
     /// The cluster that answered the last call; `None` before the first answer.
@@ -363,16 +424,29 @@ fn innermost(error: &dyn Error) -> String {
 /// A request that got no answer.
 #[derive(Debug, thiserror::Error)]
 #[error("the request failed")]
-pub struct SendFailure {
+struct SendFailure {
     /// Whether it may have been sent.
     sent: bool,
     source: hyper::Error,
 }
 
+async fn send(
+    mut sender: http2::SendRequest<Body>,
+    request: http::Request<Body>,
+) -> Result<http::Response<Body>, Status> {
+    match sender.try_send_request(request).await {
+        Ok(response) => Ok(response.map(Body::new)),
+        Err(mut failure) => {
+            let sent = failure.take_message().is_none();
+            Err(Status::from_error(Box::new(SendFailure { sent, source: failure.into_error() })))
+        }
+    }
+}
+
 impl tower::Service<http::Request<Body>> for Connection {
-    type Response = http::Response<Incoming>;
-    type Error = SendFailure;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
+    type Response = http::Response<Body>;
+    type Error = Status;
+    type Future = BoxFuture<'static, Result<Self::Response, Status>>;
 
     /// Always ready: the call reports a broken connection, as it knows whether the request was
     /// sent.
@@ -381,13 +455,7 @@ impl tower::Service<http::Request<Body>> for Connection {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let answer = self.sender.try_send_request(request);
-        Box::pin(async move {
-            answer.await.map_err(|mut failure| SendFailure {
-                sent: failure.take_message().is_none(),
-                source: failure.into_error(),
-            })
-        })
+        tower::Service::call(&mut self.calls, request)
     }
 }
 

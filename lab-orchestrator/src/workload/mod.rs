@@ -46,6 +46,7 @@ mod watcher;
 pub use client::Client;
 pub(crate) use connection::classify;
 pub use connection::{CallError, Connection, DialError, Dialler};
+pub use node_tls::Credentials;
 pub use pool::ClientPool;
 
 /// Returns the constructor of the lab's clients, a [`ClientPool`].
