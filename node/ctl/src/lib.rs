@@ -3,9 +3,9 @@
 //! Commands, flags, environment variables, exit codes and output are those of etcdctl 3.5, so that
 //! existing knowledge and scripts apply; `tests/same_as_etcdctl.rs` compares the two programs.
 //! `args` parses the command line, a module of `commands` performs the command through `client`,
-//! and `show` prints the response. `backup` is an addition: etcdctl has no such command.
+//! and `show` prints the response. `backup` and `certs` are additions: etcdctl does not have them.
 //!
-//! Left out: TLS, discovery by DNS, protobuf output, `check datascale`, and the file commands of
+//! Left out: discovery by DNS, protobuf output, `check datascale`, and the file commands of
 //! etcdutl except `snapshot status` and `snapshot restore`.
 //!
 //! The simulated lab runs the same commands as an [`EmbeddedCommand`], on a [`Machine`] of its own.

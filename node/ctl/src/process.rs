@@ -1,13 +1,15 @@
 //! The machine of a real process: gRPC over sockets, the real clock and the real files.
 
 use std::any::Any;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_files::{Files, RealFiles};
+use node_tls::{ConnectError, TlsOptions, UserConnection, UserPassword};
 use pb::auth_client::AuthClient;
 use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
@@ -15,14 +17,12 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use tokio::time::Instant;
-use tonic::codegen::InterceptedService;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status};
+use tonic::Status;
+use tonic::transport::Endpoint;
 
 use crate::args::Global;
 use crate::client::{CallKind, Client, Timeout};
+use crate::failure::print_error;
 use crate::machine::{Machine, MemberConnection, Rpc, RpcAnswer, SnapshotPieces, with_calls};
 
 /// The machine of this process.
@@ -30,13 +30,37 @@ use crate::machine::{Machine, MemberConnection, Rpc, RpcAnswer, SnapshotPieces, 
 pub(crate) struct RealMachine {
     global: Global,
     /// Name and password of `--user`.
-    user: Option<(String, String)>,
+    user: Option<UserPassword>,
     began: Instant,
+    /// The last printed reason why a handshake failed, by endpoint; removed after a success.
+    warnings: Mutex<BTreeMap<String, String>>,
 }
 
 impl RealMachine {
-    pub(crate) fn shared(global: &Global, user: Option<(String, String)>) -> Arc<dyn Machine> {
-        Arc::new(Self { global: global.clone(), user, began: Instant::now() })
+    pub(crate) fn shared(global: &Global, user: Option<UserPassword>) -> Arc<dyn Machine> {
+        let (began, warnings) = (Instant::now(), Mutex::default());
+        Arc::new(Self { global: global.clone(), user, began, warnings })
+    }
+
+    /// Prints why a handshake failed, once. The command retries, as etcdctl does, and its own error
+    /// says only that the time is over.
+    fn warn(&self, endpoint: &str, reason: &str) {
+        let mut warnings = self.warnings.lock().expect("no code panics with this lock");
+        if warnings.insert(endpoint.to_owned(), reason.to_owned()).as_deref() != Some(reason) {
+            print_error(&format!("Warning: {endpoint}: {reason}"));
+        }
+    }
+}
+
+/// Returns the certificate options among the global options.
+pub(crate) fn tls_options(global: &Global) -> TlsOptions {
+    let path = |text: &String| (!text.is_empty()).then(|| text.into());
+    TlsOptions {
+        cacert: path(&global.cacert),
+        cert: path(&global.cert),
+        key: path(&global.key),
+        insecure_skip_tls_verify: global.insecure_skip_tls_verify,
+        secure_transport: !global.insecure_transport,
     }
 }
 
@@ -58,8 +82,25 @@ impl Machine for RealMachine {
         endpoint: &'a str,
     ) -> BoxFuture<'a, Result<Arc<dyn MemberConnection>, String>> {
         Box::pin(async {
-            let channel = open_channel(endpoint, &self.global).await?;
-            Ok(Arc::new(GrpcConnection { channel, token: Token::default() }) as _)
+            let keep_alive = |settings: Endpoint| {
+                settings
+                    .http2_keep_alive_interval(
+                        self.global.keepalive_time.max(Duration::from_secs(1)),
+                    )
+                    .keep_alive_timeout(self.global.keepalive_timeout)
+            };
+            match node_tls::channel_with(endpoint, &tls_options(&self.global), keep_alive).await {
+                Ok(channel) => {
+                    self.warnings.lock().expect("no code panics with this lock").remove(endpoint);
+                    let connection = UserConnection::over_channel(channel, self.user.clone());
+                    Ok(Arc::new(GrpcConnection(connection)) as _)
+                }
+                Err(ConnectError::Unreachable(reason)) => Err(reason),
+                Err(error @ (ConnectError::File(_) | ConnectError::Handshake(_))) => {
+                    self.warn(endpoint, &error.to_string());
+                    Err("the handshake failed".to_owned())
+                }
+            }
         })
     }
 
@@ -68,35 +109,24 @@ impl Machine for RealMachine {
         connection: Arc<dyn MemberConnection>,
     ) -> BoxFuture<'_, Result<Arc<dyn MemberConnection>, Status>> {
         Box::pin(async move {
-            let Some((name, password)) = &self.user else { return Ok(connection) };
-            let channel = grpc(&*connection).channel.clone();
-            let token = log_in(channel.clone(), name, password).await?;
-            Ok(Arc::new(GrpcConnection { channel, token }) as _)
+            grpc(&*connection).log_in().await?;
+            Ok(connection)
         })
     }
 }
 
 /// A connection of a [`RealMachine`].
 #[derive(Debug)]
-struct GrpcConnection {
-    channel: Channel,
-    token: Token,
-}
-
-impl GrpcConnection {
-    fn with_token(&self) -> Connection {
-        InterceptedService::new(self.channel.clone(), self.token.clone())
-    }
-}
+struct GrpcConnection(UserConnection);
 
 impl MemberConnection for GrpcConnection {
     fn call(&self, rpc: Rpc) -> BoxFuture<'static, Result<RpcAnswer, Status>> {
-        Box::pin(send(self.with_token(), rpc))
+        Box::pin(send(self.0.clone(), rpc))
     }
 
     fn snapshot(&self) -> BoxFuture<'static, Result<SnapshotPieces, Status>> {
         let mut client =
-            MaintenanceClient::new(self.with_token()).max_decoding_message_size(usize::MAX);
+            MaintenanceClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
         Box::pin(async move {
             let responses = client.snapshot(pb::SnapshotRequest {}).await?.into_inner();
             Ok(responses.map_ok(|response| response.blob).boxed())
@@ -105,31 +135,17 @@ impl MemberConnection for GrpcConnection {
 }
 
 /// Returns the gRPC connection, for streams and for the calls about users and roles.
-fn grpc(connection: &dyn MemberConnection) -> &GrpcConnection {
+fn grpc(connection: &dyn MemberConnection) -> UserConnection {
     let connection: &dyn Any = connection;
-    connection.downcast_ref().expect("only a real process runs the commands that need gRPC")
-}
-
-/// A connection that adds the user's token, if there is one, to every call.
-pub(crate) type Connection = InterceptedService<Channel, Token>;
-
-/// The token that a member issued for the user at login; none without `--user`.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Token(Option<MetadataValue<Ascii>>);
-
-impl Interceptor for Token {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(token) = &self.0 {
-            request.metadata_mut().insert("token", token.clone());
-        }
-        Ok(request)
-    }
+    let GrpcConnection(connection) =
+        connection.downcast_ref().expect("only a real process runs the commands that need gRPC");
+    connection.clone()
 }
 
 /// Defines the function `send`, which makes a call by gRPC.
 macro_rules! define_send {
     ($($kind:ident $name:ident $variant:ident = $service:ident :: $method:ident ($request:ident) -> $response:ident;)*) => {
-        async fn send(connection: Connection, rpc: Rpc) -> Result<RpcAnswer, Status> {
+        async fn send(connection: UserConnection, rpc: Rpc) -> Result<RpcAnswer, Status> {
             match rpc {
                 $(Rpc::$variant(request) => {
                     let client = $service::new(connection);
@@ -156,7 +172,7 @@ macro_rules! calls {
                 ) -> Result<pb::$response, Status> {
                     self.call(CallKind::$kind, timeout, |connection| {
                         let request = request.clone();
-                        let client = $service::new(grpc(connection).with_token());
+                        let client = $service::new(grpc(connection));
                         let mut client = client.max_decoding_message_size(usize::MAX);
                         Box::pin(async move { Ok(client.$method(request).await?.into_inner()) })
                     })
@@ -191,46 +207,12 @@ calls! {
         -> AuthRoleRevokePermissionResponse;
 }
 
-async fn open_channel(endpoint: &str, global: &Global) -> Result<Channel, String> {
-    let url =
-        if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") };
-    Endpoint::from_shared(url)
-        .map_err(|error| error.to_string())?
-        .http2_keep_alive_interval(global.keepalive_time.max(Duration::from_secs(1)))
-        .keep_alive_timeout(global.keepalive_timeout)
-        .connect()
-        .await
-        .map_err(|error| {
-            // Only the last cause says why, for example "Connection refused".
-            let mut why: &dyn std::error::Error = &error;
-            while let Some(cause) = why.source() {
-                why = cause;
-            }
-            why.to_string()
-        })
-}
-
-async fn log_in(channel: Channel, name: &str, password: &str) -> Result<Token, Status> {
-    let request = pb::AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
-    match AuthClient::new(channel).authenticate(request).await {
-        Ok(response) => {
-            let token = response.into_inner().token.parse();
-            Ok(Token(Some(token.map_err(|_| Status::internal("the token is not text"))?)))
-        }
-        // With authentication off, `--user` is accepted and has no effect.
-        Err(status) if status.message() == "etcdserver: authentication is not enabled" => {
-            Ok(Token::default())
-        }
-        Err(status) => Err(status),
-    }
-}
-
 /// Returns a client for watch streams.
-pub(crate) fn watch_client(connection: &dyn MemberConnection) -> WatchClient<Connection> {
-    WatchClient::new(grpc(connection).with_token()).max_decoding_message_size(usize::MAX)
+pub(crate) fn watch_client(connection: &dyn MemberConnection) -> WatchClient<UserConnection> {
+    WatchClient::new(grpc(connection)).max_decoding_message_size(usize::MAX)
 }
 
 /// Returns a client for lease keep-alive streams.
-pub(crate) fn lease_client(connection: &dyn MemberConnection) -> LeaseClient<Connection> {
-    LeaseClient::new(grpc(connection).with_token())
+pub(crate) fn lease_client(connection: &dyn MemberConnection) -> LeaseClient<UserConnection> {
+    LeaseClient::new(grpc(connection))
 }

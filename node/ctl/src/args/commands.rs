@@ -76,6 +76,9 @@ pub(crate) enum CtlCommand {
     /// Turn authentication on or off
     #[command(subcommand)]
     Auth(Auth),
+    /// Create a development CA, and certificates for members and users
+    #[cfg(feature = "program")]
+    Certs(super::certs::Certs),
     /// Print the versions of the program and the API
     Version,
     /// Print a completion script for a shell
@@ -512,16 +515,16 @@ pub(crate) struct MakeMirror {
     /// Password at the destination; --dest-user is then NAME, without :PASSWORD
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(crate) dest_password: String,
-    /// Certificate authorities to trust at the destination (TLS: not supported yet)
+    /// File with the CAs to trust at the destination
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(crate) dest_cacert: String,
-    /// The client's certificate at the destination (TLS: not supported yet)
+    /// File with the client's certificate for the destination
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(crate) dest_cert: String,
-    /// The key of --dest-cert (TLS: not supported yet)
+    /// File with the key of --dest-cert
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(crate) dest_key: String,
-    /// Connect to the destination without TLS; false is not supported yet
+    /// With false, a destination without a scheme uses TLS
     #[arg(long, default_value = "true", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", action = ArgAction::Set, hide_possible_values = true)]
     pub(crate) dest_insecure_transport: bool,

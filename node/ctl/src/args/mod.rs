@@ -8,6 +8,8 @@
 
 mod access;
 mod backup;
+#[cfg(feature = "program")]
+mod certs;
 mod commands;
 
 use std::ffi::OsString;
@@ -21,6 +23,8 @@ use clap::{ArgAction, Args, Command, CommandFactory as _, FromArgMatches as _, P
 
 pub(crate) use access::*;
 pub(crate) use backup::*;
+#[cfg(feature = "program")]
+pub(crate) use certs::*;
 pub(crate) use commands::*;
 
 use crate::duration;
@@ -87,21 +91,21 @@ pub(crate) struct Global {
     /// Print each new connection and each failed attempt to standard error
     #[arg(long, global = true)]
     pub(crate) debug: bool,
-    /// Certificate authorities to trust (TLS: not supported yet)
+    /// File with the CAs to trust; default: the system's
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
     pub(crate) cacert: String,
-    /// The client's certificate (TLS: not supported yet)
+    /// File with the client's certificate
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
     pub(crate) cert: String,
-    /// The key of --cert (TLS: not supported yet)
+    /// File with the key of --cert
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
     pub(crate) key: String,
-    /// Connect without TLS; false is not supported yet
+    /// With false, endpoints without a scheme use TLS, as they do with --cacert or --cert
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", action = ArgAction::Set, hide_possible_values = true)]
     pub(crate) insecure_transport: bool,
-    /// Accept any certificate (TLS: not supported yet)
-    #[arg(long, global = true, hide = true)]
+    /// Accept any certificate of a member
+    #[arg(long, global = true)]
     pub(crate) insecure_skip_tls_verify: bool,
     /// Accept members found by DNS without TLS
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true,
@@ -143,54 +147,39 @@ const GLOBAL_FLAGS: [&str; 18] = [
 impl Global {
     /// Rejects options that are parsed but not supported yet.
     fn check(&self) -> Result<(), Failure> {
-        let tls_flags = [("cacert", &self.cacert), ("cert", &self.cert), ("key", &self.key)];
-        refuse_tls("", tls_flags, self.insecure_transport, &self.endpoints)?;
         if !self.discovery_srv.is_empty() {
             let text = "--discovery-srv is not supported yet: name the members by --endpoints";
             return Err(Failure::bad_args(text));
         }
         Ok(())
     }
-}
 
-impl MakeMirror {
-    /// Returns the global options for the destination cluster: its endpoint, user and password
-    /// replace those of the source.
-    pub(crate) fn destination(&self, endpoint: &str, global: &Global) -> Result<Global, Failure> {
-        let tls_flags =
-            [("cacert", &self.dest_cacert), ("cert", &self.dest_cert), ("key", &self.dest_key)];
-        let endpoints = vec![endpoint.to_owned()];
-        refuse_tls("dest-", tls_flags, self.dest_insecure_transport, &endpoints)?;
-        Ok(Global {
-            endpoints,
-            user: self.dest_user.clone(),
-            password: self.dest_password.clone(),
-            ..global.clone()
+    /// Whether any endpoint uses TLS. An endpoint with `http://` never does.
+    pub(crate) fn uses_tls(&self) -> bool {
+        let has_file = !(self.cacert.is_empty() && self.cert.is_empty() && self.key.is_empty());
+        self.endpoints.iter().any(|endpoint| match endpoint.split_once("://") {
+            Some((scheme, _)) => scheme.eq_ignore_ascii_case("https"),
+            None => has_file || !self.insecure_transport,
         })
     }
 }
 
-/// Rejects a certificate flag, `insecure-transport=false` or an `https://` endpoint, because TLS is
-/// not supported. `tls_flags` has the certificate flags with their values. `prefix` is the prefix
-/// of all flag names: `dest-` or empty.
-fn refuse_tls(
-    prefix: &str,
-    tls_flags: [(&str, &String); 3],
-    insecure_transport: bool,
-    endpoints: &[String],
-) -> Result<(), Failure> {
-    let tls_option = if let Some((flag, _)) = tls_flags.iter().find(|(_, value)| !value.is_empty())
-    {
-        Some(format!("--{prefix}{flag}"))
-    } else if !insecure_transport {
-        Some(format!("--{prefix}insecure-transport=false"))
-    } else {
-        endpoints.iter().find(|url| url.trim().starts_with("https://")).cloned()
-    };
-    let Some(tls_option) = tls_option else { return Ok(()) };
-    Err(Failure::bad_args(format!(
-        "{tls_option} asks for TLS, which is not supported yet: use http:// endpoints"
-    )))
+impl MakeMirror {
+    /// Returns the global options for the destination cluster: its endpoint, certificates, user and
+    /// password replace those of the source.
+    pub(crate) fn destination(&self, endpoint: &str, global: &Global) -> Global {
+        Global {
+            endpoints: vec![endpoint.to_owned()],
+            user: self.dest_user.clone(),
+            password: self.dest_password.clone(),
+            cacert: self.dest_cacert.clone(),
+            cert: self.dest_cert.clone(),
+            key: self.dest_key.clone(),
+            insecure_transport: self.dest_insecure_transport,
+            insecure_skip_tls_verify: false,
+            ..global.clone()
+        }
+    }
 }
 
 /// Returns the parser with Go's rules for flags: `--flag` and `--flag=false` are both valid, and
@@ -265,7 +254,9 @@ pub(crate) fn parse(
     // For each environment variable that is set, the flag with its value.
     let mut flags_of_variables = Vec::new();
     let mut is_timeout_set = false;
-    for flag in GLOBAL_FLAGS {
+    // `certs` connects to no cluster, and its `--user` has another meaning.
+    let flags = if matches.subcommand_name() == Some("certs") { &[][..] } else { &GLOBAL_FLAGS };
+    for &flag in flags {
         let is_flag_given =
             innermost.value_source(&flag.replace('-', "_")) == Some(ValueSource::CommandLine);
         let name = format!("ETCDCTL_{}", flag.replace('-', "_").to_uppercase());
@@ -460,11 +451,6 @@ mod tests {
             "raft-ctl get a --command-timeout=x",
             1,
             "invalid argument \"x\" for \"--command-timeout\" flag: time: invalid duration \"x\"",
-        );
-        check(
-            "raft-ctl get a --cacert=/x",
-            128,
-            "--cacert asks for TLS, which is not supported yet: use http:// endpoints",
         );
     }
 }

@@ -51,7 +51,7 @@ pub(crate) async fn run(context: &Context, args: &MakeMirror) -> Result<(), Fail
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
         ));
     }
-    let destination = args.destination(destination, &context.global)?;
+    let destination = args.destination(destination, &context.global);
     let mirror = Mirror {
         source: &context.client,
         destination: new_client(&destination, PASSWORD_PROMPT, true).await?,

@@ -7,6 +7,8 @@ mod auth;
 #[cfg(feature = "program")]
 mod backup;
 #[cfg(feature = "program")]
+mod certs;
+#[cfg(feature = "program")]
 mod check;
 mod endpoint;
 mod kv;
@@ -39,12 +41,13 @@ use clap_complete::Shell as CompletionShell;
 use etcd_api::etcdserverpb as pb;
 
 use crate::args::{
-    CommandLine, CtlCommand, Endpoint, EndpointCommand, Global, Lease, Shell, plain_parser,
+    CommandLine, CtlCommand, Endpoint, EndpointCommand, Global, Lease, Shell, Snapshot,
+    plain_parser,
 };
 use crate::client::{Client, Timeout};
 use crate::failure::{Failure, code, error_text, print};
 #[cfg(feature = "program")]
-use crate::process::RealMachine;
+use crate::process::{RealMachine, tls_options};
 use crate::show::Style;
 
 /// Prompt for the password of `--user`.
@@ -64,6 +67,7 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
     let CommandLine { global, command } = line;
     match &command {
         CtlCommand::Version => return print_version(),
+        CtlCommand::Certs(args) => return certs::run(args),
         CtlCommand::Completion(completion) => {
             let script = match completion.shell {
                 Shell::Bash => CompletionShell::Bash,
@@ -83,7 +87,11 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         CtlCommand::Endpoint(Endpoint { command: EndpointCommand::Health(_), .. })
             | CtlCommand::Backup(_)
     );
-    let client = new_client(&global, PASSWORD_PROMPT, !logs_in_separately).await?;
+    let client = if is_offline(&command) {
+        Client::new(&global, RealMachine::shared(&global, None))?
+    } else {
+        new_client(&global, PASSWORD_PROMPT, !logs_in_separately).await?
+    };
     let context = Context { client, style, global };
     match command {
         CtlCommand::Txn(args) => txn::run(&context, &args).await,
@@ -100,11 +108,24 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
     }
 }
 
+/// Whether a command calls no member. It then needs no login and no certificates, even if the
+/// environment names them: a restore must work while the cluster is down.
+fn is_offline(command: &CtlCommand) -> bool {
+    matches!(
+        command,
+        CtlCommand::Version | CtlCommand::Snapshot(Snapshot::Status(_) | Snapshot::Restore(_))
+    )
+}
+
 /// Returns a client of the endpoints. If `log_in` is set and a user is given, connects and logs in
 /// first.
 #[cfg(feature = "program")]
 async fn new_client(global: &Global, prompt: &str, log_in: bool) -> Result<Client, Failure> {
     let user = password::credentials(global, prompt)?;
+    if global.uses_tls() {
+        let config = tls_options(global).client_config();
+        config.map_err(|error| Failure::bad_args(error.to_string()))?;
+    }
     let log_in = log_in && user.is_some();
     let client = Client::new(global, RealMachine::shared(global, user))?;
     if log_in {
@@ -136,7 +157,7 @@ pub(crate) async fn run_on_machine(context: &Context, command: &CtlCommand) -> R
 }
 
 /// Returns the name of a command or flag that needs a real process: for streams, standard input,
-/// signals or a login.
+/// signals, TLS or a login.
 pub(crate) fn needs_process(line: &CommandLine) -> Option<&'static str> {
     match line.command {
         CtlCommand::Txn(_) => Some("txn"),
@@ -150,7 +171,10 @@ pub(crate) fn needs_process(line: &CommandLine) -> Option<&'static str> {
         CtlCommand::Role(_) => Some("role"),
         CtlCommand::Auth(_) => Some("auth"),
         CtlCommand::Completion(_) => Some("completion"),
+        #[cfg(feature = "program")]
+        CtlCommand::Certs(_) => Some("certs"),
         CtlCommand::Lease(Lease::KeepAlive(_)) => Some("lease keep-alive"),
+        _ if line.global.uses_tls() && !is_offline(&line.command) => Some("with TLS"),
         CtlCommand::Get(_)
         | CtlCommand::Put(_)
         | CtlCommand::Del(_)

@@ -2,29 +2,26 @@
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
+use node_tls::UserPassword;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::args::Global;
 use crate::failure::Failure;
 
-/// Returns the user and password for the login; `None` without `--user`. If the password is
-/// missing, asks for it with `prompt`.
-pub(crate) fn credentials(
-    global: &Global,
-    prompt: &str,
-) -> Result<Option<(String, String)>, Failure> {
+/// Returns the user and password for the login. If the password is missing, asks for it with
+/// `prompt`. As in etcdctl, there is no login without `--user` or with an empty password.
+pub(crate) fn credentials(global: &Global, prompt: &str) -> Result<Option<UserPassword>, Failure> {
     let Global { user, password, .. } = global;
-    if user.is_empty() {
-        return Ok(None);
-    }
-    if !password.is_empty() {
-        return Ok(Some((user.clone(), password.clone())));
-    }
-    if let Some((user, password)) = user.split_once(':') {
-        return Ok(Some((user.to_owned(), password.to_owned())));
-    }
-    let password = read_hidden_line(prompt).map_err(|error| Failure::error(error.to_string()))?;
-    Ok(Some((user.clone(), password)))
+    let (name, password) = match user.split_once(':') {
+        _ if user.is_empty() => return Ok(None),
+        _ if !password.is_empty() => (user.as_str(), password.clone()),
+        Some((name, password)) => (name, password.to_owned()),
+        None => {
+            let typed = read_hidden_line(prompt);
+            (user.as_str(), typed.map_err(|error| Failure::error(error.to_string()))?)
+        }
+    };
+    Ok((!password.is_empty()).then(|| UserPassword { name: name.to_owned(), password }))
 }
 
 /// Reads a new password: typed twice at a terminal, or the first word of a line of standard input.

@@ -14,6 +14,9 @@ use crate::process::watch_client;
 /// it is full.
 const REQUEST_CAPACITY: usize = 4;
 
+/// Most new streams in a row after the member has refused the token.
+const MAX_TOKEN_RETRIES: u8 = 3;
+
 /// One watch with its own stream.
 #[derive(Debug)]
 pub(crate) struct Watcher<'a> {
@@ -24,6 +27,8 @@ pub(crate) struct Watcher<'a> {
     needs_leader: bool,
     stream: Option<OpenStream>,
     is_canceled: bool,
+    /// Number of streams in a row whose token the member has refused.
+    token_retries: u8,
 }
 
 #[derive(Debug)]
@@ -38,7 +43,7 @@ impl<'a> Watcher<'a> {
         request: pb::WatchCreateRequest,
         needs_leader: bool,
     ) -> Self {
-        Self { client, request, needs_leader, stream: None, is_canceled: false }
+        Self { client, request, needs_leader, stream: None, is_canceled: false, token_retries: 0 }
     }
 
     /// Returns the next response: events, a progress notification or a cancellation. Returns `None`
@@ -52,7 +57,16 @@ impl<'a> Watcher<'a> {
             }
             let Some(stream) = &mut self.stream else { continue };
             match stream.responses.message().await {
+                // The token became invalid while the stream was opened. A new stream renews it.
+                Ok(Some(response))
+                    if node_tls::is_token_error(&response.cancel_reason)
+                        && self.token_retries < MAX_TOKEN_RETRIES =>
+                {
+                    self.token_retries += 1;
+                    self.stream = None;
+                }
                 Ok(Some(response)) => {
+                    self.token_retries = 0;
                     self.record_revision(&response);
                     // Skip the response that only confirms that the watch was created.
                     if response.canceled || !response.created {
