@@ -23,14 +23,17 @@
 //! order of their numbers, and zero values are left out, so equal messages have equal bytes. The
 //! RPC `HashKV` relies on this: members compare hashes of their encoded key-value pairs.
 //!
-//! Left out: gRPC reflection, the JSON gateway (`proto/` has only its field names, as `json_name`),
-//! lease checkpoints, and the messages between etcd's members.
+//! Left out: gRPC reflection, lease checkpoints, and the messages between etcd's members.
 
 #![expect(
     missing_docs,
     clippy::allow_attributes,
     reason = "all code here is generated, and `proto/` has comments only where a name is not clear"
 )]
+
+/// All messages and services as an encoded `FileDescriptorSet`, with the field names of etcd's JSON
+/// gateway. It is a constant, so only the programs that use it contain it.
+pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");
 
 /// Key-value pairs as they are stored, and events.
 pub mod mvccpb {

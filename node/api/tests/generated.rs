@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{env, fs};
 
+use prost::Message;
+
 const PROTOS: [&str; 6] =
     ["kv.proto", "auth.proto", "rpc.proto", "lock.proto", "election.proto", "health.proto"];
 
@@ -20,6 +22,8 @@ fn the_committed_code_is_up_to_date() {
     fs::create_dir_all(&fresh_dir).expect("make the directory to generate into");
 
     let descriptors = protox::compile(PROTOS, [package.join("proto")]).expect("parse the protos");
+    fs::write(fresh_dir.join("descriptors.bin"), descriptors_for_json(&package.join("proto")))
+        .expect("write the descriptors");
     tonic_prost_build::configure()
         .bytes(".")
         .build_transport(false)
@@ -28,39 +32,57 @@ fn the_committed_code_is_up_to_date() {
         .compile_fds(descriptors)
         .expect("generate from the protos");
 
-    let fresh = rust_files(&fresh_dir);
+    let fresh = files(&fresh_dir);
     assert!(!fresh.is_empty(), "nothing was generated");
     if env::var_os("UPDATE").is_some_and(|value| value == "1") {
-        for name in rust_files(&committed_dir).keys() {
+        for name in files(&committed_dir).keys() {
             fs::remove_file(committed_dir.join(name)).expect("remove the old file");
         }
-        for (name, text) in &fresh {
-            fs::write(committed_dir.join(name), text).expect("write the new file");
+        for (name, content) in &fresh {
+            fs::write(committed_dir.join(name), content).expect("write the new file");
         }
     }
 
-    let committed = rust_files(&committed_dir);
-    let names = |files: &BTreeMap<String, String>| files.keys().cloned().collect::<Vec<_>>();
+    let committed = files(&committed_dir);
+    let names = |files: &BTreeMap<String, Vec<u8>>| files.keys().cloned().collect::<Vec<_>>();
     assert_eq!(
         names(&committed),
         names(&fresh),
         "src/gen has missing or extra files: {REGENERATE}"
     );
-    for (name, text) in &fresh {
+    for (name, content) in &fresh {
         // `assert_eq` would print both files.
-        assert!(committed[name] == *text, "src/gen/{name} is out of date: {REGENERATE}");
+        assert!(committed[name] == *content, "src/gen/{name} is out of date: {REGENERATE}");
     }
 }
 
-/// Returns the text of every Rust file directly in `dir`, by file name.
-fn rust_files(dir: &Path) -> BTreeMap<String, String> {
+/// Returns the encoded descriptors without comments. A field with a `json_name` in its source is
+/// renamed to it, so that every field has the name that etcd gives it.
+fn descriptors_for_json(protos: &Path) -> Vec<u8> {
+    // Field numbers in `descriptor.proto`: `message_type`, `field` and `json_name`.
+    const MESSAGE: i32 = 4;
+    const FIELD: i32 = 2;
+    const JSON_NAME: i32 = 10;
+    let mut descriptors = protox::compile(PROTOS, [protos]).expect("parse the protos");
+    for file in &mut descriptors.file {
+        for location in file.source_code_info.take().expect("protox adds it").location {
+            if let [MESSAGE, message, FIELD, field, JSON_NAME] = location.path[..] {
+                let field = &mut file.message_type[message as usize].field[field as usize];
+                field.name = field.json_name.clone();
+            }
+        }
+    }
+    descriptors.encode_to_vec()
+}
+
+/// Returns the content of every file directly in `dir`, by file name.
+fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     fs::read_dir(dir)
         .expect("list the directory")
         .map(|entry| entry.expect("list the directory").path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "rs"))
         .map(|path| {
-            let name = path.file_name().expect("it has an extension").to_string_lossy();
-            (name.into_owned(), fs::read_to_string(&path).expect("read the file"))
+            let name = path.file_name().expect("it is in a directory").to_string_lossy();
+            (name.into_owned(), fs::read(&path).expect("read the file"))
         })
         .collect()
 }

@@ -156,6 +156,14 @@ pub struct RangeResponse {
     #[prost(int64, tag = "4")]
     pub count: i64,
 }
+/// One piece of the answer to `/etcdserverpb.KV/RangeStream` (etcd 3.7), which takes a RangeRequest.
+/// The service KV above leaves this method out, so that servers of etcd 3.5's API need not have it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RangeStreamResponse {
+    /// The next keys. Only the last piece has `header`, `more` and `count`.
+    #[prost(message, optional, tag = "1")]
+    pub range_response: ::core::option::Option<RangeResponse>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]
