@@ -17,6 +17,7 @@ pub mod program;
 pub mod server;
 pub mod telemetry_reader;
 pub mod threads;
+pub mod tls;
 #[cfg(feature = "training")]
 pub mod training;
 pub mod transport;

@@ -93,6 +93,9 @@ impl Server {
         let controls = config.lab_control.is_some().then(|| host.controls.clone());
         let clock = control::clock(controls.as_ref());
         let secrets = crate::auth::secrets(&config.auth).map_err(ServerError::Tokens)?;
+        if let Some(flag) = config.tls_flag() {
+            return Err(system_error(flag)(std::io::ErrorKind::Unsupported.into()));
+        }
         let ports = Ports::bind(&config)?;
         let storage = MemberStorage { disk: host.disk, files: &RealFiles, options: host.options };
         let (opened, removed_members) = open(&config, &*clock, storage, &TcpPeers(&config)).await?;

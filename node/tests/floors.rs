@@ -18,6 +18,7 @@ fn no_import_goes_upward() {
             ("transport", 3),
             ("control", 2),
             ("training", 2),
+            ("tls", 2),
             ("telemetry_reader", 1),
             ("auth", 1),
             ("disk", 1),

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-/// `http://host:port`, as typed.
+/// `http://host:port` or `https://host:port`, as typed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Url {
     text: String,
@@ -24,7 +24,7 @@ pub enum UrlError {
     #[error("URL scheme must be http, https, unix, or unixs: {0}")]
     Scheme(String),
     /// A scheme that etcd supports and this version does not.
-    #[error("URL scheme is not served by this version, use http: {0}")]
+    #[error("URL scheme is not served by this version, use http or https: {0}")]
     NotServed(String),
     /// Missing host or port.
     #[error("URL address does not have the form \"host:port\": {0}")]
@@ -44,8 +44,8 @@ impl Url {
         let owned = || text.to_owned();
         let (scheme, rest) = text.split_once("://").ok_or_else(|| UrlError::Scheme(owned()))?;
         match scheme {
-            "http" => {}
-            "https" | "unix" | "unixs" => return Err(UrlError::NotServed(owned())),
+            "http" | "https" => {}
+            "unix" | "unixs" => return Err(UrlError::NotServed(owned())),
             _ => return Err(UrlError::Scheme(owned())),
         }
         let address = rest.split(['/', '?', '#']).next().unwrap_or_default();
@@ -86,6 +86,16 @@ impl Url {
         self.port
     }
 
+    /// Whether the scheme is `https`.
+    pub fn is_https(&self) -> bool {
+        self.text.starts_with("https:")
+    }
+
+    /// Whether both URLs have the same host and port. Their schemes can differ.
+    pub fn has_address_of(&self, other: &Self) -> bool {
+        self.host() == other.host() && self.port == other.port
+    }
+
     /// Whether the host is a loopback address, which only this machine can reach.
     pub fn is_loopback(&self) -> bool {
         self.host() == "localhost"
@@ -115,7 +125,7 @@ mod tests {
             ("http://127.0.0.1:1", "127.0.0.1", 1, true),
             ("http://[::1]:2380", "::1", 2380, true),
             ("http://10.0.0.5:2380", "10.0.0.5", 2380, false),
-            ("http://m1.test:2380", "m1.test", 2380, false),
+            ("https://m1.test:2380", "m1.test", 2380, false),
             ("http://:2379", "", 2379, false),
         ] {
             let url = Url::parse(text).expect(text);
@@ -131,7 +141,7 @@ mod tests {
             ("", UrlError::Scheme),
             ("localhost:2379", UrlError::Scheme),
             ("ftp://h:1", UrlError::Scheme),
-            ("https://h:1", UrlError::NotServed),
+            ("unix://h:1", UrlError::NotServed),
             ("http://h", UrlError::Address),
             ("http://h:", UrlError::Address),
             ("http://::1:80", UrlError::Address),

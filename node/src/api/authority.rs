@@ -50,7 +50,7 @@ const _: () = assert!(MAX_HELD_BYTES * 8 / 5 <= MAX_FRAME_BYTES as usize);
 const READ_BYTES: usize = 16 * 1024;
 
 /// A connection that replaces invalid authorities in the received bytes. Sent bytes do not change.
-pub(super) struct ValidAuthorityStream<S> {
+pub struct ValidAuthorityStream<S> {
     stream: S,
     /// `None` when the rest of the connection is passed on unchanged.
     rewriter: Option<AuthorityRewriter>,
@@ -60,7 +60,8 @@ pub(super) struct ValidAuthorityStream<S> {
 }
 
 impl<S> ValidAuthorityStream<S> {
-    pub(super) fn new(stream: S) -> Self {
+    /// Wraps a connection from which nothing was read yet.
+    pub fn new(stream: S) -> Self {
         Self { stream, rewriter: Some(AuthorityRewriter::default()), ready: BytesMut::new() }
     }
 }

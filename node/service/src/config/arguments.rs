@@ -13,17 +13,12 @@ const IGNORED: &[&str] = &[
     "backend-batch-interval",
     "backend-batch-limit",
     "backend-bbolt-freelist-type",
-    "cipher-suites",
-    "client-crl-file",
-    "cors",
     "debug",
-    "enable-grpc-gateway",
     "enable-pprof",
     "enable-v2",
     "experimental-*",
     "feature-gates",
     "grpc-keepalive-*",
-    "host-whitelist",
     "initial-election-tick-advance",
     "log-format",
     "log-outputs",
@@ -37,10 +32,7 @@ const IGNORED: &[&str] = &[
     "metrics",
     "peer-client-cert-allowed-*",
     "peer-cert-allowed-*",
-    "self-signed-cert-validity",
     "socket-reuse-*",
-    "tls-max-version",
-    "tls-min-version",
     "unsafe-no-fsync",
     "v2-deprecation",
     "warning-*",
@@ -49,26 +41,34 @@ const IGNORED: &[&str] = &[
 /// Flags of etcd that this version does not support and must not ignore, each with an alternative.
 /// A trailing `*` matches any suffix.
 const REFUSED: &[(&str, &str)] = &[
-    ("auto-tls", TLS),
-    ("cert-file", TLS),
-    ("client-cert-auth", TLS),
     ("config-file", "give each setting as a flag or an ETCD_ environment variable"),
     ("discovery*", DISCOVERY),
-    ("key-file", TLS),
-    ("peer-auto-tls", TLS),
-    ("peer-cert-file", TLS),
-    ("peer-client-cert-auth", TLS),
-    ("peer-key-file", TLS),
-    ("peer-trusted-ca-file", TLS),
-    ("trusted-ca-file", TLS),
     ("wal-dir", "the log is in --data-dir; choose a data directory on the disk that you want"),
 ];
 
-const TLS: &str = "this version speaks plaintext only; use it on a trusted network, or put a \
-                   tunnel between the machines";
 const DISCOVERY: &str = "give every member the same static list, \
                          --initial-cluster m1=http://HOST:2380,m2=http://HOST:2380,... and \
                          --initial-cluster-state new";
+
+/// Flags whose value is the next argument, unless that is a flag; a true-or-false flag too. Earlier
+/// versions ignored these flags or accepted them when off, and such command lines must still work.
+const WITH_OPTIONAL_NEXT: &[&str] = &[
+    "auto-tls",
+    "cipher-suites",
+    "client-cert-auth",
+    "client-crl-file",
+    "cors",
+    "enable-grpc-gateway",
+    "experimental-peer-skip-client-san-verification",
+    "host-whitelist",
+    "peer-auto-tls",
+    "peer-cert-allowed-cn",
+    "peer-cert-allowed-hostname",
+    "peer-client-cert-auth",
+    "self-signed-cert-validity",
+    "tls-max-version",
+    "tls-min-version",
+];
 
 /// Variables that begin with `ETCD_` but are not flags.
 const NOT_FLAGS: &[&str] = &["ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"];
@@ -131,6 +131,7 @@ pub(super) fn parse(
     }
     let mut given: BTreeMap<String, String> = BTreeMap::new();
     let mut warnings = Vec::new();
+    let mut misspelled_rule = None;
     while let Some(argument) = arguments.next() {
         let without_dashes = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
         let Some(flag) = without_dashes.filter(|flag| !flag.is_empty()) else {
@@ -150,9 +151,16 @@ pub(super) fn parse(
         }
         match flag_kind(name, &names) {
             FlagKind::Flag { value_is_optional } => {
+                let is_lenient = WITH_OPTIONAL_NEXT.contains(&name);
+                let value = value
+                    .or_else(|| arguments.next_if(|next| is_lenient && !next.starts_with('-')));
                 let value = match value {
                     Some(value) => value,
                     None if value_is_optional => "true".to_owned(),
+                    None if is_lenient => {
+                        warnings.push(format!("--{name} has no value, and so no effect"));
+                        continue;
+                    }
                     None => arguments.next().ok_or_else(|| {
                         ConfigError::usage(format_args!("flag needs an argument: -{name}"))
                     })?,
@@ -163,6 +171,9 @@ pub(super) fn parse(
                 // Arguments without a dash are always values, so the next one belongs to this flag.
                 if value.is_none() {
                     arguments.next_if(|next| !next.starts_with('-'));
+                }
+                if name.contains("cert-allowed-") {
+                    misspelled_rule = Some(name.to_owned());
                 }
                 warnings.push(format!("--{name} is a flag of etcd without effect in this program"));
             }
@@ -201,6 +212,10 @@ pub(super) fn parse(
                 warnings.push(format!("unrecognized environment variable {variable}"))
             }
         }
+    }
+    // With TLS, an ignored rule would admit peers that the operator wants to refuse.
+    if let Some(name) = misspelled_rule.filter(|_| given.contains_key("peer-cert-file")) {
+        return Err(ConfigError::usage(format_args!("flag provided but not defined: -{name}")));
     }
     // The parser of `Flags` gets all flags in the same form.
     let words = given.iter().map(|(name, value)| format!("--{name}={value}"));

@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf, time::Duration};
 
-use super::{arguments, flags, flags::Flags};
+use super::{OwnCertificate, PortSecurity, TlsSettings, arguments, flags, flags::Flags};
 use node_core::cluster::{InitialCluster, InitialClusterError, Member};
 use node_core::settings::MemberSettings;
 use node_core::version::{ETCD_VERSION, OWN_VERSION};
@@ -58,6 +58,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// URLs on which clients are served.
     pub listen_client_urls: Vec<Url>,
+    /// URLs for HTTP requests of clients. If there are any, `listen_client_urls` serve only gRPC.
+    pub listen_client_http_urls: Vec<Url>,
     /// URLs published for clients.
     pub advertise_client_urls: Vec<Url>,
     /// URLs on which other members are served.
@@ -107,6 +109,14 @@ pub struct Config {
     pub initial_corrupt_check: bool,
     /// Settings for passwords and tokens.
     pub auth: AuthConfig,
+    /// Certificates, and the rules for those of clients and peers.
+    pub tls: TlsSettings,
+    /// Whether the JSON gateway is served.
+    pub enable_gateway: bool,
+    /// Origins of the web pages that may call the member, or `*`; empty without the flag.
+    pub cors: Vec<String>,
+    /// Accepted host names of HTTP requests without TLS, or `*`; empty without the flag.
+    pub host_whitelist: Vec<String>,
     /// Proxy for connections to peers, if any.
     pub peer_proxy: Option<PeerProxy>,
     /// Unix socket on which the lab injects faults, if any.
@@ -157,7 +167,7 @@ impl ConfigError {
     }
 
     /// Returns the error for a value that cannot be parsed, with the reason.
-    fn value(flag: &str, value: &str, why: impl fmt::Display) -> Self {
+    pub(super) fn value(flag: &str, value: &str, why: impl fmt::Display) -> Self {
         Self::usage(format_args!("invalid value \"{value}\" for flag -{flag}: {why}"))
     }
 
@@ -221,14 +231,14 @@ impl Config {
         let listen_metrics_urls =
             listen_urls("listen-metrics-urls", flags.listen_metrics_urls.as_deref(), "")?;
         let listen_telemetry_urls = telemetry_urls(flags.listen_telemetry_urls.as_deref())?;
-        for url in listen_client_urls.iter().chain(&listen_peer_urls).chain(&listen_metrics_urls) {
-            if !url.is_loopback() {
-                warnings.push(format!(
-                    "{url} can be reached from other machines and is not encrypted: \
-                     use it on a trusted network only"
-                ));
-            }
-        }
+        let listen_client_http_urls =
+            client_http_urls(flags.listen_client_http_urls.as_deref(), &listen_client_urls)?;
+        let for_clients = [&listen_client_urls, &listen_client_http_urls, &listen_metrics_urls];
+        let for_clients: Vec<&Url> = for_clients.into_iter().flatten().collect();
+        let for_peers: Vec<&Url> = listen_peer_urls.iter().collect();
+        let tls = TlsSettings::from_flags(&flags.tls, &for_clients, &for_peers, &mut warnings)?;
+        let enable_gateway =
+            gateway_is_enabled(flags.enable_grpc_gateway.as_deref(), &mut warnings);
 
         let (tick, heartbeat_ticks, election_timeout, election_ticks) =
             parse_timers(&flags.heartbeat_interval, &flags.election_timeout)?;
@@ -255,6 +265,7 @@ impl Config {
             data_dir: flags.data_dir.map_or_else(|| format!("{name}.etcd").into(), PathBuf::from),
             name,
             listen_client_urls,
+            listen_client_http_urls,
             advertise_client_urls,
             listen_peer_urls,
             initial_advertise_peer_urls,
@@ -295,6 +306,10 @@ impl Config {
                 &flags.initial_corrupt_check,
             )?,
             auth,
+            tls,
+            enable_gateway,
+            cors: parse_list(flags.cors.as_deref()),
+            host_whitelist: parse_list(flags.host_whitelist.as_deref()),
             peer_proxy: flags.peer_proxy.as_deref().map(parse_peer_proxy).transpose()?,
             lab_control: flags.lab_control,
             exit_on_stdin_eof: parse_bool("exit-on-stdin-eof", &flags.exit_on_stdin_eof)?,
@@ -309,6 +324,30 @@ impl Config {
         let cluster = InitialCluster::parse(&self.initial_cluster)?;
         cluster.check_local(&self.name, &self.initial_advertise_peer_urls)?;
         Ok(cluster.members(&self.initial_cluster_token).into_iter().map(Member::from).collect())
+    }
+
+    /// Returns a flag that turns TLS on, or `None` if this member uses only plaintext.
+    pub fn tls_flag(&self) -> Option<&'static str> {
+        let has_https = |urls: &[Url]| urls.iter().any(Url::is_https);
+        let flag =
+            |security: &PortSecurity, [files, automatic, ca]: [&'static str; 3]| match security
+                .certificate
+            {
+                Some(OwnCertificate::Files(_)) => Some(files),
+                Some(OwnCertificate::SelfSigned { .. }) => Some(automatic),
+                None => security.trusted_ca_file.as_ref().map(|_| ca),
+            };
+        let TlsSettings { clients, peers, .. } = &self.tls;
+        let urls = [
+            (has_https(&self.advertise_client_urls), "--advertise-client-urls"),
+            (has_https(&self.initial_advertise_peer_urls), "--initial-advertise-peer-urls"),
+            (self.initial_cluster.contains("=https://"), "--initial-cluster"),
+            (clients.client_cert_auth, "--client-cert-auth"),
+            (peers.client_cert_auth, "--peer-client-cert-auth"),
+        ];
+        flag(clients, ["--cert-file", "--auto-tls", "--trusted-ca-file"])
+            .or(flag(peers, ["--peer-cert-file", "--peer-auto-tls", "--peer-trusted-ca-file"]))
+            .or(urls.into_iter().find_map(|(is_on, flag)| is_on.then_some(flag)))
     }
 
     /// Returns the settings of the member's core.
@@ -468,11 +507,38 @@ fn parse_time(flag: &str, text: &str) -> Result<Duration, ConfigError> {
 }
 
 /// Parses a boolean in all forms that Go accepts.
-fn parse_bool(flag: &str, text: &str) -> Result<bool, ConfigError> {
+pub(super) fn parse_bool(flag: &str, text: &str) -> Result<bool, ConfigError> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
         _ => Err(ConfigError::value(flag, text, "expected true or false")),
+    }
+}
+
+/// Splits a list at its commas. Leaves out spaces around the entries, and empty entries.
+pub(super) fn parse_list(text: Option<&str>) -> Vec<String> {
+    let entries = text.unwrap_or_default().split(',').map(str::trim);
+    entries.filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
+}
+
+/// Parses `--enable-grpc-gateway`. Earlier versions ignored its value, so a wrong one is no error.
+fn gateway_is_enabled(text: Option<&str>, warnings: &mut Vec<String>) -> bool {
+    let text = text.unwrap_or("true");
+    parse_bool("enable-grpc-gateway", text).unwrap_or_else(|_| {
+        warnings.push(format!("--enable-grpc-gateway={text} is not true or false; true is used"));
+        true
+    })
+}
+
+/// Parses `--listen-client-http-urls`. They must not have the address of one of `grpc_urls`.
+fn client_http_urls(given: Option<&str>, grpc_urls: &[Url]) -> Result<Vec<Url>, ConfigError> {
+    let urls = listen_urls("listen-client-http-urls", given, "")?;
+    match urls.iter().find(|url| grpc_urls.iter().any(|other| other.has_address_of(url))) {
+        Some(url) => Err(ConfigError::invalid(format_args!(
+            "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url \
+             {url}"
+        ))),
+        None => Ok(urls),
     }
 }
 
@@ -483,7 +549,7 @@ fn parse_urls(flag: &str, given: Option<&str>, default: &str) -> Result<Vec<Url>
             ConfigError::value(
                 flag,
                 text,
-                format_args!("{why}\nexpected http://host:port, several separated by commas"),
+                format_args!("{why}\nexpected http://host:port or https://host:port, several separated by commas"),
             )
         }),
     }
@@ -523,12 +589,12 @@ fn advertised_urls(
 /// Parses `--listen-telemetry-urls`. Only loopback addresses are allowed.
 fn telemetry_urls(given: Option<&str>) -> Result<Vec<Url>, ConfigError> {
     let urls = listen_urls("listen-telemetry-urls", given, "")?;
-    if urls.iter().all(Url::is_loopback) {
+    if urls.iter().all(|url| url.is_loopback() && !url.is_https()) {
         return Ok(urls);
     }
     Err(ConfigError::invalid(format_args!(
         "--listen-telemetry-urls={} is refused: telemetry exposes all data without \
-         authentication, so it is served on loopback only; use http://127.0.0.1:port",
+         authentication, so it is served on loopback only, without TLS; use http://127.0.0.1:port",
         join(&urls)
     )))
 }

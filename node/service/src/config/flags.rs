@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{CommandFactory, Parser};
 
+use super::tls_flags::TlsFlags;
+
 /// Output of `defrag --help`.
 pub(super) const DEFRAG_HELP: &str = "\
 Free the disk space of removed rows, while no member runs.
@@ -54,6 +56,10 @@ pub(super) struct Flags {
     /// Addresses of this machine on which clients are served; default http://localhost:2379.
     #[arg(long, value_name = "URLS", help_heading = "Member")]
     pub(super) listen_client_urls: Option<String>,
+    /// Addresses for the JSON gateway and the HTTP pages. With this flag, --listen-client-urls serve
+    /// only gRPC.
+    #[arg(long, value_name = "URLS", help_heading = "Member")]
+    pub(super) listen_client_http_urls: Option<String>,
     /// Addresses of this machine on which other members are served; default http://localhost:2380.
     #[arg(long, value_name = "URLS", help_heading = "Member")]
     pub(super) listen_peer_urls: Option<String>,
@@ -156,6 +162,20 @@ pub(super) struct Flags {
         help_heading = "Timing"
     )]
     pub(super) watch_progress_interval: String,
+
+    /// Serve the API also as JSON over HTTP, under /v3; default true.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true", help_heading = "JSON gateway")]
+    pub(super) enable_grpc_gateway: Option<String>,
+    /// Origins of web pages that may use the JSON gateway, or * for all; default: none.
+    #[arg(long, value_name = "ORIGIN,...", help_heading = "JSON gateway")]
+    pub(super) cors: Option<String>,
+    /// Host names under which HTTP requests without TLS are accepted; default: all.
+    #[arg(long, value_name = "HOST,...", help_heading = "JSON gateway")]
+    pub(super) host_whitelist: Option<String>,
+
+    #[command(flatten)]
+    pub(super) tls: TlsFlags,
 
     /// Kind of the tokens that users get: "simple", or "jwt" with options, for example
     /// jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.

@@ -3,6 +3,7 @@
 //! ```text
 //!  arguments, ETCD_* ──► arguments.rs (Go's flag syntax, ignored flags of etcd)
 //!                           └──► flags.rs (names, defaults, help) ──► conversion.rs (Config)
+//!                                tls_flags.rs ─────────────────────► tls.rs (TlsSettings)
 //! ```
 //!
 //! Flags, defaults and messages are the same as in etcd, so that users of etcd already know them.
@@ -16,7 +17,10 @@ mod conversion;
 mod flags;
 #[cfg(test)]
 mod tests;
+mod tls;
+mod tls_flags;
 
 pub use conversion::{
     AuthConfig, Config, ConfigError, InitialState, Invocation, PeerProxy, Retention,
 };
+pub use tls::{OwnCertificate, PairFiles, PortSecurity, TlsProtocol, TlsSettings};

@@ -174,7 +174,6 @@ fn invalid_flags_give_etcds_error_texts() {
     assert!(parse_error("--pre-vote false").1.starts_with("'false' is not a valid flag"));
     assert!(parse_error("stray").1.starts_with("'stray' is not a valid flag"));
     assert!(parse_error("--listen-telemetry-urls http://0.0.0.0:1").1.contains("loopback only"));
-    assert!(parse_error("--cert-file c.pem").1.contains("plaintext only"));
 }
 
 #[test]
@@ -303,4 +302,78 @@ fn defrag_takes_only_a_data_directory() {
         assert_eq!(exit_code, 1, "{line}");
         assert!(message.contains(expected), "{line}: {message}");
     }
+}
+
+#[test]
+fn tls_flags_and_variables_become_settings() {
+    let config = parse_config(
+        "--listen-client-urls https://127.0.0.1:1 --advertise-client-urls https://m1:1 \
+         --listen-peer-urls https://127.0.0.1:2 --cert-file c --key-file k \
+         --peer-cert-allowed-cn m1,,m2 --tls-max-version TLS1.2 \
+         --cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
+        &[
+            ("ETCD_CLIENT_CERT_AUTH", "True"),
+            ("ETCD_TRUSTED_CA_FILE", "ca"),
+            ("ETCD_PEER_CERT_FILE", "pc"),
+            ("ETCD_PEER_KEY_FILE", "pk"),
+            ("ETCD_PEER_TRUSTED_CA_FILE", "ca"),
+            ("ETCD_PEER_AUTO_TLS", "F"),
+        ],
+    );
+    let TlsSettings { clients, peers, protocol } = &config.tls;
+    let pair = PairFiles { certificate: "c".into(), key: "k".into() };
+    assert_eq!(clients.certificate, Some(OwnCertificate::Files(pair)));
+    assert!(clients.client_cert_auth && !clients.checks_caller_address);
+    assert!(peers.requires_certificate() && peers.checks_caller_address);
+    assert_eq!(peers.allowed_common_names, ["m1", "m2"]);
+    assert_eq!(*protocol, TlsProtocol { tls12: true, tls13: false, tls12_suites: vec![0xcca8] });
+    assert_eq!(
+        config.warnings,
+        ["--cipher-suites: TLS_RSA_WITH_AES_128_CBC_SHA is weak and is skipped"]
+    );
+    assert_eq!(config.tls_flag(), Some("--cert-file"));
+}
+
+#[test]
+fn tls_flags_that_cannot_work_are_refused_with_the_cause() {
+    let peer_pair = "--peer-cert-file c --peer-key-file k";
+    for (line, expected) in [
+        ("--cert-file c", "--cert-file and --key-file must both be present"),
+        ("--peer-client-key-file k", "--peer-client-cert-file and --peer-client-key-file must"),
+        ("--listen-peer-urls https://127.0.0.1:1", "(--peer-cert-file, --peer-key-file) must be"),
+        ("--listen-metrics-urls https://127.0.0.1:1", "(--cert-file, --key-file) must be"),
+        ("--listen-telemetry-urls https://127.0.0.1:1", "without TLS"),
+        ("--listen-client-http-urls http://localhost:2379", "cannot bind both"),
+        ("--client-cert-auth=yes", "expected true or false"),
+        ("--auto-tls --self-signed-cert-validity 0", "expected years"),
+        ("--auto-tls --tls-min-version TLS1.1", "unexpected TLS version"),
+        ("--auto-tls --tls-min-version TLS1.3 --tls-max-version TLS1.2", "is greater than"),
+        ("--auto-tls --tls-min-version TLS1.3 --cipher-suites x", "only TLS1.3 is enabled"),
+        ("--auto-tls --cipher-suites ECDHE-RSA-AES128-GCM-SHA256", "use Go's names"),
+        ("--auto-tls --cipher-suites TLS_RSA_WITH_RC4_128_SHA", "no suite that this program"),
+        (&format!("{peer_pair} --peer-cert-allowed-cns a"), "not defined"),
+        (
+            &format!("{peer_pair} --peer-cert-allowed-cn a --peer-cert-allowed-hostname b"),
+            "only one",
+        ),
+    ] {
+        let (_, message) = parse_error(line);
+        assert!(message.contains(expected), "{line}: {message}");
+    }
+}
+
+#[test]
+fn command_lines_of_the_version_without_tls_still_start_in_plaintext() {
+    for line in [
+        "--auto-tls false --peer-auto-tls 0 --client-cert-auth= --peer-client-cert-auth false",
+        "--cert-file= --key-file=false --trusted-ca-file 0",
+        "--cipher-suites nonsense --tls-min-version 1.0 --self-signed-cert-validity never",
+        "--client-crl-file missing.crl --peer-cert-allowed-cn a --peer-cert-allowed-hostname b",
+        "--peer-cert-allowed-cns a --experimental-peer-skip-client-san-verification maybe",
+        "--cors --host-whitelist --enable-grpc-gateway yes --tls-max-version",
+    ] {
+        let config = parse_config(line, &[]);
+        assert_eq!((config.tls_flag(), config.enable_gateway), (None, true), "{line}");
+    }
+    assert!(!parse_config("--enable-grpc-gateway false", &[]).enable_gateway);
 }
