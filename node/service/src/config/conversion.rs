@@ -409,7 +409,7 @@ fn version_lines() -> String {
 
 /// Returns the tick length, the heartbeat interval in ticks, and the election timeout as a duration
 /// and in ticks.
-fn parse_timers(
+pub fn parse_timers(
     heartbeat: &str,
     election: &str,
 ) -> Result<(Duration, u32, Duration, u32), ConfigError> {
@@ -483,7 +483,7 @@ fn parse_quota(text: &str) -> Result<u64, ConfigError> {
 }
 
 /// Parses a duration in Go's syntax: `10m`, `1m30s`, `1.5h`, `250ms`.
-fn parse_time(flag: &str, text: &str) -> Result<Duration, ConfigError> {
+pub fn parse_time(flag: &str, text: &str) -> Result<Duration, ConfigError> {
     const UNITS: [(&str, f64); 6] =
         [("ns", 1e-9), ("us", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
     let wrong = || ConfigError::value(flag, text, "expected a time such as 5s, 1m30s or 250ms");

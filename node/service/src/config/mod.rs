@@ -21,6 +21,6 @@ mod tls;
 mod tls_flags;
 
 pub use conversion::{
-    AuthConfig, Config, ConfigError, InitialState, Invocation, PeerProxy, Retention,
+    AuthConfig, Config, ConfigError, InitialState, Invocation, PeerProxy, Retention, parse_time,
 };
 pub use tls::{OwnCertificate, PairFiles, PortSecurity, TlsProtocol, TlsSettings};
