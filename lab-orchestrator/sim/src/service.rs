@@ -16,7 +16,7 @@ use node_core::member::MemberParts;
 use node_core::request::Request;
 use node_ctl::{Rpc, RpcAnswer};
 use node_files::Files;
-use node_service::api::{ApiState, ClientError, LeaseService};
+use node_service::api::{ApiState, ClientError, Credentials, LeaseService};
 use node_service::config::Config;
 use node_service::force_new_cluster::ForceRemovedMembers;
 use node_service::image::StateImage;
@@ -164,8 +164,12 @@ async fn answer(api: Arc<ApiState>, rpc: Rpc) -> Result<RpcAnswer, Status> {
         Rpc::MemberRemove(request) => RpcAnswer::MemberRemove(call!(api.member_remove, request)),
         Rpc::MemberUpdate(request) => RpcAnswer::MemberUpdate(call!(api.member_update, request)),
         Rpc::MemberPromote(request) => RpcAnswer::MemberPromote(call!(api.member_promote, request)),
-        Rpc::Alarms(request) => RpcAnswer::Alarms(api.alarm(request).await?),
-        Rpc::Disarm(request) => RpcAnswer::Disarm(api.alarm(request).await?),
+        Rpc::Alarms(request) => {
+            RpcAnswer::Alarms(api.alarm(&Credentials::default(), request).await?)
+        }
+        Rpc::Disarm(request) => {
+            RpcAnswer::Disarm(api.alarm(&Credentials::default(), request).await?)
+        }
         Rpc::Status(_) => RpcAnswer::Status(api.status()),
         Rpc::HashKv(request) => RpcAnswer::HashKv(api.hash_kv(request)?),
         Rpc::MoveLeader(request) => RpcAnswer::MoveLeader(api.move_leader(request).await?),

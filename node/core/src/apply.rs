@@ -32,7 +32,8 @@ use crate::failpoint::{Failpoint, hit};
 use crate::flush::FlushItem;
 use crate::inbox::Refusal;
 use crate::kv::{
-    Admission, Change, Command, CommandError, Op, RevisionEvents, RowsError, Store, op_cost,
+    Admission, Change, Command, CommandError, Op, RevisionEvents, RowsError, Store, TokenChange,
+    op_cost,
 };
 use crate::notices::Notice;
 use crate::shared::Shared;
@@ -174,6 +175,7 @@ impl Apply {
                 Item::Install { received } => self.install(received)?,
                 Item::Installed { applied, applied_term } => {
                     self.installing = false;
+                    self.shared.status.set_auth_enabled(&self.shared.store.read());
                     self.applied = (applied, applied_term);
                 }
             }
@@ -276,6 +278,9 @@ impl Apply {
                 if let Some(change) = applied.lease {
                     self.shared.lessor.lock().record(change, self.shared.clock.now_micros());
                 }
+                if let Some(change) = applied.tokens {
+                    self.shared.tokens.lock().record(change, self.shared.clock.now_micros());
+                }
                 if let Some(revision_events) = applied.revision_events {
                     self.revision_events.push(revision_events);
                 }
@@ -345,6 +350,7 @@ impl Apply {
         let (rows_end, compacting) = {
             let mut store = self.shared.store.write();
             let compacting = store.compact_some(KEYS_PER_COMPACTION);
+            self.shared.status.set_auth_enabled(&store);
             changes.append(&mut store.take_changes());
             (store.rows_end(), compacting)
         };
@@ -384,6 +390,8 @@ impl Apply {
         // installed. `installing` stops a compaction of the old state.
         self.changes.clear();
         self.installing = true;
+        // The skipped entries may have ended some of the tokens.
+        self.shared.tokens.lock().record(TokenChange::RemoveAll, 0);
         let item = FlushItem::Install { received };
         self.flush_queue.send(item).map_err(|_| ApplyError::FlushEnded)
     }

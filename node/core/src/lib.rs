@@ -34,6 +34,7 @@ pub mod shared;
 pub mod status;
 pub mod storage;
 pub mod telemetry;
+pub mod tokens;
 pub mod training;
 pub mod version;
 pub mod watch;

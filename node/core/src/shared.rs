@@ -10,13 +10,14 @@ use crate::clock::Clock;
 use crate::cluster::Membership;
 use crate::consensus::pending::PendingCommands;
 use crate::inbox::Input;
-use crate::kv::Store;
+use crate::kv::{Actor, Op, Store};
 use crate::lease::Lessor;
 use crate::metrics::Metrics;
 use crate::notices::{Notice, Notices};
 use crate::status::SharedStatus;
 use crate::storage::State;
 use crate::telemetry::Telemetry;
+use crate::tokens::Tokens;
 use crate::training::ActiveBug;
 use crate::watch::WatchHub;
 
@@ -34,6 +35,8 @@ pub struct Shared {
     pub membership: Arc<RwLock<Membership>>,
     /// Expiry times of the leases. They are used only while this member leads.
     pub lessor: Mutex<Lessor>,
+    /// The simple tokens of users. They change only while the store is locked.
+    pub tokens: Mutex<Tokens>,
     /// The watches of this member's clients.
     pub hub: Arc<WatchHub>,
     /// Commands of this member's clients that wait for their answer.
@@ -59,6 +62,12 @@ impl Shared {
     /// it is the real time, even if the lab has changed this member's clock.
     pub fn trace(&self, event: TraceEvent) {
         self.telemetry.trace(event, self.clock.real_micros());
+    }
+
+    /// Marks an operation as this member's own, so that it needs no user. If authentication is
+    /// turned on just before it is applied, it is refused and must be proposed again.
+    pub fn own(&self, op: Op) -> Op {
+        if self.status.auth_enabled() { Op::As(Actor::Member, Box::new(op)) } else { op }
     }
 
     /// Wakes the replica, so that it handles the notices.

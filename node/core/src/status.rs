@@ -24,6 +24,7 @@ pub struct SharedStatus {
     flushed: AtomicU64,
     learner: AtomicBool,
     compacting: AtomicBool,
+    auth_enabled: AtomicBool,
     leader_changes: AtomicU64,
     state_bytes: AtomicU64,
     state_bytes_in_use: AtomicU64,
@@ -46,6 +47,7 @@ impl SharedStatus {
             flushed: AtomicU64::new(applied.0),
             learner: AtomicBool::new(state.role == Role::Learner),
             compacting: AtomicBool::new(store.is_compacting()),
+            auth_enabled: AtomicBool::new(store.auth().is_enabled()),
             leader_changes: AtomicU64::new(0),
             state_bytes: AtomicU64::new(0),
             state_bytes_in_use: AtomicU64::new(0),
@@ -144,6 +146,15 @@ impl SharedStatus {
 
     pub(crate) fn set_compacting(&self, compacting: bool) {
         self.compacting.store(compacting, Ordering::Release);
+    }
+
+    /// Whether authentication is on. It can be a moment behind the store.
+    pub fn auth_enabled(&self) -> bool {
+        self.auth_enabled.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_auth_enabled(&self, store: &Store) {
+        self.auth_enabled.store(store.auth().is_enabled(), Ordering::Relaxed);
     }
 
     /// Adds the size of an applied command to [`Self::growth_bytes`].

@@ -26,6 +26,7 @@ fn no_import_goes_upward() {
             ("storage", 2),
             ("cluster", 2),
             ("lease", 2),
+            ("tokens", 2),
             ("watch", 2),
             ("kv", 1),
             ("metrics", 1),

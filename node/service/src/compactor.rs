@@ -121,7 +121,7 @@ pub async fn run(handle: Handle, retention: Retention) {
             continue;
         }
         let request = CompactionRequest { revision: revision.0, physical: false };
-        match handle.propose(Op::Compact(request)).await {
+        match handle.propose(handle.shared().own(Op::Compact(request))).await {
             Ok(_) => tracing::info!(%revision, "automatic compaction finished"),
             Err(Refusal::Kv(KvError::Compacted)) => {}
             Err(error) => {

@@ -7,7 +7,7 @@
 //!   Members ► members, members_removed, cluster
 //!   Meta   ─► meta      index and term of the last entry, compact revision
 //!             alarm     active alarms
-//!             auth…     users and roles from a restored snapshot
+//!             auth…     users and roles
 //! ```
 //!
 //! The record of applied commands ([`Table::Sessions`]) is not included: a restore creates a new
@@ -22,9 +22,10 @@ use node_bolt::{HASH_BYTES, Image, Plan, WriteError, format::PageSize};
 use prost::Message;
 use tokio::sync::mpsc;
 
-use crate::carried::{PRESERVED_BUCKETS, preserved_key};
 use node_core::cluster::{Membership, RecordError};
-use node_core::kv::{LoadError, Loader, MemoryRows, RowKey, RowKind, Store, Table};
+use node_core::kv::{
+    ETCD_BUCKETS, LoadError, Loader, MemoryRows, RowKey, RowKind, Store, Table, etcd_row_key,
+};
 use node_core::storage::{PinnedState, StateError};
 use node_core::version::ETCD_CLUSTER_VERSION;
 
@@ -152,11 +153,10 @@ fn fill(
     let mut alarms: Vec<_> = metadata.alarms().map(|alarm| alarm.encode_to_vec()).collect();
     alarms.sort_unstable();
     alarms.iter().try_for_each(|alarm| image.pair(alarm, &[]))?;
-    // These buckets are empty unless a restored snapshot had users and roles. etcd's tools expect
-    // that all of them exist.
-    for bucket in PRESERVED_BUCKETS {
+    // etcd's tools expect all of these buckets, even without users.
+    for bucket in ETCD_BUCKETS {
         image.bucket(bucket)?;
-        let prefix = preserved_key(bucket, b"");
+        let prefix = etcd_row_key(bucket, b"");
         pinned.rows(Table::Meta, |key, value| match key.strip_prefix(&*prefix) {
             Some(key) => Ok::<_, ImageError>(image.pair(key, value)?),
             None => Ok(()),

@@ -10,8 +10,6 @@
 //! imported once; after that the member has its own state, and etcd's files are not read again. If
 //! the import is interrupted, the next start repeats it. The database file stays as a copy of the
 //! keys.
-//!
-//! etcd's users and roles are preserved unchanged, see [`carried`](crate::carried).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,9 +26,8 @@ use node_restore::{FileError, RestoredDir, RestoredDirError};
 use prost::Message as _;
 use raft::eraftpb::ConfState;
 
-use crate::carried::{PRESERVED_BUCKETS, preserved_key};
 use node_core::cluster::{Member, Membership};
-use node_core::kv::{self, Change, RowKey, RowKind, Table};
+use node_core::kv::{self, Auth, Change, ETCD_BUCKETS, LoadError, RowKey, RowKind, Table};
 use node_core::recover::{self, Options, RecoverError};
 use node_core::storage::{Applied, DataDirectory, Disk, Identity, Put, State, StateError};
 
@@ -78,6 +75,14 @@ pub enum ImportError {
         /// Cause.
         #[source]
         source: LeaseError,
+    },
+    /// A user or a role is damaged.
+    #[error("in {}: a user or a role is damaged", path.display())]
+    Users {
+        /// Database file.
+        path: PathBuf,
+        /// Cause.
+        source: LoadError,
     },
     /// A file cannot be read or written.
     #[error(transparent)]
@@ -193,11 +198,21 @@ fn copy_rows(
         batch.push(Change::set(Table::Leases, key, lease.value()));
         Ok::<_, ImportError>(())
     })?;
-    for bucket in PRESERVED_BUCKETS {
+    let mut auth = Auth::default();
+    for bucket in ETCD_BUCKETS {
         restored_dir.pairs(bucket, |Pair { key, value }| {
-            batch.push(Change::set(Table::Meta, preserved_key(bucket, &key), value));
+            let key = kv::etcd_row_key(bucket, &key);
+            auth.restore(&key, &value).map_err(|reason| ImportError::Users {
+                path: path.to_path_buf(),
+                source: LoadError { table: Table::Meta, key: key.clone(), reason },
+            })?;
+            batch.push(Change::set(Table::Meta, key, value));
             Ok::<_, ImportError>(())
         })?;
+    }
+    if auth.is_enabled() {
+        batch.extend(auth.begin_checks());
+        tracing::info!("the snapshot has authentication on: clients need its users");
     }
     let mut alarms = Vec::new();
     restored_dir.pairs(schema::ALARM, |Pair { key, value: _ }| {

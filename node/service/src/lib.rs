@@ -10,7 +10,6 @@
 //! the same flags and give the same errors. It builds for WebAssembly.
 
 pub mod api;
-pub mod carried;
 pub mod compactor;
 pub mod config;
 pub mod copy;

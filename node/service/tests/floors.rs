@@ -16,7 +16,6 @@ fn no_import_goes_upward() {
             ("image", 2),
             ("planted", 2),
             ("config", 1),
-            ("carried", 1),
             ("secrets", 1),
             ("publish", 1),
             ("rejection", 1),

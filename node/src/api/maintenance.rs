@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status, async_trait};
 
 use node_core::causes::with_causes;
 use node_core::storage::State;
-use node_service::api::{ApiState, ResponseStream};
+use node_service::api::{ApiState, Credentials, ResponseStream};
 use node_service::image::{ImageError, StateImage};
 
 /// Maximum number of snapshot pieces waiting to be sent.
@@ -34,20 +34,24 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<AlarmRequest>,
     ) -> Result<Response<AlarmResponse>, Status> {
-        self.0.alarm(request.into_inner()).await.map(Response::new)
+        let (from, request) = Credentials::split(request);
+        self.0.alarm(&from, request).await.map(Response::new)
     }
 
     async fn status(
         &self,
-        _request: Request<StatusRequest>,
+        request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
+        // etcd 3.5.30 allows only root; later versions allow every user.
+        self.0.authorize(&Credentials::of(&request), |access| access.any_user()).await?;
         Ok(Response::new(self.0.status()))
     }
 
     async fn defragment(
         &self,
-        _request: Request<DefragmentRequest>,
+        request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
+        self.0.authorize_whole_state(&Credentials::of(&request)).await?;
         let on_thread = |state: Arc<State>| async {
             let done = tokio::task::spawn_blocking(move || state.defragment()).await;
             done.map_err(|panic| Status::internal(panic.to_string()))
@@ -55,8 +59,8 @@ impl Maintenance for MaintenanceService {
         self.0.defragment(on_thread).await.map(Response::new)
     }
 
-    async fn hash(&self, _request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
-        let hashed = self.hash_kv(Request::new(HashKvRequest { revision: 0 })).await?;
+    async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
+        let hashed = self.hash_kv(request.map(|_| HashKvRequest { revision: 0 })).await?;
         Ok(hashed.map(|HashKvResponse { header, hash, .. }| HashResponse { header, hash }))
     }
 
@@ -64,6 +68,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<HashKvRequest>,
     ) -> Result<Response<HashKvResponse>, Status> {
+        self.0.authorize_whole_state(&Credentials::of(&request)).await?;
         // This can take long, so the runtime moves other tasks to another thread.
         tokio::task::block_in_place(|| self.0.hash_kv(request.into_inner())).map(Response::new)
     }
@@ -72,8 +77,9 @@ impl Maintenance for MaintenanceService {
 
     async fn snapshot(
         &self,
-        _request: Request<SnapshotRequest>,
+        request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
+        self.0.authorize_whole_state(&Credentials::of(&request)).await?;
         self.0.sync_state().await?;
         let pinned = self.0.shared().state.pin();
         let (pieces, received) = mpsc::channel(MAX_QUEUED_PIECES);
@@ -97,6 +103,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
+        self.0.authorize(&Credentials::of(&request), |access| access.root()).await?;
         self.0.move_leader(request.into_inner()).await.map(Response::new)
     }
 
@@ -104,6 +111,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<DowngradeRequest>,
     ) -> Result<Response<DowngradeResponse>, Status> {
+        self.0.authorize(&Credentials::of(&request), |access| access.root()).await?;
         let DowngradeRequest { action, version } = request.into_inner();
         Err(match DowngradeAction::try_from(action) {
             Ok(DowngradeAction::Cancel) => {

@@ -15,7 +15,7 @@ use node_core::clock::PeriodicTimer;
 use node_core::handle::Refusal;
 use node_core::kv::ReadError;
 use node_core::watch::WatchStream;
-use node_service::api::{ApiState, ResponseStream, grpc_status, until_error};
+use node_service::api::{ApiState, Credentials, ResponseStream, grpc_status, until_error};
 
 /// Number of bytes by which a response may exceed `--max-request-bytes` before it is split, as in
 /// etcd.
@@ -45,7 +45,7 @@ impl Watch for WatchService {
                 }
             }
         };
-        let watch = OpenWatch::new(api, request.into_inner());
+        let watch = OpenWatch::new(api, request);
         let answers = stream::unfold(Some(watch), |watch| async move {
             let mut watch = watch?;
             let answer = watch.next().await?;
@@ -59,6 +59,7 @@ impl Watch for WatchService {
 /// One open watch stream.
 struct OpenWatch {
     api: Arc<ApiState>,
+    credentials: Credentials,
     requests: Streaming<WatchRequest>,
     /// Whether the client can still send requests.
     can_receive_requests: bool,
@@ -74,7 +75,8 @@ struct OpenWatch {
 }
 
 impl OpenWatch {
-    fn new(api: Arc<ApiState>, requests: Streaming<WatchRequest>) -> Self {
+    fn new(api: Arc<ApiState>, request: Request<Streaming<WatchRequest>>) -> Self {
+        let (credentials, requests) = Credentials::split(request);
         let max_response_bytes = api.limits.max_request_bytes.saturating_add(OVERHEAD_BYTES);
         let planted_bug = api.shared().planted;
         let watches = WatchStream::new(api.shared().hub.clone(), max_response_bytes, planted_bug);
@@ -84,6 +86,7 @@ impl OpenWatch {
         let ready = VecDeque::new();
         Self {
             api,
+            credentials,
             requests,
             can_receive_requests: true,
             watches,
@@ -107,8 +110,11 @@ impl OpenWatch {
                 biased;
                 request = self.requests.next(), if self.can_receive_requests => match request {
                     Some(Ok(request)) => {
-                        let store = self.api.handle.store();
-                        self.ready.extend(self.watches.request(request, &store));
+                        let (from, watches) = (&self.credentials, &mut self.watches);
+                        match self.api.watch_request(from, watches, request).await {
+                            Ok(responses) => self.ready.extend(responses),
+                            Err(error) => return Some(Err(error.into())),
+                        }
                         self.may_have_events = true;
                     }
                     Some(Err(_)) => return None,

@@ -6,21 +6,25 @@ use ring::rand::{SystemRandom, generate};
 use tokio::sync::Semaphore;
 use tonic::async_trait;
 
+use super::jwt::Jwt;
+use super::options::signed_tokens;
 use node_service::config::AuthConfig;
-use node_service::secrets::Secrets;
+use node_service::secrets::{Secrets, SignedTokens};
 
 /// Returns the cryptography for these settings. The error says which setting cannot be used.
 pub fn secrets(config: &AuthConfig) -> Result<Arc<dyn Secrets>, String> {
     // A hash takes tens of milliseconds. Many logins at once must leave time for Raft.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let hashing = Arc::new(Semaphore::new((cores / 2).max(1)));
-    Ok(Arc::new(RealSecrets { bcrypt_cost: config.bcrypt_cost, hashing }))
+    let jwt = signed_tokens(&config.token)?;
+    Ok(Arc::new(RealSecrets { bcrypt_cost: config.bcrypt_cost, hashing, jwt }))
 }
 
 struct RealSecrets {
     bcrypt_cost: u32,
     /// One permit for each hash that may be computed at the same time.
     hashing: Arc<Semaphore>,
+    jwt: Option<Jwt>,
 }
 
 impl RealSecrets {
@@ -56,5 +60,9 @@ impl Secrets for RealSecrets {
     async fn is_password(&self, password: String, hash: Vec<u8>) -> bool {
         let Ok(hash) = String::from_utf8(hash) else { return false };
         self.on_thread(move || bcrypt::verify(password, &hash).unwrap_or(false)).await
+    }
+
+    fn signed_tokens(&self) -> Option<&dyn SignedTokens> {
+        self.jwt.as_ref().map(|jwt| jwt as &dyn SignedTokens)
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn skips(apply: &mut Apply, op: &Op) -> bool {
     if !planted.has(PlantedBug::ApplySkips) && !planted.has(PlantedBug::ApplyStalls) {
         return false;
     }
-    let Op::Put(_) = op else { return false };
+    let (_, Op::Put(_)) = op.split() else { return false };
     apply.planted_puts += 1;
     // Skip one of a hundred puts. Usually each member skips a different one.
     planted.has(PlantedBug::ApplySkips) && apply.planted_puts % 100 == apply.shared.member.0 % 100

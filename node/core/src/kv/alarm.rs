@@ -45,8 +45,9 @@ impl Alarms {
         if self.0.is_empty() {
             return None;
         }
+        // The operator must be able to log in, to disarm the alarm.
         let is_always_allowed =
-            matches!(op, Op::Alarm(_) | Op::Publish { .. } | Op::ChangeMembers(_));
+            matches!(op, Op::Alarm(_) | Op::Auth(_) | Op::Publish { .. } | Op::ChangeMembers(_));
         if self.is_active(AlarmType::Corrupt) && !is_always_allowed {
             return Some(KvError::Corrupt);
         }

@@ -30,7 +30,9 @@ pub fn check_op(op: &Op, max_txn_ops: usize) -> Result<(), KvError> {
         | Op::LeaseRevoke { .. }
         | Op::Publish { .. }
         | Op::ChangeMembers(_)
-        | Op::Alarm(_) => Ok(()),
+        | Op::Alarm(_)
+        | Op::Auth(_) => Ok(()),
+        Op::As(_, op) => check_op(op, max_txn_ops),
     }
 }
 
@@ -115,7 +117,9 @@ pub fn op_cost(op: &Op) -> u64 {
         | Op::LeaseRevoke { .. }
         | Op::Publish { .. }
         | Op::ChangeMembers(_)
-        | Op::Alarm(_) => 0,
+        | Op::Alarm(_)
+        | Op::Auth(_) => 0,
+        Op::As(_, op) => return op_cost(op),
     };
     bytes as u64
 }

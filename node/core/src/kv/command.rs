@@ -4,8 +4,11 @@
 //!   byte 0      version of this encoding, 1
 //!   bytes 1..33 origin, boot, seq, oldest_pending: u64, little endian
 //!   byte 33     operation tag
-//!   from 34     the operation as protobuf
+//!   from 34     the operation as protobuf; a change of users or roles in postcard
 //! ```
+//!
+//! An operation with a sender has its own tag, then the sender in postcard, then the tag and the
+//! bytes of the operation.
 
 use std::fmt::Write;
 
@@ -16,6 +19,8 @@ use etcd_api::etcdserverpb::{
 };
 use node_protocol::MemberId;
 use prost::Message;
+
+use super::auth::{Actor, AuthChange};
 
 /// Version of the encoding. Other versions are rejected.
 const COMMAND_VERSION: u8 = 1;
@@ -88,6 +93,20 @@ pub enum Op {
     ChangeMembers(Bytes),
     /// Raise, disarm or list alarms.
     Alarm(AlarmRequest),
+    /// Change users or roles, or log in.
+    Auth(AuthChange),
+    /// Another operation and its sender. Used only while authentication is on, and never nested.
+    As(Actor, Box<Op>),
+}
+
+impl Op {
+    /// Returns the sender, if there is one, and the operation without it.
+    pub fn split(&self) -> (Option<&Actor>, &Self) {
+        match self {
+            Self::As(actor, op) => (Some(actor), op),
+            op => (None, op),
+        }
+    }
 }
 
 /// Stored tags of the operations.
@@ -101,6 +120,8 @@ mod tag {
     pub(super) const PUBLISH: u8 = 7;
     pub(super) const CHANGE_MEMBERS: u8 = 8;
     pub(super) const ALARM: u8 = 9;
+    pub(super) const AUTH: u8 = 10;
+    pub(super) const AS: u8 = 11;
 }
 
 /// Why bytes could not be decoded as a command.
@@ -118,46 +139,19 @@ pub enum CommandError {
     /// The operation's protobuf does not parse.
     #[error("the command's operation is malformed")]
     Malformed(#[source] prost::DecodeError),
+    /// The sender, or the change of users or roles, does not parse.
+    #[error("the command's user or role is malformed")]
+    MalformedAuth,
 }
 
 impl Command {
     /// Encodes the command.
     pub fn encode(&self) -> Bytes {
         let Self { id: CommandId { origin, boot, seq }, oldest_pending, op } = self;
-        let numbers = [*boot, *seq, *oldest_pending];
-        match op {
-            Op::Put(request) => encode_request(*origin, numbers, tag::PUT, request),
-            Op::DeleteRange(request) => {
-                encode_request(*origin, numbers, tag::DELETE_RANGE, request)
-            }
-            Op::Txn(request) => encode_request(*origin, numbers, tag::TXN, request),
-            Op::Compact(request) => encode_request(*origin, numbers, tag::COMPACT, request),
-            Op::LeaseGrant { id, ttl_seconds } => {
-                let request = LeaseGrantRequest { ttl: *ttl_seconds, id: *id };
-                encode_request(*origin, numbers, tag::LEASE_GRANT, &request)
-            }
-            Op::LeaseRevoke { id } => {
-                let request = LeaseRevokeRequest { id: *id };
-                encode_request(*origin, numbers, tag::LEASE_REVOKE, &request)
-            }
-            Op::Publish { member, name, client_urls, peer_urls } => {
-                let request = Member {
-                    id: member.0,
-                    name: name.clone(),
-                    peer_urls: peer_urls.clone(),
-                    client_urls: client_urls.clone(),
-                    is_learner: false,
-                };
-                encode_request(*origin, numbers, tag::PUBLISH, &request)
-            }
-            Op::ChangeMembers(change) => {
-                let mut bytes = BytesMut::with_capacity(HEADER_BYTES + change.len());
-                put_header(&mut bytes, *origin, numbers, tag::CHANGE_MEMBERS);
-                bytes.extend_from_slice(change);
-                bytes.freeze()
-            }
-            Op::Alarm(request) => encode_request(*origin, numbers, tag::ALARM, request),
-        }
+        let mut header = [COMMAND_VERSION; HEADER_BYTES - 1];
+        let numbers = [origin.0, *boot, *seq, *oldest_pending].map(u64::to_le_bytes);
+        header[1..].copy_from_slice(numbers.as_flattened());
+        encode_op(&header, op)
     }
 
     /// Returns the id of an encoded command without decoding the rest, or `None` if the bytes are
@@ -196,19 +190,48 @@ impl Command {
     }
 }
 
-fn encode_request(origin: MemberId, numbers: [u64; 3], tag: u8, request: &impl Message) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(HEADER_BYTES + request.encoded_len());
-    put_header(&mut bytes, origin, numbers, tag);
+/// Returns `start`, the tag of the operation, and the operation.
+fn encode_op(start: &[u8], op: &Op) -> Bytes {
+    match op {
+        Op::Put(request) => encode_request(start, tag::PUT, request),
+        Op::DeleteRange(request) => encode_request(start, tag::DELETE_RANGE, request),
+        Op::Txn(request) => encode_request(start, tag::TXN, request),
+        Op::Compact(request) => encode_request(start, tag::COMPACT, request),
+        Op::LeaseGrant { id, ttl_seconds } => {
+            let request = LeaseGrantRequest { ttl: *ttl_seconds, id: *id };
+            encode_request(start, tag::LEASE_GRANT, &request)
+        }
+        Op::LeaseRevoke { id } => {
+            encode_request(start, tag::LEASE_REVOKE, &LeaseRevokeRequest { id: *id })
+        }
+        Op::Publish { member, name, client_urls, peer_urls } => {
+            let request = Member {
+                id: member.0,
+                name: name.clone(),
+                peer_urls: peer_urls.clone(),
+                client_urls: client_urls.clone(),
+                is_learner: false,
+            };
+            encode_request(start, tag::PUBLISH, &request)
+        }
+        Op::ChangeMembers(change) => [start, &[tag::CHANGE_MEMBERS], change].concat().into(),
+        Op::Alarm(request) => encode_request(start, tag::ALARM, request),
+        Op::Auth(change) => encode_record(start, tag::AUTH, change).into(),
+        Op::As(actor, op) => encode_op(&encode_record(start, tag::AS, actor), op),
+    }
+}
+
+fn encode_request(start: &[u8], tag: u8, request: &impl Message) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(start.len() + 1 + request.encoded_len());
+    bytes.put_slice(start);
+    bytes.put_u8(tag);
     request.encode(&mut bytes).expect("the buffer has room for the encoded length");
     bytes.freeze()
 }
 
-/// Writes the header. `numbers` are boot, seq and oldest_pending.
-fn put_header(bytes: &mut BytesMut, origin: MemberId, numbers: [u64; 3], tag: u8) {
-    bytes.put_u8(COMMAND_VERSION);
-    bytes.put_u64_le(origin.0);
-    numbers.into_iter().for_each(|number| bytes.put_u64_le(number));
-    bytes.put_u8(tag);
+fn encode_record(start: &[u8], tag: u8, record: &impl serde::Serialize) -> Vec<u8> {
+    let record = postcard::to_stdvec(record).expect("numbers, texts and bytes can be encoded");
+    [start, &[tag], &record].concat()
 }
 
 fn decode_op(tag: u8, body: Bytes) -> Result<Op, CommandError> {
@@ -234,6 +257,15 @@ fn decode_op(tag: u8, body: Bytes) -> Result<Op, CommandError> {
         }
         tag::CHANGE_MEMBERS => Op::ChangeMembers(body),
         tag::ALARM => Op::Alarm(read(body)?),
+        tag::AUTH => {
+            Op::Auth(postcard::from_bytes(&body).map_err(|_| CommandError::MalformedAuth)?)
+        }
+        tag::AS => match postcard::take_from_bytes(&body) {
+            Ok((actor, [tag, rest @ ..])) if *tag != tag::AS => {
+                Op::As(actor, Box::new(decode_op(*tag, body.slice_ref(rest))?))
+            }
+            _ => return Err(CommandError::MalformedAuth),
+        },
         unknown => return Err(CommandError::UnknownOp(unknown)),
     })
 }
@@ -271,6 +303,8 @@ fn describe(op: &Op) -> String {
         Op::Publish { name, .. } => format!("publish {name}"),
         Op::ChangeMembers(_) => "change of members".to_owned(),
         Op::Alarm(request) => format!("alarm {}", request.action().as_str_name().to_lowercase()),
+        Op::Auth(change) => change.describe(),
+        Op::As(_, op) => describe(op),
     }
 }
 
@@ -347,6 +381,8 @@ mod tests {
             ),
             (Op::ChangeMembers("x".into()), "change of members"),
             (Op::Alarm(AlarmRequest { action: 1, member_id: 7, alarm: 1 }), "alarm activate"),
+            (Op::Auth(AuthChange::DeleteUser { user: "a\n".into() }), "user delete a\\n"),
+            (Op::As(Actor::Member, Box::new(Op::LeaseRevoke { id: 10 })), "lease revoke a"),
         ]
     }
 

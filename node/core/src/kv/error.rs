@@ -8,6 +8,7 @@
 
 use std::error::Error;
 
+use super::auth::AuthError;
 use super::change::Table;
 use super::row::{RowError, RowKey};
 
@@ -60,6 +61,15 @@ pub enum KvError {
     /// The state is known to differ between members.
     #[error("the cluster is corrupt")]
     Corrupt,
+    /// The refusal concerns users, roles or permissions.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
+}
+
+impl From<AuthError> for ReadError {
+    fn from(error: AuthError) -> Self {
+        Self::Refused(error.into())
+    }
 }
 
 impl KvError {
@@ -96,6 +106,7 @@ impl KvError {
             Self::SortUnknown => (INVALID_ARGUMENT, "etcdserver: invalid sort option"),
             Self::NoSpace => (RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"),
             Self::Corrupt => (DATA_LOSS, "etcdserver: corrupt cluster"),
+            Self::Auth(error) => error.client_error(),
         }
     }
 }

@@ -72,7 +72,7 @@ impl Loader {
             return Ok(());
         }
         if key != META_KEY {
-            return Ok(());
+            return self.store.auth.restore(key, value);
         }
         let (version, numbers) = value.split_first().ok_or("it is empty")?;
         if *version != META_VERSION {

@@ -1,4 +1,4 @@
-//! The state machine: etcd's multi-version key space and its leases.
+//! The state machine: etcd's multi-version key space, its leases, and the users.
 //!
 //! ```text
 //!   log entry ─► Command ─► Store::apply ───┬─► Response, the same on every member
@@ -21,11 +21,12 @@
 //! - All checks that can refuse a request run before anything is changed.
 //! - A failed disk read is never a response. It is a [`RowsError`], and the node stops.
 //!
-//! This module does not contain members, users, roles or time. The leader's
+//! This module does not contain members or time. The leader's
 //! [`Lessor`](crate::lease::Lessor) decides when a lease expires. The leader then proposes a
 //! revoke, which comes through the log like any other command.
 
 mod alarm;
+mod auth;
 mod change;
 mod check;
 mod command;
@@ -47,6 +48,10 @@ mod store;
 mod tests;
 mod write;
 
+pub use auth::{
+    Access, Actor, Auth, AuthChange, AuthError, ETCD_BUCKETS, Right, TokenChange, TokenDigest,
+    User, etcd_row_key,
+};
 pub use change::{Change, Table};
 pub use check::{
     MAX_LEASE_TTL_SECONDS, check_delete_range, check_lease_ttl, check_op, check_put, check_range,

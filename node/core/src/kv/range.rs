@@ -13,6 +13,30 @@ use super::keys::KeyRange;
 use super::store::{Store, header};
 
 impl Store {
+    /// Returns the first keys of `range` at `revision`, which must not be in the future. Stops after
+    /// `max_keys` keys, or after the key with which keys and values reach `max_bytes`.
+    pub fn range_piece(
+        &self,
+        range: &KeyRange,
+        revision: i64,
+        max_keys: usize,
+        max_bytes: usize,
+    ) -> Result<Vec<KeyValue>, ReadError> {
+        if revision < self.compacted {
+            return Err(KvError::Compacted.into());
+        }
+        let (mut piece, mut bytes) = (Vec::new(), 0);
+        for (_, version) in self.index.range(range, revision).take(max_keys) {
+            let kv = self.rows.get(version.row)?.1;
+            bytes += kv.key.len() + kv.value.len();
+            piece.push(kv);
+            if bytes >= max_bytes {
+                break;
+            }
+        }
+        Ok(piece)
+    }
+
     /// Answers a range request from the current state.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, ReadError> {
         if request.revision > self.revision {

@@ -11,6 +11,7 @@ use node_protocol::Revision;
 use node_protocol::telemetry::Restored;
 
 use super::alarm::Alarms;
+use super::auth::{Auth, AuthChange, AuthError, TokenChange};
 use super::change::{Change, Table};
 use super::command::{Command, CommandId, Op};
 use super::compact::Compaction;
@@ -64,6 +65,8 @@ pub enum Response {
     ChangeMembers,
     /// Response to an alarm request.
     Alarm(AlarmResponse),
+    /// Response to a login or a change of users or roles: the current revision of the keys.
+    Auth(Revision),
 }
 
 /// A created or revoked lease, for the [`Lessor`](crate::lease::Lessor).
@@ -92,6 +95,14 @@ pub struct ApplyResult {
     pub revision_events: Option<Arc<RevisionEvents>>,
     /// Created or revoked lease.
     pub lease: Option<LeaseChange>,
+    /// New or ended tokens.
+    pub tokens: Option<TokenChange>,
+}
+
+impl ApplyResult {
+    fn refused(error: KvError) -> Self {
+        Self { result: Err(error), revision_events: None, lease: None, tokens: None }
+    }
 }
 
 /// Result of executing a command.
@@ -116,6 +127,7 @@ pub struct Store {
     pub(super) rows: RowStore,
     pub(super) leases: Leases,
     pub(super) alarms: Alarms,
+    pub(super) auth: Auth,
     pub(super) sessions: Sessions,
     pub(super) revision: i64,
     /// Revision of the last compaction, or [`NEVER_COMPACTED`].
@@ -203,6 +215,7 @@ impl Store {
             rows: RowStore::new(rows, RowKey::MIN),
             leases: Leases::default(),
             alarms: Alarms::default(),
+            auth: Auth::default(),
             sessions: Sessions::default(),
             revision: FIRST_REVISION,
             compacted: NEVER_COMPACTED,
@@ -233,11 +246,20 @@ impl Store {
     /// Applies an operation without checking for duplicates. The operation must have passed
     /// [`check_op`](super::check_op).
     pub fn apply(&mut self, op: &Op) -> Result<ApplyResult, RowsError> {
+        let (actor, op) = op.split();
+        if (actor.is_some() || matches!(op, Op::Auth(_)))
+            && let Some(row) = self.auth.begin_checks()
+        {
+            self.record(row);
+        }
+        if let Err(refused) = self.authorize(actor, op) {
+            return Ok(ApplyResult::refused(refused.into()));
+        }
         if let Some(refused) = self.alarms.refusal(op) {
-            return Ok(ApplyResult { result: Err(refused), revision_events: None, lease: None });
+            return Ok(ApplyResult::refused(refused));
         }
         let mut writing = Writing { revision: self.revision + 1, events: Vec::new() };
-        let mut lease = None;
+        let (mut lease, mut tokens) = (None, None);
         let result = match op {
             Op::Put(request) => match self.check_put(request) {
                 Ok(()) => Ok(Response::Put(self.put(&mut writing, request)?)),
@@ -261,8 +283,20 @@ impl Store {
             Op::Publish { .. } => Ok(Response::Published),
             Op::ChangeMembers(_) => Ok(Response::ChangeMembers),
             Op::Alarm(request) => Ok(Response::Alarm(self.alarm(request))),
+            Op::Auth(change) => self.change_auth(change).map_err(KvError::Auth).map(|changed| {
+                tokens = changed;
+                Response::Auth(self.revision())
+            }),
+            Op::As(..) => unreachable!("a command has at most one sender"),
         };
-        Ok(ApplyResult { result, revision_events: self.finish(writing), lease })
+        Ok(ApplyResult { result, revision_events: self.finish(writing), lease, tokens })
+    }
+
+    fn change_auth(&mut self, change: &AuthChange) -> Result<Option<TokenChange>, AuthError> {
+        let mut rows = Vec::new();
+        let tokens = self.auth.apply(change, &mut rows)?;
+        rows.into_iter().for_each(|row| self.record(row));
+        Ok(tokens)
     }
 
     /// Finishes a write. If it changed any key, the store moves to its revision.

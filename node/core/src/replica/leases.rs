@@ -182,7 +182,7 @@ impl Replica {
     pub(super) fn propose_revokes(&mut self, leases: Vec<i64>) {
         let revokes: Vec<_> = leases
             .into_iter()
-            .map(|lease| self.shared.pending.encode_with_id(Op::LeaseRevoke { id: lease }))
+            .map(|id| self.shared.pending.encode_with_id(self.shared.own(Op::LeaseRevoke { id })))
             .collect();
         if !revokes.is_empty() {
             self.shared.metrics.leases_expired.inc_by(revokes.len() as u64);

@@ -192,6 +192,8 @@ fn probable_response(op: &Op, revision: Revision) -> Option<Response> {
         | Op::LeaseRevoke { .. }
         | Op::Publish { .. }
         | Op::ChangeMembers(_)
-        | Op::Alarm(_) => None,
+        | Op::Alarm(_)
+        | Op::Auth(_) => None,
+        Op::As(_, op) => probable_response(op, revision),
     }
 }

@@ -152,6 +152,18 @@ impl WatchStream {
         }
     }
 
+    /// Returns the response to a create request that is refused for this reason.
+    pub fn refusal(reason: &str, store: &Store) -> WatchResponse {
+        WatchResponse {
+            header: header(store.revision().0),
+            watch_id: NO_WATCH,
+            created: true,
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            ..WatchResponse::default()
+        }
+    }
+
     /// Sends an empty response, with the next poll, to each watch that requested progress
     /// notifications and has received nothing since the last call. Called once per notification
     /// interval.
@@ -166,17 +178,7 @@ impl WatchStream {
 
     fn create(&mut self, create: WatchCreateRequest, store: &Store) -> WatchResponse {
         let revision = store.revision().0;
-        let response = WatchResponse {
-            header: header(revision),
-            watch_id: NO_WATCH,
-            created: true,
-            ..WatchResponse::default()
-        };
-        let refused = |reason: &str| WatchResponse {
-            canceled: true,
-            cancel_reason: reason.to_owned(),
-            ..response.clone()
-        };
+        let refused = |reason: &str| Self::refusal(reason, store);
         // As in etcd, an empty key means the smallest possible key.
         let key = if create.key.is_empty() { Bytes::from_static(b"\0") } else { create.key };
         let range = KeyRange::new(&key, &create.range_end);
@@ -217,7 +219,7 @@ impl WatchStream {
         if behind {
             self.queue.push_back(watch_id);
         }
-        WatchResponse { watch_id, ..response }
+        WatchResponse { header: header(revision), watch_id, created: true, ..Default::default() }
     }
 
     fn is_taken(&self, watch_id: i64) -> bool {

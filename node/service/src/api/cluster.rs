@@ -10,6 +10,7 @@ use etcd_api::etcdserverpb::{
 use node_protocol::MemberId;
 use tonic::{Request, Response, Status, async_trait};
 
+use super::caller::Credentials;
 use super::error::{ClientError, grpc_status};
 use super::state::ApiState;
 use node_core::cluster::{ChangeError, Member, MemberChange, member_id};
@@ -22,7 +23,7 @@ impl Cluster for ApiState {
         &self,
         request: Request<MemberAddRequest>,
     ) -> Result<Response<MemberAddResponse>, Status> {
-        let MemberAddRequest { peer_urls, is_learner } = request.into_inner();
+        let (from, MemberAddRequest { peer_urls, is_learner }) = Credentials::split(request);
         let peer_urls = sorted_valid_urls(peer_urls)?;
         let added_at = self.shared().clock.wall_millis() / 1000;
         let member = Member {
@@ -32,7 +33,7 @@ impl Cluster for ApiState {
             client_urls: Vec::new(),
             learner: is_learner,
         };
-        let members = self.change_members(MemberChange::Add(member.clone())).await?;
+        let members = self.change_members(&from, MemberChange::Add(member.clone())).await?;
         Ok(Response::new(MemberAddResponse {
             header: Some(self.header(0)),
             member: Some(WireMember::from(&member)),
@@ -44,8 +45,9 @@ impl Cluster for ApiState {
         &self,
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
-        let id = MemberId(request.into_inner().id);
-        let members = self.change_members(MemberChange::Remove(id)).await?;
+        let (from, request) = Credentials::split(request);
+        let id = MemberId(request.id);
+        let members = self.change_members(&from, MemberChange::Remove(id)).await?;
         Ok(Response::new(MemberRemoveResponse { header: Some(self.header(0)), members }))
     }
 
@@ -53,10 +55,10 @@ impl Cluster for ApiState {
         &self,
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
-        let MemberUpdateRequest { id, peer_urls } = request.into_inner();
+        let (from, MemberUpdateRequest { id, peer_urls }) = Credentials::split(request);
         let urls = sorted_valid_urls(peer_urls)?;
         let change = MemberChange::UpdatePeerUrls { id: MemberId(id), urls };
-        let members = self.change_members(change).await?;
+        let members = self.change_members(&from, change).await?;
         Ok(Response::new(MemberUpdateResponse { header: Some(self.header(0)), members }))
     }
 
@@ -64,9 +66,11 @@ impl Cluster for ApiState {
         &self,
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
-        if request.into_inner().linearizable {
+        let (from, request) = Credentials::split(request);
+        if request.linearizable {
             self.read_barrier().await?;
         }
+        self.authorize(&from, |access| access.any_user()).await?;
         let members = self.handle.members().iter().map(WireMember::from).collect();
         Ok(Response::new(MemberListResponse { header: Some(self.header(0)), members }))
     }
@@ -75,15 +79,23 @@ impl Cluster for ApiState {
         &self,
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
-        let id = MemberId(request.into_inner().id);
-        let members = self.change_members(MemberChange::Promote(id)).await?;
+        let (from, request) = Credentials::split(request);
+        let id = MemberId(request.id);
+        let members = self.change_members(&from, MemberChange::Promote(id)).await?;
         Ok(Response::new(MemberPromoteResponse { header: Some(self.header(0)), members }))
     }
 }
 
 impl ApiState {
     /// Replicates a membership change. Returns all members after it.
-    async fn change_members(&self, change: MemberChange) -> Result<Vec<WireMember>, ClientError> {
+    async fn change_members(
+        &self,
+        from: &Credentials,
+        change: MemberChange,
+    ) -> Result<Vec<WireMember>, ClientError> {
+        // The right is not checked again when the change is applied, so the state must be current.
+        self.catch_up().await?;
+        self.authorize(from, |access| access.root()).await?;
         let members = self.handle.change_members(&change).await?;
         Ok(members.iter().map(WireMember::from).collect())
     }

@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 
 use node_core::cluster::ChangeError;
 use node_core::handle::Refusal;
-use node_core::kv::KvError;
+use node_core::kv::{AuthError, KvError};
 
 /// Why a client's request is refused. Clients get the texts of
 /// [`client_error`](Self::client_error), not these.
@@ -32,6 +32,12 @@ pub enum ClientError {
 impl From<KvError> for ClientError {
     fn from(error: KvError) -> Self {
         Self::Refused(Refusal::Kv(error))
+    }
+}
+
+impl From<AuthError> for ClientError {
+    fn from(error: AuthError) -> Self {
+        KvError::Auth(error).into()
     }
 }
 

@@ -6,10 +6,11 @@ use etcd_api::etcdserverpb::{
 };
 use tonic::{Request, Response, Status, async_trait};
 
+use super::caller::Credentials;
 use super::error::ClientError;
 use super::state::ApiState;
 use crate::planted;
-use node_core::kv::{self, Op};
+use node_core::kv::{self, Op, Right};
 
 /// Extracts the response of the expected kind. Any other kind is a bug in this program, not an
 /// error of the request.
@@ -29,7 +30,7 @@ impl Kv for ApiState {
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<RangeResponse>, Status> {
-        let request = request.into_inner();
+        let (from, request) = Credentials::split(request);
         kv::check_range(&request).map_err(ClientError::from)?;
         // The second condition is a planted bug, which makes serializable reads wait for a leader
         // too. It is always false in `raft-node`.
@@ -37,16 +38,20 @@ impl Kv for ApiState {
             self.refuse_learner()?;
             self.read_barrier().await?;
         }
-        let mut answer = self.read(|store| store.range(&request))?;
+        let answer = self.read_as(&from, |store, access| {
+            access.keys(Right::Read, &request.key, &request.range_end)?;
+            store.range(&request)
+        });
+        let mut answer = answer.await?;
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
-        let request = request.into_inner();
+        let (from, request) = Credentials::split(request);
         kv::check_put(&request).map_err(ClientError::from)?;
         self.check_size(&request)?;
-        let mut answer = expect_answer!(self.propose(Op::Put(request)).await?, Put);
+        let mut answer = expect_answer!(self.propose_as(&from, Op::Put(request)).await?, Put);
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))
     }
@@ -55,26 +60,30 @@ impl Kv for ApiState {
         &self,
         request: Request<DeleteRangeRequest>,
     ) -> Result<Response<DeleteRangeResponse>, Status> {
-        let request = request.into_inner();
+        let (from, request) = Credentials::split(request);
         kv::check_delete_range(&request).map_err(ClientError::from)?;
         self.check_size(&request)?;
-        let answer = self.propose(Op::DeleteRange(request)).await?;
+        let answer = self.propose_as(&from, Op::DeleteRange(request)).await?;
         let mut answer = expect_answer!(answer, DeleteRange);
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        let request = request.into_inner();
+        let (from, request) = Credentials::split(request);
         kv::check_txn(&request, self.limits.max_txn_ops).map_err(ClientError::from)?;
         let mut answer = if kv::txn_writes(&request) {
             self.check_size(&request)?;
-            expect_answer!(self.propose(Op::Txn(request)).await?, Txn)
+            expect_answer!(self.propose_as(&from, Op::Txn(request)).await?, Txn)
         } else {
             if !kv::txn_is_serializable(&request) {
                 self.read_barrier().await?;
             }
-            self.read(|store| store.read_txn(&request))?
+            let answer = self.read_as(&from, |store, access| {
+                access.txn(&request)?;
+                store.read_txn(&request)
+            });
+            answer.await?
         };
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))
@@ -84,8 +93,9 @@ impl Kv for ApiState {
         &self,
         request: Request<CompactionRequest>,
     ) -> Result<Response<CompactionResponse>, Status> {
-        let request = request.into_inner();
-        let mut answer = expect_answer!(self.propose(Op::Compact(request)).await?, Compact);
+        let (from, request) = Credentials::split(request);
+        let mut answer =
+            expect_answer!(self.propose_as(&from, Op::Compact(request)).await?, Compact);
         if request.physical {
             self.sync_compaction().await?;
         }

@@ -11,11 +11,12 @@ use etcd_api::etcdserverpb::{
 use futures_util::{StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
+use super::caller::Credentials;
 use super::error::{ClientError, grpc_status};
 use super::kv::expect_answer;
 use super::state::{ApiState, ResponseStream};
 use node_core::handle::{LeaseRequest, LeaseResponse, Refusal};
-use node_core::kv::{self, KvError, Op};
+use node_core::kv::{self, KvError, Op, Right};
 
 /// Maximum number of random ids tried for one grant. Nearly always, the first id is free.
 const ID_TRIES: usize = 3;
@@ -32,14 +33,14 @@ impl Lease for LeaseService {
         request: Request<LeaseGrantRequest>,
     ) -> Result<Response<LeaseGrantResponse>, Status> {
         let api = &self.0;
-        let LeaseGrantRequest { ttl, id } = request.into_inner();
+        let (from, LeaseGrantRequest { ttl, id }) = Credentials::split(request);
         kv::check_lease_ttl(ttl).map_err(ClientError::from)?;
         let ttl_seconds = ttl.max(api.limits.min_lease_ttl_seconds);
         let mut tries = ID_TRIES;
         let answer = loop {
             let chosen = if id == 0 { api.lease_ids.next() } else { id };
             tries -= 1;
-            match api.propose(Op::LeaseGrant { id: chosen, ttl_seconds }).await {
+            match api.propose_as(&from, Op::LeaseGrant { id: chosen, ttl_seconds }).await {
                 Err(ClientError::Refused(Refusal::Kv(KvError::LeaseExists)))
                     if id == 0 && tries > 0 => {}
                 answer => break answer?,
@@ -55,8 +56,8 @@ impl Lease for LeaseService {
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let api = &self.0;
-        let LeaseRevokeRequest { id } = request.into_inner();
-        let answer = api.propose(Op::LeaseRevoke { id }).await?;
+        let (from, LeaseRevokeRequest { id }) = Credentials::split(request);
+        let answer = api.propose_as(&from, Op::LeaseRevoke { id }).await?;
         let mut answer = expect_answer!(answer, LeaseRevoke);
         api.complete_header(&mut answer.header);
         Ok(Response::new(answer))
@@ -80,13 +81,13 @@ impl Lease for LeaseService {
             }
         };
         // Requests are answered one by one, in order. An error ends the stream.
-        let answers = stream::unfold(Some((request.into_inner(), api)), |open| async move {
-            let (mut requests, api) = open?;
+        let answers = stream::unfold(Some((Credentials::split(request), api)), |open| async move {
+            let ((from, mut requests), api) = open?;
             let answer = match requests.next().await? {
-                Ok(LeaseKeepAliveRequest { id }) => api.keep_alive(id).await,
+                Ok(LeaseKeepAliveRequest { id }) => api.keep_alive(&from, id).await,
                 Err(status) => Err(status),
             };
-            let open = answer.is_ok().then_some((requests, api));
+            let open = answer.is_ok().then_some(((from, requests), api));
             Some((answer, open))
         });
         Ok(Response::new(until_error(answers.boxed(), error)))
@@ -97,7 +98,11 @@ impl Lease for LeaseService {
         request: Request<LeaseTimeToLiveRequest>,
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let api = &self.0;
-        let LeaseTimeToLiveRequest { id, keys: wants_keys } = request.into_inner();
+        let (from, LeaseTimeToLiveRequest { id, keys: wants_keys }) = Credentials::split(request);
+        api.authorize_with_leader(&from, |access| {
+            if wants_keys { access.lease(Right::Read, id) } else { access.any_user() }
+        })
+        .await?;
         let response = api.handle.lease_request(LeaseRequest::TimeToLive { lease: id }).await;
         let (ttl, granted_ttl) = match response.map_err(ClientError::from)? {
             LeaseResponse::Known { ttl_seconds, granted_seconds } => (ttl_seconds, granted_seconds),
@@ -108,9 +113,11 @@ impl Lease for LeaseService {
             // The keys are part of the replicated state, so the local store must be up to date
             // first.
             api.read_barrier().await?;
-            if let Some(lease) = api.handle.store().lease(id) {
-                keys.extend(lease.keys.iter().cloned());
-            }
+            let read = api.read_as(&from, |store, access| {
+                access.lease(Right::Read, id)?;
+                Ok(store.lease(id).iter().flat_map(|lease| &lease.keys).cloned().collect())
+            });
+            keys = read.await?;
         }
         let header = Some(api.current_header());
         Ok(Response::new(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys }))
@@ -118,17 +125,28 @@ impl Lease for LeaseService {
 
     async fn lease_leases(
         &self,
-        _request: Request<LeaseLeasesRequest>,
+        request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let api = &self.0;
-        let leases = api.handle.store().leases().keys().map(|&id| LeaseStatus { id }).collect();
+        let from = Credentials::of(&request);
+        let leases = api.read_as(&from, |store, access| {
+            access.any_user()?;
+            let listed = |&id| access.lease(Right::Read, id).map(|()| LeaseStatus { id });
+            Ok(store.leases().keys().map(listed).collect::<Result<_, _>>()?)
+        });
+        let leases = leases.await?;
         let header = Some(api.current_header());
         Ok(Response::new(LeaseLeasesResponse { header, leases }))
     }
 }
 
 impl ApiState {
-    async fn keep_alive(&self, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
+    async fn keep_alive(
+        &self,
+        from: &Credentials,
+        id: i64,
+    ) -> Result<LeaseKeepAliveResponse, Status> {
+        self.authorize_with_leader(from, |access| access.lease(Right::Write, id)).await?;
         let response = self.handle.lease_request(LeaseRequest::KeepAlive { lease: id }).await;
         let ttl = match response.map_err(ClientError::from)? {
             LeaseResponse::Known { ttl_seconds, .. } => ttl_seconds,

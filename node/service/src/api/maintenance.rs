@@ -10,24 +10,40 @@ use node_protocol::{MemberId, Revision};
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::caller::Credentials;
 use super::error::ClientError;
 use super::kv::expect_answer;
 use super::state::ApiState;
 use node_core::causes::with_causes;
 use node_core::flush::FlushItem;
 use node_core::handle::Refusal;
-use node_core::kv::{self, Op};
+use node_core::kv::{self, KvError, Op};
 use node_core::storage::{State, StateError};
 use node_core::version::ETCD_VERSION;
 
 impl ApiState {
     /// Lists, raises or clears alarms.
-    pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse, Status> {
+    pub async fn alarm(
+        &self,
+        from: &Credentials,
+        request: AlarmRequest,
+    ) -> Result<AlarmResponse, Status> {
         // As in etcd, listing alarms also goes through the log, so it fails without a quorum.
-        let answer = self.propose(Op::Alarm(request)).await?;
+        let answer = self.propose_as(from, Op::Alarm(request)).await?;
         let mut answer = expect_answer!(answer, Alarm);
         self.complete_header(&mut answer.header);
         Ok(answer)
+    }
+
+    /// Allows only root to read or rewrite the whole state. For these calls etcd 3.5 sends its
+    /// inner error texts.
+    pub async fn authorize_whole_state(&self, from: &Credentials) -> Result<(), Status> {
+        self.authorize(from, |access| access.root()).await.map_err(|error| match error {
+            ClientError::Refused(Refusal::Kv(KvError::Auth(error))) => {
+                Status::unknown(error.to_string())
+            }
+            other => other.into(),
+        })
     }
 
     /// Returns the status of this member.

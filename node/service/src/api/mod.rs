@@ -3,6 +3,7 @@
 //! A service checks the request, calls the [`Handle`](node_core::handle::Handle), and completes the
 //! response. It has no state of its own. Only [`error`] defines which errors clients see.
 
+mod auth;
 mod caller;
 mod cluster;
 pub mod error;
@@ -12,8 +13,9 @@ mod lease;
 mod maintenance;
 mod quota;
 mod state;
+mod watch;
 
-pub use caller::CertificateName;
+pub use caller::{CertificateName, Credentials, SimpleToken};
 pub use error::{ClientError, grpc_status};
 pub use lease::{LeaseService, until_error};
 pub use state::{ApiState, LeaseIds, Limits, ResponseStream};

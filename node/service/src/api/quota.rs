@@ -75,6 +75,6 @@ impl ApiState {
             member_id: member.0,
             alarm: AlarmType::Nospace.into(),
         };
-        self.handle.propose(Op::Alarm(request)).await.map(drop)
+        self.handle.propose(self.shared().own(Op::Alarm(request))).await.map(drop)
     }
 }

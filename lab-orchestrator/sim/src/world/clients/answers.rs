@@ -103,7 +103,10 @@ fn to_outcome(response: Response, status: &Status) -> Outcome {
         Response::Txn(txn) => {
             return Outcome::Txn(Box::new(TxnAnswer { term, ..lab_wire::txn_answer(txn) }));
         }
-        other @ (Response::Published | Response::ChangeMembers | Response::Alarm(_)) => {
+        other @ (Response::Published
+        | Response::ChangeMembers
+        | Response::Alarm(_)
+        | Response::Auth(_)) => {
             return Outcome::Info { error: format!("answered with {other:?}") };
         }
     };

@@ -1,0 +1,25 @@
+//! Users, roles and permissions. They are part of the replicated state, so every member allows and
+//! refuses the same commands.
+//!
+//! ```text
+//!   token or certificate ─► User ─► Op::As { actor, op } ─► log ─► Access ─► applied or refused
+//!                             └─► Access ─► a read, under the same lock as the read itself
+//! ```
+//!
+//! The rows in [`Table::Meta`](super::Table) have etcd's format, so snapshots carry them in both
+//! directions. Passwords arrive here only as hashes. Tokens are not part of this state: see
+//! [`crate::tokens`].
+//!
+//! Compare etcd-io/etcd `server/auth/store.go`.
+
+mod access;
+mod change;
+mod error;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub use access::{Access, Actor, Right, User};
+pub use change::{AuthChange, TokenChange, TokenDigest};
+pub use error::AuthError;
+pub use state::{Auth, ETCD_BUCKETS, etcd_row_key};
