@@ -8,6 +8,7 @@
 
 mod copies;
 mod error;
+mod peer_pages;
 mod peers;
 mod ports;
 mod snapshots;
@@ -19,7 +20,6 @@ use std::time::Duration;
 
 use node_protocol::{MemberId, Revision, TraceEvent};
 use parking_lot::Mutex;
-use tokio::net::TcpListener;
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -31,7 +31,7 @@ use crate::corruption;
 use crate::host::Host;
 use crate::threads;
 use crate::transport::bulk::{Hasher, SnapshotReceiver};
-use crate::transport::handshake::Identity;
+use crate::transport::handshake::{Dialer, Identity};
 use crate::transport::links::TcpLinks;
 use crate::transport::listener::{ForceRemovedPeers, Inbox, Listener};
 use copies::CopyWriter;
@@ -58,7 +58,7 @@ use node_service::config::Config;
 use node_service::open::{MemberStorage, open};
 use node_service::planted;
 use node_service::publish::publish;
-use peers::{StopOnContact, TcpPeers, peer_address, proxy};
+use peers::{StopOnContact, TcpPeers};
 use ports::Ports;
 use snapshots::{PeerSnapshotReceiver, PeerSnapshotSender};
 
@@ -93,49 +93,51 @@ impl Server {
         let controls = config.lab_control.is_some().then(|| host.controls.clone());
         let clock = control::clock(controls.as_ref());
         let secrets = crate::auth::secrets(&config.auth).map_err(ServerError::Tokens)?;
-        if let Some(flag) = config.tls_flag() {
-            return Err(system_error(flag)(std::io::ErrorKind::Unsupported.into()));
-        }
         let ports = Ports::bind(&config)?;
+        let dialer = peers::dialer(&config, ports.peer_tls.clone());
         let storage = MemberStorage { disk: host.disk, files: &RealFiles, options: host.options };
-        let (opened, removed_members) = open(&config, &*clock, storage, &TcpPeers(&config)).await?;
+        let (opened, removed_members) = open(&config, &*clock, storage, &TcpPeers(&dialer)).await?;
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
-        let member = assemble(&config, planted, opened, clock.clone(), &tasks, &stop)?;
+        let member = assemble(&config, &dialer, planted, opened, clock.clone(), &tasks, &stop)?;
         let (handle, flush) = (member.handle.clone(), member.flush_queue.clone());
         let shared = handle.shared().clone();
         let metrics = shared.metrics.clone();
         if config.initial_corrupt_check {
-            compare_with_peers(&shared, &config).await?;
+            compare_with_peers(&shared, &dialer).await?;
         }
         let (result_sender, replica_result) = oneshot::channel();
         let (threads, replica_runtime) = start_threads(member, &config, result_sender, controls)?;
+        let api = Arc::new(ApiState::new(handle.clone(), flush, &config, secrets, stop.clone()));
+        let pages = crate::admin::pages(api.clone());
+        for tls in [ports.client_tls, ports.peer_tls] {
+            tasks.spawn(stop.clone().run_until_cancelled_owned(tls.watch_files()));
+        }
 
         // Peers.
         let receiver: Arc<dyn SnapshotReceiver> = Arc::new(PeerSnapshotReceiver(shared.clone()));
         let hasher: Arc<dyn Hasher> = Arc::new(KeyHasher(shared.clone()));
         let force_removed: Arc<dyn ForceRemovedPeers> =
             Arc::new(StopOnContact { removed_members, shared: shared.clone() });
-        for socket in ports.peers {
+        for port in ports.peers {
             let listener = Listener {
                 identity: identity(&shared),
                 inbox: ReplicaInbox(shared.inbox.clone()),
                 snapshots: receiver.clone(),
                 hasher: hasher.clone(),
                 force_removed: force_removed.clone(),
+                pages: peer_pages::pages(shared.clone(), pages.clone()),
                 read_runtime: replica_runtime.clone(),
                 metrics: metrics.clone(),
                 tasks: tasks.clone(),
                 stop: stop.clone(),
                 rejections: Mutex::default(),
             };
-            let socket = TcpListener::from_std(socket).map_err(system_error("listen to peers"))?;
-            tasks.spawn(listener.run(socket));
+            tasks.spawn(listener.run(port));
         }
 
         // Clients, metrics and telemetry.
         let copies = CopyWriter::new(shared.clone(), &config.data_dir, config.snapshot_count);
-        let api = Arc::new(ApiState::new(handle.clone(), flush, &config, secrets, stop.clone()));
         let (quota_api, quota_stop) = (api.clone(), stop.clone());
         tasks.spawn(async move { quota_stop.run_until_cancelled(quota_api.guard_quota()).await });
         if let Some(retention) = config.auto_compaction {
@@ -143,25 +145,18 @@ impl Server {
                 (compactor::run(handle.clone(), retention), stop.clone());
             tasks.spawn(async move { compactor_stop.run_until_cancelled(compactor).await });
         }
-        let pages = crate::admin::pages(api.clone());
         for socket in ports.metrics {
-            let socket =
-                TcpListener::from_std(socket).map_err(system_error("listen for metrics"))?;
             let pages = hyper_util::service::TowerToHyperService::new(pages.clone());
             tasks.spawn(api::serve(socket, pages, metrics.clone(), stop.clone(), DRAIN_TIMEOUT));
         }
         let dispatch = Dispatch::new(&api, pages);
-        for socket in ports.clients {
-            let socket =
-                TcpListener::from_std(socket).map_err(system_error("listen to clients"))?;
+        for socket in ports.clients.into_iter().chain(ports.http_clients) {
             let served =
                 api::serve(socket, dispatch.clone(), metrics.clone(), stop.clone(), DRAIN_TIMEOUT);
             tasks.spawn(served);
         }
         for (socket, host) in ports.telemetry {
             let port = socket.local_addr().map_err(system_error("listen for telemetry"))?.port();
-            let socket =
-                TcpListener::from_std(socket).map_err(system_error("listen for telemetry"))?;
             let hosts = [host, format!("127.0.0.1:{port}"), format!("localhost:{port}")];
             let router = crate::admin::telemetry(
                 shared.telemetry.clone(),
@@ -245,6 +240,7 @@ impl Server {
 /// Creates the member, with connections over TCP.
 fn assemble(
     config: &Config,
+    dialer: &Dialer,
     planted: ActiveBug,
     opened: OpenedFiles,
     clock: Arc<dyn Clock>,
@@ -261,7 +257,7 @@ fn assemble(
         };
         let links = TcpLinks::new(
             identity(shared),
-            proxy(config),
+            dialer.clone(),
             tasks.clone(),
             stop.clone(),
             Arc::new(report),
@@ -269,7 +265,7 @@ fn assemble(
         );
         let snapshots = PeerSnapshotSender {
             shared: shared.clone(),
-            proxy: proxy(config),
+            dialer: dialer.clone(),
             tasks: tasks.clone(),
             stop: stop.clone(),
             runtime: Runtime::current(),
@@ -286,10 +282,10 @@ fn identity(shared: &Shared) -> Identity {
 }
 
 /// Returns an error if a running member has different keys.
-async fn compare_with_peers(shared: &Shared, config: &Config) -> Result<(), ServerError> {
+async fn compare_with_peers(shared: &Shared, dialer: &Dialer) -> Result<(), ServerError> {
     let own = shared.store.read().hash_kv(Revision(0));
     let own = own.map_err(|error| ServerError::Unreadable(with_causes(&error)))?;
-    let address = |urls: &[String]| peer_address(config, urls);
+    let address = |urls: &[String]| dialer.address(urls);
     let peers = corruption::find_peers_with_different_keys(&identity(shared), own, address).await;
     if peers.is_empty() {
         return Ok(());

@@ -1,4 +1,7 @@
 //! Listening sockets: binds an address, and serves all connections until the member stops.
+//!
+//! Each request of a TLS connection gets the extension [`Encrypted`], and with `--client-cert-auth`
+//! also [`CertificateName`].
 
 use std::{
     io,
@@ -11,6 +14,7 @@ use std::{
 
 use http::{Request, Response};
 use hyper::body::{Body, Incoming};
+use hyper::service::Service;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
@@ -18,7 +22,7 @@ use hyper_util::{
 use rustix::net::sockopt;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -26,8 +30,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::authority::ValidAuthorityStream;
+use crate::tls::{Acceptor, Encrypted, Port, Stream};
 use node_core::metrics::Metrics;
 use node_identity::urls::Url;
+use node_service::api::CertificateName;
 
 /// Flow-control window of a stream, in bytes. The default of 64 KiB would cost a round trip within
 /// every large value.
@@ -107,19 +113,20 @@ fn addresses(url: &Url) -> io::Result<Vec<SocketAddr>> {
 /// The system limits the number of open files of a process, and so the number of connections. When
 /// the limit is reached, accepting pauses and clients wait in the backlog of the socket.
 pub async fn serve<S, B>(
-    listener: TcpListener,
+    port: impl Into<Port>,
     service: S,
     metrics: Arc<Metrics>,
     stop: CancellationToken,
     drain: Duration,
 ) where
-    S: hyper::service::Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
+    S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
     S::Future: Send + 'static,
     S::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     B: Body + Send + 'static,
     B::Data: Send,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
+    let Port { socket: listener, acceptor } = port.into();
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -127,10 +134,13 @@ pub async fn serve<S, B>(
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
                     set_options(&stream);
-                    let stream = Metered { stream, metrics: metrics.clone() };
-                    let service = service.clone();
-                    let stop = stop.clone();
+                    let (acceptor, metrics) = (acceptor.clone(), metrics.clone());
+                    let (service, stop) = (service.clone(), stop.clone());
                     connections.spawn(async move {
+                        let accepted = stop.run_until_cancelled(acceptor.accept(stream, from));
+                        let Some(Ok(stream)) = accepted.await else { return };
+                        let service = WithTlsExtensions::new(service, &stream, &acceptor);
+                        let stream = Metered { stream, metrics };
                         if let Err(error) = serve_connection(stream, service, &stop, drain).await {
                             debug!(%from, %error, "client connection ended");
                         }
@@ -158,7 +168,7 @@ async fn serve_connection<S, B>(
     drain: Duration,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>>
 where
-    S: hyper::service::Service<Request<Incoming>, Response = Response<B>> + Send + 'static,
+    S: Service<Request<Incoming>, Response = Response<B>> + Send + 'static,
     S::Future: Send + 'static,
     S::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     B: Body + Send + 'static,
@@ -194,9 +204,41 @@ fn set_options(stream: &TcpStream) {
     sockopt::set_tcp_keepidle(stream, Duration::from_secs(15)).ok();
 }
 
-/// A connection that counts its bytes.
+/// A service that adds the facts about its TLS connection to each request.
+struct WithTlsExtensions<S> {
+    service: S,
+    is_encrypted: bool,
+    name: Option<CertificateName>,
+}
+
+impl<S> WithTlsExtensions<S> {
+    fn new(service: S, stream: &Stream, acceptor: &Acceptor) -> Self {
+        let names_user = acceptor.tls().is_some_and(|tls| tls.security().client_cert_auth);
+        let certificate = stream.certificate().filter(|_| names_user);
+        let name = certificate.map(|it| CertificateName(it.common_name.as_str().into()));
+        Self { service, is_encrypted: matches!(stream, Stream::Tls(_)), name }
+    }
+}
+
+impl<S: Service<Request<Incoming>>> Service<Request<Incoming>> for WithTlsExtensions<S> {
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = S::Future;
+
+    fn call(&self, mut request: Request<Incoming>) -> S::Future {
+        if self.is_encrypted {
+            request.extensions_mut().insert(Encrypted);
+        }
+        if let Some(name) = &self.name {
+            request.extensions_mut().insert(name.clone());
+        }
+        self.service.call(request)
+    }
+}
+
+/// A connection that counts its bytes; with TLS, those inside the encryption.
 struct Metered {
-    stream: TcpStream,
+    stream: Stream,
     metrics: Arc<Metrics>,
 }
 

@@ -14,6 +14,9 @@ pub enum ServerError {
     /// A port cannot be opened.
     #[error(transparent)]
     Listen(#[from] api::ListenError),
+    /// A file of a TLS flag cannot be used.
+    #[error(transparent)]
+    Tls(#[from] node_tls::CertificateFileError),
     /// The keys for signed tokens cannot be used.
     #[error("cannot use --auth-token: {0}")]
     Tokens(String),

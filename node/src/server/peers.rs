@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_identity::urls::Url;
 use node_protocol::MemberId;
 use tokio::task::JoinSet;
 
+use crate::tls::TlsContext;
 use crate::transport::bulk;
-use crate::transport::handshake::PeerAddress;
+use crate::transport::handshake::Dialer;
 use crate::transport::listener::ForceRemovedPeers;
 use node_core::cluster::Member;
 use node_core::shared::Shared;
@@ -17,14 +17,14 @@ use node_service::config::Config;
 use node_service::force_new_cluster::ForceRemovedMembers;
 use node_service::open::{PeerAnswer, Peers};
 
-/// The peers of the member with this configuration, over TCP.
-pub(super) struct TcpPeers<'a>(pub(super) &'a Config);
+/// The peers of this member, over TCP.
+pub(super) struct TcpPeers<'a>(pub(super) &'a Dialer);
 
 impl Peers for TcpPeers<'_> {
     async fn fetch_members(&self, peers: Vec<Member>, limit: Option<Duration>) -> Vec<PeerAnswer> {
         let mut requests = JoinSet::new();
         for peer in peers {
-            let address = peer_address(self.0, &peer.peer_urls);
+            let address = self.0.address(&peer.peer_urls);
             let limit = limit.unwrap_or(Duration::MAX);
             requests.spawn(async move {
                 match tokio::time::timeout(limit, bulk::fetch_members(&address)).await {
@@ -51,13 +51,8 @@ impl ForceRemovedPeers for StopOnContact {
     }
 }
 
-pub(super) fn peer_address(config: &Config, urls: &[String]) -> PeerAddress {
-    PeerAddress {
-        urls: urls.iter().filter_map(|url| Url::parse(url).ok()).collect(),
-        proxy: proxy(config),
-    }
-}
-
-pub(super) fn proxy(config: &Config) -> Option<String> {
-    config.peer_proxy.as_ref().map(|proxy| format!("{}:{}", proxy.host, proxy.port))
+/// Returns the way to connect to peers that the configuration describes.
+pub(super) fn dialer(config: &Config, tls: Arc<TlsContext>) -> Dialer {
+    let proxy = config.peer_proxy.as_ref().map(|proxy| format!("{}:{}", proxy.host, proxy.port));
+    Dialer { proxy, tls }
 }

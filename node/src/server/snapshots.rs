@@ -10,18 +10,17 @@ use tokio_util::task::TaskTracker;
 
 use super::identity;
 use crate::transport::bulk::{self, IncomingSnapshot, OutgoingSnapshot, SnapshotReceiver};
-use crate::transport::handshake::PeerAddress;
+use crate::transport::handshake::Dialer;
 use node_core::causes::with_causes;
 use node_core::inbox::Input;
 use node_core::replica::SnapshotSender;
 use node_core::shared::Shared;
 use node_core::storage::{SnapshotReader, SnapshotWriter};
-use node_identity::urls::Url;
 
 /// Sends snapshots to peers.
 pub(super) struct PeerSnapshotSender {
     pub(super) shared: Arc<Shared>,
-    pub(super) proxy: Option<String>,
+    pub(super) dialer: Dialer,
     pub(super) tasks: TaskTracker,
     pub(super) stop: CancellationToken,
     pub(super) runtime: Runtime,
@@ -45,10 +44,7 @@ impl SnapshotSender for PeerSnapshotSender {
         metadata.set_conf_state(applied.conf_state.clone());
         let bytes = state.bytes_on_disk().unwrap_or_default();
         self.shared.trace(TraceEvent::SnapshotSent { to, index, bytes });
-        let address = PeerAddress {
-            urls: urls.iter().filter_map(|url| Url::parse(url).ok()).collect(),
-            proxy: self.proxy.clone(),
-        };
+        let address = self.dialer.address(&urls);
         let (identity, replica) = (identity(&self.shared), self.shared.inbox.clone());
         let outgoing = OutgoingState { reader, shared: self.shared.clone() };
         let stop = self.stop.clone();

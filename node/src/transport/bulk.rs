@@ -18,14 +18,13 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes};
 use node_protocol::{ClusterId, FrameHeader, FrameKind, MemberId, Revision};
 use raft::eraftpb::Message;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use super::handshake::{
     CallError, FIRST_SEQ, Hello, Identity, PeerAddress, Purpose, read_answer, read_frame,
-    write_frame,
+    write_flushed, write_frame,
 };
+use crate::tls::Stream;
 use node_core::cluster::{Membership, RecordError};
 use node_core::kv::HashKv;
 use node_core::packet::{self, CodecError};
@@ -98,7 +97,7 @@ pub async fn send_snapshot(
     let mut out = Vec::new();
     // The hello frame was the first one.
     packet::encode_message(message, FIRST_SEQ + 1, &mut out);
-    stream.write_all(&out).await?;
+    write_flushed(&mut stream, &out).await?;
     let (sender, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
     let reading = tokio::task::spawn_blocking(move || read_body(body, &sender));
     let mut seq = FIRST_SEQ + 2;
@@ -106,13 +105,13 @@ pub async fn send_snapshot(
         let chunk: Bytes = chunk.map_err(BulkError::Disk)?;
         out.clear();
         packet::append_frame(header(FrameKind::SnapshotChunk), seq, |out| out.put(chunk), &mut out);
-        with_idle_timeout(stream.write_all(&out)).await??;
+        with_idle_timeout(write_flushed(&mut stream, &out)).await??;
         seq += 1;
     }
     reading.await.map_err(|error| BulkError::Disk(error.to_string()))?;
     out.clear();
     packet::append_frame(header(FrameKind::SnapshotEnd), seq, |_| {}, &mut out);
-    stream.write_all(&out).await?;
+    write_flushed(&mut stream, &out).await?;
     with_idle_timeout(read_answer(&mut stream)).await??;
     Ok(())
 }
@@ -133,7 +132,7 @@ fn read_body(mut body: Box<dyn OutgoingSnapshot>, chunks: &mpsc::Sender<Result<B
 
 /// Receives a snapshot after the handshake. `answer_header` is for the final response.
 pub async fn receive_snapshot(
-    mut stream: TcpStream,
+    mut stream: Stream,
     from: MemberId,
     answer_header: FrameHeader,
     receiver: &dyn SnapshotReceiver,
@@ -151,7 +150,7 @@ pub async fn receive_snapshot(
 
 /// Receives the announcement and all parts of a snapshot, while a blocking thread writes them.
 async fn receive_body(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     from: MemberId,
     receiver: &dyn SnapshotReceiver,
 ) -> Result<(), BulkError> {
@@ -177,7 +176,7 @@ async fn receive_body(
 
 /// Passes the received parts on to the writing thread, until the last frame of the snapshot.
 async fn receive_chunks(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     from: MemberId,
     chunks: mpsc::Sender<Bytes>,
 ) -> Result<(), BulkError> {
@@ -270,7 +269,7 @@ pub async fn fetch_hash(
 /// Answers a request with [`Purpose::Hash`] after the handshake. `answer_header` is for the
 /// response.
 pub async fn answer_hash(
-    mut stream: TcpStream,
+    mut stream: Stream,
     answer_header: FrameHeader,
     revision: Revision,
     hasher: Arc<dyn Hasher>,

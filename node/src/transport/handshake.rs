@@ -12,6 +12,7 @@ use parking_lot::RwLock;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::tls::{self, HandshakeError, Stream, TlsContext};
 use node_core::cluster::Membership;
 use node_core::packet::{self, CodecError};
 use node_identity::urls::Url;
@@ -51,7 +52,10 @@ pub struct Hello {
 pub enum CallError {
     /// Connecting failed, or the connection broke.
     #[error("{0}")]
-    Io(#[from] io::Error),
+    Io(io::Error),
+    /// TLS failed: a certificate was refused, or only one side speaks TLS.
+    #[error("TLS: {0}")]
+    Tls(String),
     /// The proxy refused the connection.
     #[error("{0}")]
     Proxy(#[from] tokio_socks::Error),
@@ -67,6 +71,18 @@ pub enum CallError {
     /// The response is not valid in this protocol.
     #[error(transparent)]
     Codec(#[from] CodecError),
+}
+
+impl From<io::Error> for CallError {
+    fn from(error: io::Error) -> Self {
+        tls::explain(&error).map_or(Self::Io(error), Self::Tls)
+    }
+}
+
+impl From<HandshakeError> for CallError {
+    fn from(error: HandshakeError) -> Self {
+        Self::Tls(error.to_string())
+    }
 }
 
 /// Identity of this member, for both sides of a handshake.
@@ -121,35 +137,54 @@ pub fn decode_hello(mut payload: Bytes) -> Result<Hello, CodecError> {
     Ok(Hello { cluster: ClusterId(cluster), purpose })
 }
 
-/// The URLs of a peer, and the proxy to reach them.
-#[derive(Clone, Debug)]
-pub struct PeerAddress {
-    /// URLs of the peer, tried in order.
-    pub urls: Vec<Url>,
+/// The way in which this member connects to its peers.
+#[derive(Clone)]
+pub struct Dialer {
     /// `host:port` of a SOCKS5 proxy for all connections, if any.
     pub proxy: Option<String>,
+    /// Certificates for https URLs.
+    pub tls: Arc<TlsContext>,
+}
+
+impl Dialer {
+    /// Returns the address of the peer with these URLs. Invalid URLs are left out.
+    pub fn address(&self, urls: &[String]) -> PeerAddress {
+        let urls = urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
+        PeerAddress { urls, dialer: self.clone() }
+    }
+
+    async fn connect(&self, url: &Url) -> Result<Stream, CallError> {
+        let socket = match &self.proxy {
+            None => TcpStream::connect((url.host(), url.port())).await?,
+            Some(proxy) => {
+                let to = (url.host().to_owned(), url.port());
+                tokio_socks::tcp::Socks5Stream::connect(proxy.as_str(), to).await?.into_inner()
+            }
+        };
+        socket.set_nodelay(true)?;
+        if !url.is_https() {
+            return Ok(Stream::Plain(socket));
+        }
+        // Boxed, because the state of a handshake is large.
+        Ok(Box::pin(self.tls.connect(socket, url.host())).await?)
+    }
+}
+
+/// The URLs of a peer, and the way to reach them.
+#[derive(Clone)]
+pub struct PeerAddress {
+    /// URLs of the peer, tried in order.
+    urls: Vec<Url>,
+    dialer: Dialer,
 }
 
 impl PeerAddress {
     /// Connects to the first URL that accepts the connection. Otherwise returns the last error.
-    async fn connect(&self) -> Result<TcpStream, CallError> {
+    async fn connect(&self) -> Result<Stream, CallError> {
         let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, "no peer URL").into();
         for url in &self.urls {
-            let attempt = match &self.proxy {
-                None => TcpStream::connect((url.host(), url.port())).await.map_err(Into::into),
-                Some(proxy) => {
-                    let to = (url.host().to_owned(), url.port());
-                    tokio_socks::tcp::Socks5Stream::connect(proxy.as_str(), to)
-                        .await
-                        .map(tokio_socks::tcp::Socks5Stream::into_inner)
-                        .map_err(Into::into)
-                }
-            };
-            match attempt {
-                Ok(stream) => {
-                    stream.set_nodelay(true)?;
-                    return Ok(stream);
-                }
+            match self.dialer.connect(url).await {
+                Ok(stream) => return Ok(stream),
                 Err(error) => last = error,
             }
         }
@@ -162,13 +197,13 @@ impl PeerAddress {
         &self,
         header: FrameHeader,
         hello: Hello,
-    ) -> Result<(TcpStream, Bytes), CallError> {
+    ) -> Result<(Stream, Bytes), CallError> {
         let call = async {
             let mut stream = self.connect().await?;
             // The longest hello payload has 17 bytes.
             let mut out = Vec::with_capacity(HEADER_BYTES + 17);
             packet::append_frame(header, FIRST_SEQ, |out| encode_hello(hello, out), &mut out);
-            stream.write_all(&out).await?;
+            write_flushed(&mut stream, &out).await?;
             let welcome = read_answer(&mut stream).await?;
             Ok((stream, welcome))
         };
@@ -178,7 +213,7 @@ impl PeerAddress {
 
 /// Reads the response to a handshake: the payload of a welcome frame, or the reason of the
 /// rejection.
-pub async fn read_answer(stream: &mut TcpStream) -> Result<Bytes, CallError> {
+pub async fn read_answer(stream: &mut Stream) -> Result<Bytes, CallError> {
     let (header, payload) = read_frame(stream).await?;
     match header.kind {
         FrameKind::Welcome => Ok(payload),
@@ -192,7 +227,7 @@ pub async fn read_answer(stream: &mut TcpStream) -> Result<Bytes, CallError> {
 }
 
 /// Reads one complete frame. Not cancel safe: bytes read so far are lost.
-pub async fn read_frame(stream: &mut TcpStream) -> Result<(FrameHeader, Bytes), CallError> {
+pub async fn read_frame(stream: &mut Stream) -> Result<(FrameHeader, Bytes), CallError> {
     let mut frame = BytesMut::zeroed(HEADER_BYTES);
     stream.read_exact(&mut frame).await?;
     let length = FrameHeader::frame_length(&frame).map_err(CodecError::from)?;
@@ -204,11 +239,17 @@ pub async fn read_frame(stream: &mut TcpStream) -> Result<(FrameHeader, Bytes), 
 
 /// Writes one frame as a response. Responses are not counted: see [`FrameHeader::seq`].
 pub async fn write_frame(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     header: FrameHeader,
     payload: &[u8],
 ) -> io::Result<()> {
     let mut out = Vec::with_capacity(HEADER_BYTES + payload.len());
     packet::append_frame(header, FIRST_SEQ, |out| out.extend_from_slice(payload), &mut out);
-    stream.write_all(&out).await
+    write_flushed(stream, &out).await
+}
+
+/// Writes all bytes to the socket. Without the flush, TLS could keep the last of them in its buffer.
+pub async fn write_flushed(stream: &mut Stream, bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).await?;
+    stream.flush().await
 }

@@ -5,7 +5,7 @@
 //! for a peer that is not connected are dropped and reported to the replica; Raft sends them again.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,10 +15,12 @@ use prometheus::IntCounter;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::Notify;
+use tokio_rustls::rustls::Connection;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::handshake::{CallError, FIRST_SEQ, Hello, Identity, PeerAddress, Purpose};
+use super::handshake::{CallError, Dialer, FIRST_SEQ, Hello, Identity, PeerAddress, Purpose};
+use crate::tls::{Revocation, Stream};
 use node_core::links::{LinkStatus, Links};
 use node_core::metrics::Metrics;
 use node_core::packet::{self, Packet};
@@ -35,7 +37,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Connections over TCP.
 pub struct TcpLinks {
     identity: Identity,
-    proxy: Option<String>,
+    dialer: Dialer,
     runtime: Runtime,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -61,8 +63,50 @@ struct LinkState {
     stream: Option<Arc<TcpStream>>,
     /// Sequence number of the last frame.
     seq: u64,
-    /// Encoded frames that the socket has not accepted yet.
+    /// Encoded frames that the socket has not accepted yet; with TLS, they are already encrypted.
     backlog: Vec<u8>,
+    /// `None` without TLS.
+    encryption: Option<Box<Encryption>>,
+}
+
+/// The TLS state of a connection. It works on buffers and never touches the socket.
+struct Encryption {
+    connection: Connection,
+    /// Encoded frames that are not encrypted yet.
+    frames: Vec<u8>,
+}
+
+impl Encryption {
+    fn new(mut connection: Connection) -> Self {
+        // The backlog has its own limit.
+        connection.set_buffer_limit(None);
+        Self { connection, frames: Vec::new() }
+    }
+
+    /// Encrypts the waiting frames and appends the records to `backlog`.
+    fn encrypt_into(&mut self, backlog: &mut Vec<u8>) {
+        // This fails only when TLS 1.2 has used up its key. Its last record then closes the
+        // connection, and the link connects again.
+        self.connection.writer().write_all(&self.frames).ok();
+        self.frames.clear();
+        while self.connection.wants_write() {
+            self.connection.write_tls(backlog).expect("writing to a vector cannot fail");
+        }
+    }
+
+    /// Processes received records. The peer may send messages of TLS itself, but no data.
+    fn receive(&mut self, mut records: &[u8]) -> io::Result<()> {
+        while !records.is_empty() {
+            self.connection.read_tls(&mut records)?;
+            self.connection.process_new_packets().map_err(io::Error::other)?;
+            match self.connection.reader().read(&mut [0]) {
+                Ok(read) => return Err(unexpected_read(read)),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
 }
 
 impl TcpLinks {
@@ -70,14 +114,14 @@ impl TcpLinks {
     /// not block.
     pub fn new(
         identity: Identity,
-        proxy: Option<String>,
+        dialer: Dialer,
         tasks: TaskTracker,
         stop: CancellationToken,
         report: Arc<dyn Fn(LinkStatus) + Send + Sync>,
         metrics: Arc<Metrics>,
     ) -> Self {
         let links = BTreeMap::new();
-        Self { identity, proxy, runtime: Runtime::current(), tasks, stop, report, metrics, links }
+        Self { identity, dialer, runtime: Runtime::current(), tasks, stop, report, metrics, links }
     }
 }
 
@@ -91,7 +135,7 @@ impl Links for TcpLinks {
                 continue;
             }
             let mut state = link.state.lock();
-            let LinkState { stream: Some(stream), seq, backlog } = &mut *state else {
+            let LinkState { stream: Some(stream), seq, backlog, encryption } = &mut *state else {
                 link.failures.inc();
                 unreachable.push(peer);
                 continue;
@@ -102,12 +146,19 @@ impl Links for TcpLinks {
                 continue;
             }
             let had_backlog = !backlog.is_empty();
-            let before = backlog.len();
+            let frames = match encryption {
+                Some(encryption) => &mut encryption.frames,
+                None => &mut *backlog,
+            };
+            let before = frames.len();
             for (to, packet) in peer_packets {
                 *seq += 1;
-                packet::encode(packet, from, *to, *seq, backlog);
+                packet::encode(packet, from, *to, *seq, frames);
             }
-            link.sent_bytes.inc_by((backlog.len() - before) as u64);
+            link.sent_bytes.inc_by((frames.len() - before) as u64);
+            if let Some(encryption) = encryption {
+                encryption.encrypt_into(backlog);
+            }
             // If there already was a backlog, the connection's task sends all frames in order.
             if !had_backlog {
                 // An error can be ignored here: the connection's own task gets it too, and closes
@@ -145,9 +196,7 @@ impl Links for TcpLinks {
                 sent_bytes: self.metrics.peer_sent_bytes(peer),
                 failures: self.metrics.peer_sent_failures(peer),
             });
-            let parsed =
-                urls.iter().filter_map(|url| node_identity::urls::Url::parse(url).ok()).collect();
-            let address = PeerAddress { urls: parsed, proxy: self.proxy.clone() };
+            let address = self.dialer.address(urls);
             let connection = maintain_connection(
                 link.clone(),
                 self.identity.clone(),
@@ -157,6 +206,40 @@ impl Links for TcpLinks {
             self.tasks.spawn_on(connection, &self.runtime);
             self.links.insert(peer, (urls.clone(), link));
         }
+    }
+}
+
+impl Link {
+    /// Gives a new connection to the replica. Returns its socket, and the future that says when the
+    /// peer's certificate is revoked.
+    fn attach(&self, stream: Stream) -> (Arc<TcpStream>, Revocation) {
+        let (socket, encryption, revocation): (_, _, Revocation) = match stream {
+            Stream::Plain(socket) => (socket, None, Box::pin(std::future::pending())),
+            Stream::Tls(stream) => {
+                let (socket, connection, revocation) = stream.into_parts();
+                (socket, Some(Box::new(Encryption::new(connection))), revocation)
+            }
+        };
+        let socket = Arc::new(socket);
+        let stream = Some(socket.clone());
+        *self.state.lock() = LinkState { stream, seq: FIRST_SEQ, backlog: Vec::new(), encryption };
+        (socket, revocation)
+    }
+
+    /// Handles bytes from the peer; no bytes mean the end of the connection.
+    fn receive(&self, bytes: &[u8]) -> io::Result<()> {
+        match &mut self.state.lock().encryption {
+            Some(encryption) if !bytes.is_empty() => encryption.receive(bytes),
+            Some(_) | None => Err(unexpected_read(bytes.len())),
+        }
+    }
+}
+
+/// Returns the error for a read that has ended with this number of bytes.
+fn unexpected_read(bytes: usize) -> io::Error {
+    match bytes {
+        0 => io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer"),
+        _ => io::Error::new(io::ErrorKind::InvalidData, "the peer sent unexpected data"),
     }
 }
 
@@ -174,16 +257,20 @@ async fn maintain_connection(
     let mut last_error = None;
     loop {
         let call = link.ended.run_until_cancelled(address.call(header, hello)).await;
-        let mut removed = false;
+        let (mut removed, mut needs_operator) = (false, false);
         let why = match call {
             None => return,
             Some(Ok((stream, _))) => {
-                let stream = Arc::new(stream);
-                *link.state.lock() =
-                    LinkState { stream: Some(stream.clone()), seq: FIRST_SEQ, backlog: Vec::new() };
+                let (socket, revocation) = link.attach(stream);
                 report(LinkStatus { peer, connected: true, removed: false, why: String::new() });
                 retry_delay = FIRST_RETRY_DELAY;
-                let ended = link.ended.run_until_cancelled(send_backlog(&link, &stream)).await;
+                let sending = async {
+                    tokio::select! {
+                        error = send_backlog(&link, &socket) => error,
+                        () = revocation => io::Error::other("the peer's certificate is revoked"),
+                    }
+                };
+                let ended = link.ended.run_until_cancelled(sending).await;
                 *link.state.lock() = LinkState::default();
                 match ended {
                     None => return,
@@ -192,12 +279,17 @@ async fn maintain_connection(
             }
             Some(Err(error)) => {
                 removed = matches!(error, CallError::Removed);
+                needs_operator = matches!(error, CallError::Tls(_) | CallError::Rejected(_));
                 error.to_string()
             }
         };
         // A removed member must stop, so report the removal after every attempt.
         if removed || last_error.as_ref() != Some(&why) {
-            tracing::debug!(peer = %peer, why, "peer not reachable");
+            if needs_operator {
+                tracing::warn!(peer = %peer, why, "cannot connect to a peer");
+            } else {
+                tracing::debug!(peer = %peer, why, "peer not reachable");
+            }
             report(LinkStatus { peer, connected: false, removed, why: why.clone() });
             last_error = Some(why);
         }
@@ -230,12 +322,9 @@ async fn send_backlog(link: &Link, stream: &TcpStream) -> io::Error {
                 if let Err(error) = ready {
                     return error;
                 }
-                match stream.try_read(&mut unexpected) {
-                    Ok(0) => return io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer"),
-                    Ok(_) => {
-                        let why = "the peer sent unexpected data";
-                        return io::Error::new(io::ErrorKind::InvalidData, why);
-                    }
+                let read = stream.try_read(&mut unexpected);
+                match read.and_then(|read| link.receive(&unexpected[..read])) {
+                    Ok(()) => {}
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     Err(error) => return error,
                 }

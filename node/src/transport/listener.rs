@@ -1,23 +1,30 @@
 //! Incoming connections: checks the caller and passes on its packets.
+//!
+//! The first byte of a connection, after the TLS handshake if there is one, tells a peer's hello
+//! frame from an HTTP request.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::TcpStream as StdStream;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use node_protocol::{FrameHeader, FrameKind, MemberId};
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::Handle as Runtime;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::bulk::{self, Hasher, SnapshotReceiver};
+use super::caller_address;
 use super::handshake::{
     CallError, HANDSHAKE_TIMEOUT, Identity, Purpose, decode_hello, read_frame, write_frame,
 };
+use crate::tls::{self, AcceptError, Acceptor, Port, Stream};
 use node_core::metrics::Metrics;
 use node_core::packet::{self, CodecError, Packet};
 
@@ -27,6 +34,10 @@ const READ_BYTES: usize = 256 * 1024;
 /// Maximum number of rejected callers that are remembered, so that invented ids cannot fill the
 /// memory.
 const MAX_REMEMBERED_REJECTIONS: usize = 64;
+
+/// First letters of the methods of HTTP. A hello frame begins with its length, 81 or 89, which are
+/// the letters Q and Y.
+const HTTP_INITIALS: &[u8] = b"CDGHOPT";
 
 /// Receives the packets. It blocks while the replica's queue is full. Then the sender's socket
 /// fills up too, which slows the sender down.
@@ -49,6 +60,12 @@ pub trait ForceRemovedPeers: Send + Sync {
     fn stop_if_removed(&self, caller: MemberId) -> bool;
 }
 
+/// The protocol of an incoming connection.
+enum Protocol {
+    Frames,
+    Http,
+}
+
 /// Accepts connections on one socket until it is stopped.
 pub struct Listener<I> {
     /// Identity of this member.
@@ -61,6 +78,8 @@ pub struct Listener<I> {
     pub hasher: Arc<dyn Hasher>,
     /// Members that `--force-new-cluster` has removed.
     pub force_removed: Arc<dyn ForceRemovedPeers>,
+    /// Answers HTTP requests.
+    pub pages: axum::Router,
     /// Runtime for reading messages: the one on which the replica runs.
     pub read_runtime: Runtime,
     /// Metrics.
@@ -75,15 +94,16 @@ pub struct Listener<I> {
 
 impl<I: Inbox> Listener<I> {
     /// Accepts connections until stopped.
-    pub async fn run(self, socket: TcpListener) {
+    pub async fn run(self, port: Port) {
+        let Port { socket, acceptor } = port;
         let this = Arc::new(self);
         while let Some(accepted) = this.stop.run_until_cancelled(socket.accept()).await {
             match accepted {
-                Ok((stream, _)) => {
-                    let connection = this.clone();
+                Ok((socket, from)) => {
+                    let (connection, acceptor) = (this.clone(), acceptor.clone());
                     this.tasks.spawn(async move {
                         let stop = connection.stop.clone();
-                        stop.run_until_cancelled(connection.serve(stream)).await;
+                        stop.run_until_cancelled(connection.serve(&acceptor, socket, from)).await;
                     });
                 }
                 Err(error) => {
@@ -95,10 +115,66 @@ impl<I: Inbox> Listener<I> {
         }
     }
 
-    /// Reads the first frame of a connection, then handles the connection until its end.
-    async fn serve(self: &Arc<Self>, mut stream: TcpStream) {
+    /// Checks the caller's certificate, then handles the connection until its end.
+    async fn serve(self: &Arc<Self>, acceptor: &Acceptor, socket: TcpStream, from: SocketAddr) {
         // Without this option, Nagle's algorithm delays the small frames of the handshake.
-        stream.set_nodelay(true).ok();
+        socket.set_nodelay(true).ok();
+        let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(acceptor, socket, from));
+        match admitted.await {
+            Ok(Some((stream, Protocol::Frames))) => self.serve_frames(stream).await,
+            Ok(Some((stream, Protocol::Http))) => {
+                let mut http = hyper::server::conn::http1::Builder::new();
+                // With a timer, a connection without a request is closed after 30 seconds.
+                http.timer(TokioTimer::new());
+                let pages = TowerToHyperService::new(self.pages.clone());
+                if let Err(error) = http.serve_connection(TokioIo::new(stream), pages).await {
+                    tracing::debug!(%from, %error, "an HTTP connection to the peer port ended");
+                }
+            }
+            Ok(None) => {}
+            Err(_) => tracing::debug!(%from, "no handshake from a caller in time"),
+        }
+    }
+
+    /// Returns the connection if the caller may use this port.
+    async fn admit(
+        &self,
+        acceptor: &Acceptor,
+        socket: TcpStream,
+        from: SocketAddr,
+    ) -> Option<(Stream, Protocol)> {
+        let (mut stream, verdict) = match acceptor.accept(socket, from).await {
+            Ok(stream) => {
+                let is_checked =
+                    acceptor.tls().is_some_and(|it| it.security().checks_caller_address);
+                let membership = &self.identity.membership;
+                let verdict = match stream.certificate().filter(|_| is_checked) {
+                    Some(it) => caller_address::check(it, from.ip(), membership).await,
+                    None => Ok(()),
+                };
+                (stream, verdict.inspect_err(|why| acceptor.log_refusal(from, why)))
+            }
+            Err(AcceptError::WrongScheme { socket, why }) => {
+                (Stream::Plain(socket), Err(why.to_owned()))
+            }
+            Err(AcceptError::Closed) => return None,
+        };
+        let is_http = HTTP_INITIALS.contains(&stream.peek_byte().await.ok()??);
+        let Err(why) = verdict else {
+            return Some((stream, if is_http { Protocol::Http } else { Protocol::Frames }));
+        };
+        if !is_http {
+            // Without ids, because this caller may learn nothing about the cluster. A caller that
+            // speaks TLS sees from the frame that this port does not.
+            let header = FrameHeader::new(FrameKind::Reject, MemberId(0), MemberId(0));
+            write_frame(&mut stream, header, why.as_bytes()).await.ok();
+            tls::linger(&mut stream).await;
+        }
+        None
+    }
+
+    /// Reads the first frame of a connection, then handles the connection until its end.
+    async fn serve_frames(self: &Arc<Self>, mut stream: Stream) {
         let first = tokio::time::timeout(HANDSHAKE_TIMEOUT, read_frame(&mut stream)).await;
         let (header, payload) = match first {
             Ok(Ok(first)) => first,
@@ -114,7 +190,7 @@ impl<I: Inbox> Listener<I> {
     /// until its end.
     async fn handle_hello(
         self: &Arc<Self>,
-        mut stream: TcpStream,
+        mut stream: Stream,
         header: FrameHeader,
         payload: bytes::Bytes,
     ) -> Result<(), CallError> {
@@ -153,9 +229,7 @@ impl<I: Inbox> Listener<I> {
         write_frame(&mut stream, answer_header(FrameKind::Welcome), &welcome).await?;
         match hello.purpose {
             Purpose::Messages => {
-                // A socket is registered with one runtime. It must be converted before another
-                // runtime can use it.
-                let (this, stream) = (self.clone(), stream.into_std()?);
+                let this = self.clone();
                 let reading = async move { this.receive_packets(stream, header.from).await };
                 let reading =
                     AbortOnDropHandle::new(self.tasks.spawn_on(reading, &self.read_runtime));
@@ -178,8 +252,8 @@ impl<I: Inbox> Listener<I> {
         }
     }
 
-    async fn receive_packets(&self, stream: StdStream, from: MemberId) -> Result<(), CallError> {
-        let stream = TcpStream::from_std(stream)?;
+    async fn receive_packets(&self, mut stream: Stream, from: MemberId) -> Result<(), CallError> {
+        stream.move_to_current_runtime()?;
         if !self.inbox.connection_changed(from, true).await {
             return Ok(());
         }
@@ -189,7 +263,7 @@ impl<I: Inbox> Listener<I> {
     }
 
     /// Delivers the packets of a peer to the inbox until the connection ends or the replica stops.
-    async fn read_packets(&self, mut stream: TcpStream, from: MemberId) -> Result<(), CallError> {
+    async fn read_packets(&self, mut stream: Stream, from: MemberId) -> Result<(), CallError> {
         let received_bytes = self.metrics.peer_received_bytes(from);
         let mut buffer = BytesMut::with_capacity(READ_BYTES);
         loop {

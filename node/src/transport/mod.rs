@@ -10,6 +10,9 @@
 //! the socket, so a message needs no thread switch. Data that the socket does not accept waits in a
 //! bounded buffer. When the buffer is full, packets are dropped, which Raft tolerates.
 //!
+//! A connection to an https URL carries the same frames inside TLS. The replica then also encrypts
+//! them, and the buffer holds encrypted bytes.
+//!
 //! - [`handshake`]: checks cluster and member before anything else is read.
 //! - [`links`]: outgoing connections. [`listener`]: incoming ones.
 //! - [`bulk`]: connections for one snapshot, member list or hash.
@@ -17,6 +20,7 @@
 //! Bytes from a peer are decoded with limits ([`node_core::packet`]), never by raft-rs's own codec.
 
 pub mod bulk;
+mod caller_address;
 pub mod handshake;
 pub mod links;
 pub mod listener;

@@ -409,7 +409,7 @@ fn version_lines() -> String {
 
 /// Returns the tick length, the heartbeat interval in ticks, and the election timeout as a duration
 /// and in ticks.
-pub fn parse_timers(
+fn parse_timers(
     heartbeat: &str,
     election: &str,
 ) -> Result<(Duration, u32, Duration, u32), ConfigError> {

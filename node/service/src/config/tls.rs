@@ -142,6 +142,18 @@ impl TlsSettings {
         let peers = peer_security(flags, warnings)?;
         check_urls(&clients, "", client_urls, warnings)?;
         check_urls(&peers, "peer-", peer_urls, warnings)?;
+        let has_rule = !peers.allowed_common_names.is_empty() || !peers.allowed_hosts.is_empty();
+        if clients.client_cert_auth
+            && peers.trusted_ca_file.is_some()
+            && peers.trusted_ca_file == clients.trusted_ca_file
+            && !has_rule
+        {
+            warnings.push(
+                "clients and peers have the same CA, so a client can act as a member with its \
+                 certificate: give --peer-cert-allowed-cn, or use two CAs"
+                    .to_owned(),
+            );
+        }
         let is_used = clients.certificate.is_some()
             || peers.certificate.is_some()
             || peers.trusted_ca_file.is_some();

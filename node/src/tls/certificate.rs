@@ -1,0 +1,220 @@
+//! Reads names, validity and serial numbers from certificates and from revocation lists.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateRevocationListDer, UnixTime};
+use x509_parser::prelude::{
+    ASN1Time, AttributeTypeAndValue, GeneralName, X509Certificate, X509Version,
+};
+
+/// Maximum number of characters of a name in a message, because the other side chooses the name.
+const MAX_SHOWN_CHARS: usize = 64;
+
+/// The bytes are not what they should be. The text says why.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct DerError(String);
+
+/// The contents of a certificate that decide about access. Reading them verifies nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateFacts {
+    /// Common name of the subject; empty if there is none. Of several, the last one, as in Go.
+    pub common_name: String,
+    /// Host names among the subject alternative names.
+    pub dns_names: Vec<String>,
+    /// Addresses among the subject alternative names.
+    pub addresses: Vec<IpAddr>,
+    /// Serial number, big endian.
+    pub(super) serial: Vec<u8>,
+    pub(super) not_before: ASN1Time,
+    pub(super) not_after: ASN1Time,
+    /// Whether it is an X.509 version 1 certificate, which has no extensions.
+    pub(super) is_version_1: bool,
+    /// Whether it may sign other certificates.
+    pub(super) can_issue: bool,
+    /// Whether its extended key usage allows a TLS server to use it.
+    pub(super) is_for_servers: bool,
+    /// Whether its extended key usage allows a TLS client to use it.
+    pub(super) is_for_clients: bool,
+}
+
+impl CertificateFacts {
+    /// Reads a certificate in DER.
+    pub fn parse(der: &[u8]) -> Result<Self, DerError> {
+        let certificate = parse_x509(der)?;
+        let common_name = match certificate.subject().iter_common_name().last() {
+            Some(attribute) => text_of(attribute)?,
+            None => String::new(),
+        };
+        let (mut dns_names, mut addresses) = (Vec::new(), Vec::new());
+        let alternative = certificate.subject_alternative_name().map_err(invalid)?;
+        for name in alternative.iter().flat_map(|extension| &extension.value.general_names) {
+            match name {
+                GeneralName::DNSName(name) => dns_names.push((*name).to_owned()),
+                GeneralName::IPAddress(bytes) => addresses.extend(address_of(bytes)),
+                _ => {}
+            }
+        }
+        let usage = certificate.extended_key_usage().map_err(invalid)?.map(|usage| usage.value);
+        let is_version_1 = certificate.version() == X509Version::V1;
+        Ok(Self {
+            common_name,
+            dns_names,
+            addresses,
+            serial: certificate.serial.to_bytes_be(),
+            not_before: certificate.validity().not_before,
+            not_after: certificate.validity().not_after,
+            is_version_1,
+            can_issue: is_version_1 || certificate.is_ca(),
+            is_for_servers: usage.is_none_or(|usage| usage.any || usage.server_auth),
+            is_for_clients: usage.is_none_or(|usage| usage.any || usage.client_auth),
+        })
+    }
+
+    /// Whether a subject alternative name matches this host name or address. A `*` stands for one
+    /// label at the beginning. The common name does not count (RFC 9525 §6.3).
+    pub fn is_valid_for_host(&self, host: &str) -> bool {
+        if let Ok(address) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
+            return self.addresses.contains(&address.to_canonical());
+        }
+        let host = host.strip_suffix('.').unwrap_or(host);
+        let parent = host.split_once('.').filter(|(label, _)| !label.is_empty());
+        self.dns_names.iter().any(|name| match (name.strip_prefix("*."), parent) {
+            (Some(domain), Some((_, parent))) => domain.eq_ignore_ascii_case(parent),
+            _ => name.eq_ignore_ascii_case(host),
+        })
+    }
+
+    /// Returns the subject alternative names, for a message.
+    pub fn hosts(&self) -> String {
+        let names = self.dns_names.iter().map(|name| shortened(name));
+        let addresses = self.addresses.iter().map(ToString::to_string);
+        let hosts: Vec<String> = names.chain(addresses).take(16).collect();
+        if hosts.is_empty() {
+            return "no host (it has no subject alternative name)".to_owned();
+        }
+        hosts.join(", ")
+    }
+
+    /// Returns the words that name this certificate in a message.
+    pub fn title(&self) -> String {
+        format!("the certificate '{}'", shortened(&self.common_name))
+    }
+
+    pub(super) fn is_expired_at(&self, now: UnixTime) -> bool {
+        i128::from(now.as_secs()) > i128::from(self.not_after.timestamp())
+    }
+
+    pub(super) fn is_premature_at(&self, now: UnixTime) -> bool {
+        i128::from(now.as_secs()) < i128::from(self.not_before.timestamp())
+    }
+}
+
+/// The serial numbers in a file of revocation lists.
+///
+/// As in etcd, the file is trusted like the CA file: signature, issuer and dates of a list are not
+/// checked. So a list that is out of date still refuses its certificates, and no others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RevokedSerials(BTreeSet<Vec<u8>>);
+
+impl RevokedSerials {
+    /// Reads one list in DER, or any number of lists in PEM.
+    pub fn parse(file: &[u8]) -> Result<Self, DerError> {
+        let file = file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file);
+        let mut lists = CertificateRevocationListDer::pem_slice_iter(file)
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|_| DerError("its PEM text is damaged or incomplete".to_owned()))?;
+        if lists.is_empty() {
+            lists.push(file.to_vec().into());
+        }
+        let mut serials = BTreeSet::new();
+        for der in &lists {
+            let (_, list) = x509_parser::parse_x509_crl(der).map_err(|_| {
+                DerError("it has no revocation list in DER or PEM (BEGIN X509 CRL)".to_owned())
+            })?;
+            serials.extend(list.iter_revoked_certificates().map(|it| it.serial().to_bytes_be()));
+        }
+        Ok(Self(serials))
+    }
+
+    pub(super) fn contains(&self, certificate: &CertificateFacts) -> bool {
+        self.0.contains(&certificate.serial)
+    }
+}
+
+pub(super) fn parse_x509(der: &[u8]) -> Result<X509Certificate<'_>, DerError> {
+    match x509_parser::parse_x509_certificate(der).map_err(invalid)? {
+        ([], certificate) => Ok(certificate),
+        _ => Err(invalid("data follows its end")),
+    }
+}
+
+fn invalid(why: impl std::fmt::Display) -> DerError {
+    DerError(format!("not a valid X.509 certificate: {why}"))
+}
+
+/// Decodes a name. Old tools write names with other letters than ASCII as Latin-1 or UTF-16.
+fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Result<String, DerError> {
+    const T61_STRING: u32 = 20;
+    const BMP_STRING: u32 = 30;
+    let bytes = attribute.as_slice();
+    let text = match attribute.attr_value().tag().0 {
+        T61_STRING => Some(bytes.iter().copied().map(char::from).collect()),
+        BMP_STRING => match bytes.as_chunks::<2>() {
+            (pairs, []) => {
+                let units = pairs.iter().map(|pair| u16::from_be_bytes(*pair));
+                char::decode_utf16(units).collect::<Result<_, _>>().ok()
+            }
+            _ => None,
+        },
+        _ => attribute.as_str().ok().map(str::to_owned),
+    };
+    text.ok_or_else(|| invalid("its common name is not text"))
+}
+
+fn address_of(bytes: &[u8]) -> Option<IpAddr> {
+    let version_4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    let address = version_4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
+    address.ok().map(|address| address.to_canonical())
+}
+
+fn shortened(name: &str) -> String {
+    name.chars().take(MAX_SHOWN_CHARS).flat_map(char::escape_debug).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_matches_an_alternative_name_and_never_the_common_name() {
+        let hosts = ["m1.test", "*.etcd.test", "10.0.0.1", "::1"].map(str::to_owned);
+        let mut parameters = rcgen::CertificateParams::new(hosts).unwrap();
+        parameters.distinguished_name.push(rcgen::DnType::CommonName, "common.test");
+        let certificate = parameters.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        let facts = CertificateFacts::parse(certificate.der()).unwrap();
+        assert_eq!(facts.common_name, "common.test");
+        for (host, expected) in [
+            ("m1.test", true),
+            ("M1.Test.", true),
+            ("m2.etcd.test", true),
+            ("10.0.0.1", true),
+            ("::ffff:10.0.0.1", true),
+            ("[::1]", true),
+            ("etcd.test", false),
+            (".etcd.test", false),
+            ("a.m2.etcd.test", false),
+            ("10.0.0.2", false),
+            ("common.test", false),
+            ("", false),
+        ] {
+            assert_eq!(facts.is_valid_for_host(host), expected, "{host}");
+        }
+        let der = certificate.der();
+        for length in 0..der.len() {
+            assert!(CertificateFacts::parse(&der[..length]).is_err(), "{length}");
+        }
+    }
+}

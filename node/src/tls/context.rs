@@ -1,0 +1,245 @@
+//! Performs TLS handshakes with the current certificates, for clients or for peers.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use node_tls::CertificateFileError;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::version::{TLS12, TLS13};
+use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+
+use super::certificate::{CertificateFacts, RevokedSerials};
+use super::files::{self, Authorities, Pair};
+use super::reload::Reloaded;
+use super::stream::{SecuredStream, Stream};
+use super::verifier::Verifier;
+use super::{explain, self_signed};
+use node_identity::urls::Url;
+use node_service::config::{OwnCertificate, PairFiles, PortSecurity, TlsProtocol};
+
+/// Interval in which the files are checked, besides the check before each handshake.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time that a refused caller has to read the reason before its connection is closed.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A TLS handshake has failed. The text names the cause.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct HandshakeError(pub(super) String);
+
+/// The certificates and rules of one kind of port.
+pub struct TlsContext {
+    security: Arc<PortSecurity>,
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    own: Option<Reloaded<Pair>>,
+    /// Certificate for outgoing connections, if it is not `own`.
+    caller: Option<Reloaded<Pair>>,
+    authorities: Option<Reloaded<Authorities>>,
+    /// Read at their first use, if there is no CA file.
+    system_authorities: OnceLock<Arc<Authorities>>,
+    crl: Option<Reloaded<RevokedSerials>>,
+    /// The newest contents of the CRL, for the open connections.
+    revoked: watch::Sender<Arc<RevokedSerials>>,
+}
+
+impl TlsContext {
+    /// Reads all files. A self-signed certificate is created in `directory` for the hosts of
+    /// `urls`, if the settings ask for one.
+    pub fn new(
+        security: &PortSecurity,
+        protocol: &TlsProtocol,
+        directory: &Path,
+        urls: &[&Url],
+    ) -> Result<Self, CertificateFileError> {
+        let own = match &security.certificate {
+            None => None,
+            Some(OwnCertificate::Files(files)) => Some(files.clone()),
+            Some(OwnCertificate::SelfSigned { years }) => {
+                Some(self_signed::ensure(directory, urls, *years)?)
+            }
+        };
+        let pair = |files: PairFiles| {
+            let paths = vec![files.certificate.clone(), files.key.clone()];
+            Reloaded::new(paths, move || files::read_pair(&files))
+        };
+        let authorities = |path: PathBuf| {
+            Reloaded::new(vec![path.clone()], move || files::read_authorities(&path))
+        };
+        let crl =
+            |path: PathBuf| Reloaded::new(vec![path.clone()], move || files::read_revoked(&path));
+        // As in etcd, a member without TLS ignores the CRL.
+        let is_used = own.is_some() || security.trusted_ca_file.is_some();
+        let mut provider = Arc::unwrap_or_clone(node_tls::crypto_provider());
+        provider.cipher_suites.retain(|suite| {
+            suite.tls13().is_some()
+                || protocol.tls12_suites.is_empty()
+                || protocol.tls12_suites.contains(&suite.suite().into())
+        });
+        let versions = [(protocol.tls13, &TLS13), (protocol.tls12, &TLS12)];
+        Ok(Self {
+            security: Arc::new(security.clone()),
+            provider: Arc::new(provider),
+            versions: versions.into_iter().filter_map(|(is_on, it)| is_on.then_some(it)).collect(),
+            own: own.map(pair).transpose()?,
+            caller: security.caller_pair.clone().map(pair).transpose()?,
+            authorities: security.trusted_ca_file.clone().map(authorities).transpose()?,
+            system_authorities: OnceLock::new(),
+            crl: security.crl_file.clone().filter(|_| is_used).map(crl).transpose()?,
+            revoked: watch::Sender::default(),
+        })
+    }
+
+    /// Returns the settings.
+    pub fn security(&self) -> &PortSecurity {
+        &self.security
+    }
+
+    /// Checks the files in intervals. So a bad file is reported, and a revoked connection is
+    /// closed, even if no new connection arrives. Returns at once if there are no files.
+    pub async fn watch_files(self: Arc<Self>) {
+        while self.own.is_some() || self.authorities.is_some() {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            for pair in [&self.own, &self.caller].into_iter().flatten() {
+                pair.current();
+            }
+            if let Some(authorities) = &self.authorities {
+                authorities.current();
+            }
+            self.current_revoked();
+        }
+    }
+
+    /// Performs the handshake of an incoming connection. `protocols` are offered through ALPN.
+    pub(super) async fn accept(
+        &self,
+        socket: TcpStream,
+        protocols: &[&str],
+    ) -> Result<Stream, HandshakeError> {
+        let own = self.own.as_ref().expect("the flags give a certificate to each https URL");
+        let verifier = self.security.requires_certificate().then(|| self.verifier(true));
+        let builder = ServerConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .expect("the flags leave a cipher suite for each version");
+        let builder = match &verifier {
+            Some(verifier) => builder.with_client_cert_verifier(verifier.clone()),
+            None => builder.with_no_client_auth(),
+        };
+        let mut config =
+            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own.current().key.clone())));
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        match TlsAcceptor::from(Arc::new(config)).accept(socket).into_fallible().await {
+            Ok(stream) => Ok(self.secured(stream.into())),
+            Err((error, mut socket)) => {
+                linger(&mut socket).await;
+                Err(handshake_error(&error, verifier.as_deref()))
+            }
+        }
+    }
+
+    /// Performs the handshake of an outgoing connection to `host`.
+    ///
+    /// In TLS 1.3 the server checks the caller's certificate afterwards. If it refuses it, the
+    /// first read fails; [`explain`] names the cause.
+    pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream, HandshakeError> {
+        let name = ServerName::try_from(host.to_owned())
+            .map_err(|_| HandshakeError(format!("{host} is not a valid host name for TLS")))?;
+        let is_automatic =
+            matches!(self.security.certificate, Some(OwnCertificate::SelfSigned { .. }));
+        let verifier = self.verifier(!is_automatic);
+        let builder = ClientConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .expect("the flags leave a cipher suite for each version")
+            .dangerous()
+            .with_custom_certificate_verifier(verifier.clone());
+        let mut config = match self.caller.as_ref().or(self.own.as_ref()) {
+            Some(pair) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
+                pair.current().key.clone(),
+            ))),
+            None => builder.with_no_client_auth(),
+        };
+        config.resumption = Resumption::disabled();
+        match TlsConnector::from(Arc::new(config)).connect(name, socket).await {
+            Ok(stream) => Ok(self.secured(stream.into())),
+            Err(error) => Err(handshake_error(&error, Some(&verifier))),
+        }
+    }
+
+    /// Returns the verifier for one handshake. Without `uses_cas` it accepts every certificate.
+    fn verifier(&self, uses_cas: bool) -> Arc<Verifier> {
+        let system = || Arc::new(files::system_authorities());
+        let authorities = uses_cas.then(|| match &self.authorities {
+            Some(file) => file.current(),
+            None => self.system_authorities.get_or_init(system).clone(),
+        });
+        Arc::new(Verifier {
+            provider: self.provider.clone(),
+            security: self.security.clone(),
+            authorities,
+            revoked: self.current_revoked(),
+            cause: Mutex::default(),
+        })
+    }
+
+    /// Returns the contents of the CRL, and passes them to the open connections if they are new.
+    fn current_revoked(&self) -> Arc<RevokedSerials> {
+        if let Some(crl) = &self.crl {
+            self.revoked.send_if_modified(|published| {
+                let previous = std::mem::replace(published, crl.current());
+                !Arc::ptr_eq(&previous, published)
+            });
+        }
+        self.revoked.borrow().clone()
+    }
+
+    /// Wraps an established connection, so that it ends when the other side is revoked.
+    fn secured(&self, stream: TlsStream<TcpStream>) -> Stream {
+        let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let chain: Vec<_> =
+            presented.iter().map_while(|der| CertificateFacts::parse(der).ok()).collect();
+        let certificate = chain.first().cloned();
+        let mut lists = self.crl.as_ref().map(|_| self.revoked.subscribe());
+        let revocation = async move {
+            let has_chain = |list: &Arc<RevokedSerials>| chain.iter().any(|it| list.contains(it));
+            let is_revoked = match &mut lists {
+                Some(lists) => lists.wait_for(has_chain).await.is_ok(),
+                None => false,
+            };
+            if !is_revoked {
+                std::future::pending::<()>().await;
+            }
+            let why = format!("{} is revoked", chain[0].title());
+            tracing::warn!(why, "closed a TLS connection");
+        };
+        Stream::Tls(Box::new(SecuredStream::new(stream, certificate, Box::pin(revocation))))
+    }
+}
+
+fn handshake_error(error: &io::Error, verifier: Option<&Verifier>) -> HandshakeError {
+    let refused = verifier.and_then(|verifier| verifier.cause.lock().take());
+    HandshakeError(refused.or_else(|| explain(error)).unwrap_or_else(|| {
+        format!("the other side has left the TLS handshake without a reason ({error})")
+    }))
+}
+
+/// Ends a connection so that the caller can read the last bytes. Closing a socket with unread data
+/// would reset the connection instead.
+pub async fn linger(socket: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
+    socket.shutdown().await.ok();
+    let mut discarded = tokio::io::sink();
+    tokio::time::timeout(LINGER_TIMEOUT, tokio::io::copy(socket, &mut discarded)).await.ok();
+}
