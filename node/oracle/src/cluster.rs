@@ -2,10 +2,12 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::programs::Programs;
+use crate::transport::Transport;
 
 /// Number of first members of a cluster.
 pub const FIRST_MEMBERS: usize = 3;
@@ -36,6 +38,7 @@ pub struct Cluster<'a> {
     pub programs: &'a Programs,
     kind: Kind<'a>,
     flags: &'a [String],
+    transport: Transport<'a>,
     processes: [Option<Child>; MAX_MEMBERS],
     /// Whether each member was started at least once.
     was_started: [bool; MAX_MEMBERS],
@@ -64,20 +67,18 @@ impl<'a> Cluster<'a> {
         ports: &[u16],
         flags: &'a [String],
     ) -> Self {
-        let folder = tempfile::tempdir().expect("a directory");
-        let urls = |ports: &[u16]| -> Vec<_> {
-            ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect()
-        };
-        let mut cluster = Self {
-            programs,
-            kind,
-            flags,
-            processes: [const { None }; MAX_MEMBERS],
-            was_started: [false; MAX_MEMBERS],
-            client_urls: urls(&ports[..MAX_MEMBERS]),
-            peer_urls: urls(&ports[MAX_MEMBERS..]),
-            folder,
-        };
+        Self::start_with(programs, kind, ports, flags, Transport::Plaintext)
+    }
+
+    /// Does the same as [`Self::start`], with or without TLS.
+    pub fn start_with(
+        programs: &'a Programs,
+        kind: Kind<'a>,
+        ports: &[u16],
+        flags: &'a [String],
+        transport: Transport<'a>,
+    ) -> Self {
+        let mut cluster = Self::new(programs, kind, ports, flags, transport);
         (1..=FIRST_MEMBERS).for_each(|member| cluster.run(member));
         cluster.await_answer("a leader", &["get", "first"]);
         let put = cluster.call(&[], &["put", "first", "1"], "");
@@ -88,6 +89,72 @@ impl<'a> Cluster<'a> {
         cluster
     }
 
+    /// Restores a snapshot into three data directories, with `etcdctl` or with the `raft-ctl` beside
+    /// `raft-node`. Starts no member: see [`Self::run`].
+    pub fn restore(
+        programs: &'a Programs,
+        kind: Kind<'a>,
+        ports: &[u16],
+        flags: &'a [String],
+        snapshot: &Path,
+    ) -> Self {
+        let cluster = Self::new(programs, kind, ports, flags, Transport::Plaintext);
+        let program = match kind {
+            Kind::Etcd => programs.etcdctl.clone(),
+            Kind::RaftNode(path) => Path::new(path).with_file_name("raft-ctl"),
+        };
+        for member in 1..=FIRST_MEMBERS {
+            let output = Command::new(&program)
+                .env("ETCDCTL_API", "3")
+                .args(["--endpoints", &cluster.endpoints(&[member]), "snapshot", "restore"])
+                .arg(snapshot)
+                .args(cluster.identity_flags(member))
+                .output()
+                .unwrap_or_else(|error| panic!("failed to start {}: {error}", program.display()));
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        }
+        cluster
+    }
+
+    fn new(
+        programs: &'a Programs,
+        kind: Kind<'a>,
+        ports: &[u16],
+        flags: &'a [String],
+        transport: Transport<'a>,
+    ) -> Self {
+        let scheme = transport.scheme();
+        let urls = |ports: &[u16]| -> Vec<_> {
+            ports.iter().map(|port| format!("{scheme}://127.0.0.1:{port}")).collect()
+        };
+        Self {
+            programs,
+            kind,
+            flags,
+            transport,
+            processes: [const { None }; MAX_MEMBERS],
+            was_started: [false; MAX_MEMBERS],
+            client_urls: urls(&ports[..MAX_MEMBERS]),
+            peer_urls: urls(&ports[MAX_MEMBERS..]),
+            folder: tempfile::tempdir().expect("a directory"),
+        }
+    }
+
+    /// Returns the flags that define a member, for its start and for a restore.
+    fn identity_flags(&self, member: usize) -> [String; 5] {
+        // The list of a member that joins has the first members and itself.
+        let members = (1..=FIRST_MEMBERS).chain((member > FIRST_MEMBERS).then_some(member));
+        let initial_cluster: Vec<_> =
+            members.map(|member| format!("m{member}={}", self.peer_urls[member - 1])).collect();
+        [
+            format!("--data-dir={}", self.folder.path().join(format!("m{member}")).display()),
+            format!("--name=m{member}"),
+            format!("--initial-advertise-peer-urls={}", self.peer_urls[member - 1]),
+            format!("--initial-cluster={}", initial_cluster.join(",")),
+            "--initial-cluster-token=same".to_owned(),
+        ]
+    }
+
     /// Starts the process of a member. Members after the first three must have been added to the
     /// cluster before.
     pub fn run(&mut self, member: usize) {
@@ -96,29 +163,21 @@ impl<'a> Cluster<'a> {
             Kind::RaftNode(path) => path.into(),
         };
         let at = member - 1;
-        // The list of a member that joins has the first members and itself.
-        let members = (1..=FIRST_MEMBERS).chain((member > FIRST_MEMBERS).then_some(member));
-        let initial_cluster: Vec<_> =
-            members.map(|member| format!("m{member}={}", self.peer_urls[member - 1])).collect();
-        let name = format!("m{member}");
         let output = File::options()
             .create(true)
             .append(true)
-            .open(self.folder.path().join(format!("{name}.log")))
+            .open(self.folder.path().join(format!("m{member}.log")))
             .expect("a file for its output");
         let (client, peer) = (&self.client_urls[at], &self.peer_urls[at]);
         let child = Command::new(program)
-            .arg("--data-dir")
-            .arg(self.folder.path().join(&name))
-            .args(["--name", &name])
+            .args(self.identity_flags(member))
             .args(["--listen-client-urls", client, "--advertise-client-urls", client])
-            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
-            .args(["--initial-cluster", &initial_cluster.join(",")])
-            .args(["--initial-cluster-token", "same"])
+            .args(["--listen-peer-urls", peer])
             .args([
                 "--initial-cluster-state",
                 if member > FIRST_MEMBERS { "existing" } else { "new" },
             ])
+            .args(self.transport.member_flags())
             .args(self.flags)
             .stdin(Stdio::null())
             .stdout(output.try_clone().expect("a second handle"))
@@ -160,16 +219,21 @@ impl<'a> Cluster<'a> {
         urls.collect::<Vec<_>>().join(",")
     }
 
-    /// Builds a call of `etcdctl`.
+    /// Builds a call of `etcdctl`. With TLS, the call gets the CA and the certificate of `root`,
+    /// unless it has `--cacert` or `--cert`.
     pub fn etcdctl(&self, members: &[usize], words: &[impl AsRef<str>]) -> Command {
         // A call that hangs is killed and exits with 124, so that a transcript shows it.
         let mut command = Command::new("timeout");
-        command.arg(TIMEOUT.as_secs().to_string()).arg(&self.programs.etcdctl);
+        command
+            .arg("--kill-after=10")
+            .arg(TIMEOUT.as_secs().to_string())
+            .arg(&self.programs.etcdctl);
         command.env("ETCDCTL_API", "3");
         // `--endpoints` in the call itself has priority.
         if !words.iter().any(|word| word.as_ref().starts_with("--endpoints")) {
             command.args(["--endpoints", &self.endpoints(members)]);
         }
+        command.args(self.transport.etcdctl_flags(words));
         command.args(words.iter().map(AsRef::as_ref));
         command
     }

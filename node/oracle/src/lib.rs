@@ -9,12 +9,16 @@
 //!
 //! Used only by tests.
 
+mod certificates;
 mod cluster;
 mod ports;
 mod programs;
+mod transport;
 mod workspace;
 
+pub use certificates::Certificates;
 pub use cluster::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 pub use ports::free_ports;
 pub use programs::{Programs, raft_node};
+pub use transport::Transport;
 pub use workspace::workspace_program;

@@ -50,9 +50,11 @@ impl Programs {
         found.map(|version| Self { etcd, etcdctl, version })
     }
 
-    /// Whether etcd has at least this version, such as `3.5`; compares only the minor version.
+    /// Whether etcd has at least this version, such as `3.5` or `3.5.30`.
     pub fn is_since(&self, version: &str) -> bool {
-        let minor = |version: &str| version.split('.').nth(1).and_then(|n| n.parse::<u32>().ok());
-        minor(&self.version) >= minor(version)
+        let numbers = |version: &str| -> Vec<u32> {
+            version.split(['.', '-']).map_while(|number| number.parse().ok()).collect()
+        };
+        numbers(&self.version) >= numbers(version)
     }
 }

@@ -6,7 +6,14 @@ fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
         "node_oracle",
-        &[("cluster", 2), ("programs", 1), ("workspace", 0), ("ports", 0)],
+        &[
+            ("cluster", 2),
+            ("programs", 1),
+            ("transport", 1),
+            ("certificates", 0),
+            ("workspace", 0),
+            ("ports", 0),
+        ],
     );
 }
 
