@@ -320,13 +320,16 @@ fn summary(tally: &Tally) -> String {
         tally;
     let Tally { messages, snapshots, truncations, acknowledged_by_kind, .. } = tally;
     let Tally { watch_events, resumed_watches, compacted_watches, .. } = tally;
+    let Tally { allowed_to_users, refused_to_users, .. } = tally;
     let acknowledged_by_kind: Vec<_> =
         acknowledged_by_kind.iter().map(|(call, count)| format!("{call} {count}")).collect();
     format!(
         "  {:.0} simulated seconds, {messages} messages, {requested} operations ({acknowledged} \
          acknowledged, {unknown} unknown)\n  acknowledged: {}\n  {watch_events} events watched, \
-         {resumed_watches} watches resumed, {compacted_watches} overtaken by a compaction\n  {elections} elections, \
-         {crashes} crashes, {snapshots} snapshots installed, {truncations} logs truncated",
+         {resumed_watches} watches resumed, {compacted_watches} overtaken by a compaction\n  \
+         {allowed_to_users} calls of users allowed, {refused_to_users} refused\n  \
+         {elections} elections, {crashes} crashes, \
+         {snapshots} snapshots installed, {truncations} logs truncated",
         *simulated_micros as f64 / 1e6,
         acknowledged_by_kind.join(", ")
     )

@@ -62,6 +62,8 @@ pub enum Action {
     Alarm(usize, bool),
     /// The administrator defragments the state of this member.
     Defragment(usize),
+    /// The administrator turns authentication on, and from then on changes users and roles.
+    Users,
 }
 
 impl Action {
@@ -96,7 +98,8 @@ impl Action {
             | Self::Lossy(_)
             | Self::Repeating(_)
             | Self::LeaderFalls(..)
-            | Self::HealNetwork => Vec::new(),
+            | Self::HealNetwork
+            | Self::Users => Vec::new(),
         }
     }
 
@@ -113,7 +116,7 @@ impl Action {
     }
 
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 21] = [
+    pub const KINDS: [&'static str; 22] = [
         "crash",
         "power loss",
         "power loss in a sync",
@@ -135,6 +138,7 @@ impl Action {
         "moved leader",
         "alarm",
         "defragmentation",
+        "users",
     ];
 
     /// The kind of the fault, one of [`KINDS`](Self::KINDS); `None` if the action only ends a
@@ -162,6 +166,7 @@ impl Action {
             Self::MoveLeader(_) => Some("moved leader"),
             Self::Alarm(_, true) => Some("alarm"),
             Self::Defragment(_) => Some("defragmentation"),
+            Self::Users => Some("users"),
             Self::Restart(_)
             | Self::Resume(_)
             | Self::Rejoin(_)
@@ -231,6 +236,15 @@ impl Plan {
 
     /// Draws the faults of a cluster with this number of members.
     pub fn draw(random: &mut ChaCha8Rng, members: usize) -> Self {
+        let mut plan = Self::of_any_kind(random, members);
+        if random.random_range(0..4) == 0 {
+            plan.actions.push((random.random_range(FIRST_MICROS..LAST_MICROS / 4), Action::Users));
+            plan.actions.sort_by_key(|(at, _)| *at);
+        }
+        plan
+    }
+
+    fn of_any_kind(random: &mut ChaCha8Rng, members: usize) -> Self {
         match random.random_range(0..16) {
             0..2 => return Self::of_fallen_leaders(random, members),
             2..4 => return Self::of_changing_members(random, members),

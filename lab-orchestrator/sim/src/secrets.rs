@@ -2,19 +2,17 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node_core::shared::Shared;
 use node_service::secrets::Secrets;
 use tonic::async_trait;
 
 pub(crate) struct SimulatedSecrets {
-    /// Different for each start of each member.
-    start: u64,
+    seed: u64,
     count: AtomicU64,
 }
 
 impl SimulatedSecrets {
-    pub(crate) fn new(member: &Shared) -> Self {
-        Self { start: member.member.0.wrapping_add(member.pending.boot()), count: 0.into() }
+    pub(crate) fn new(seed: u64) -> Self {
+        Self { seed, count: 0.into() }
     }
 }
 
@@ -22,7 +20,7 @@ impl SimulatedSecrets {
 impl Secrets for SimulatedSecrets {
     fn random(&self) -> [u8; 16] {
         let count = self.count.fetch_add(1, Ordering::Relaxed);
-        (u128::from(self.start) << 64 | u128::from(count)).to_le_bytes()
+        (u128::from(self.seed) << 64 | u128::from(count)).to_le_bytes()
     }
 
     async fn hash_password(&self, password: String) -> Vec<u8> {

@@ -54,7 +54,8 @@ impl Service {
     ) -> Self {
         let handle = &member.handle;
         let flush = member.flush_queue.clone();
-        let secrets = Arc::new(SimulatedSecrets::new(handle.shared()));
+        let seed = handle.shared().member.0.wrapping_add(handle.shared().pending.boot());
+        let secrets = Arc::new(SimulatedSecrets::new(seed));
         let api =
             Arc::new(ApiState::new(handle.clone(), flush, config, secrets, Default::default()));
         let quota = api.clone();

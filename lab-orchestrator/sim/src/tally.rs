@@ -21,6 +21,10 @@ pub struct Tally {
     pub compacted_watches: u64,
     /// Operations with an unknown outcome.
     pub unknown: u64,
+    /// Reads and writes with a token that were allowed.
+    pub allowed_to_users: u64,
+    /// Calls of users that were refused.
+    pub refused_to_users: u64,
     /// Elected leaders.
     pub elections: u64,
     /// Processes that ended abruptly, for any reason.
@@ -95,6 +99,8 @@ impl Total {
         sum.watch_events += one.watch_events;
         sum.resumed_watches += one.resumed_watches;
         sum.compacted_watches += one.compacted_watches;
+        sum.allowed_to_users += one.allowed_to_users;
+        sum.refused_to_users += one.refused_to_users;
         sum.elections += one.elections;
         sum.crashes += one.crashes;
         sum.messages += one.messages;

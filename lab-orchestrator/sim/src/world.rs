@@ -15,6 +15,7 @@ mod program;
 mod queue;
 mod recording;
 mod requests;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -54,6 +55,7 @@ use links::HeldMessage;
 use members::PendingChange;
 use queue::Queue;
 pub(crate) use requests::{RequestId, RequestResult};
+use users::{UserClients, Users};
 
 /// The time at which a sync on a stuck disk ends: never.
 const NEVER: u64 = u64::MAX / 2;
@@ -98,6 +100,8 @@ enum ScheduledEvent {
     Fault { action: Action },
     /// The administrator checks the members.
     CheckMembers,
+    /// The clients with users take their turn.
+    Users,
     /// A timer of the simulated lab.
     Timer { number: u64 },
 }
@@ -189,6 +193,8 @@ pub(crate) struct World {
     loss_per_mille: u32,
     repeat_per_mille: u32,
     clients: Clients,
+    /// The clients with users, if the plan has them.
+    users: Option<Box<dyn UserClients>>,
     /// Maximum random delay before committed changes are flushed to disk.
     flush_late_micros: u64,
     /// Requests of a `SimulatedLab`.
@@ -279,6 +285,9 @@ impl World {
             world.check_members()?;
         }
         world.start_clients();
+        if plan.actions.iter().any(|(_, action)| *action == Action::Users) {
+            world.users = Some(Box::new(Users::new(seed)));
+        }
         for (at, action) in &plan.actions {
             world.schedule(*at, ScheduledEvent::Fault { action: action.clone() });
         }
@@ -352,6 +361,7 @@ impl World {
             loss_per_mille: 0,
             repeat_per_mille: 0,
             clients,
+            users: None,
             flush_late_micros: settings.flush_late_micros,
             requests: requests::Requests::default(),
             ended_timers: Vec::new(),
@@ -503,6 +513,12 @@ impl World {
             }
             ScheduledEvent::Fault { action } => self.perform(&action)?,
             ScheduledEvent::CheckMembers => self.check_members()?,
+            ScheduledEvent::Users => {
+                if let Some(mut users) = self.users.take() {
+                    users.turn(self)?;
+                    self.users = Some(users);
+                }
+            }
             ScheduledEvent::Timer { number } => self.ended_timers.push(number),
         }
         Ok(())

@@ -167,6 +167,11 @@ fn an_applied_index_that_is_lost_at_a_restart_is_detected() {
     detect(PlantedBug::AppliedForgotten, 20, "restart:");
 }
 
+#[test]
+fn a_token_that_outlives_its_password_is_detected() {
+    detect(PlantedBug::TokensKept, 60, "allowed a forbidden call");
+}
+
 /// Each of the lab's checks must detect the bug in its row.
 #[test]
 fn every_check_detects_a_planted_bug() {

@@ -278,7 +278,9 @@ impl Apply {
                 if let Some(change) = applied.lease {
                     self.shared.lessor.lock().record(change, self.shared.clock.now_micros());
                 }
-                if let Some(change) = applied.tokens {
+                if let Some(change) = applied.tokens
+                    && !planted::keeps_tokens(self, &change)
+                {
                     self.shared.tokens.lock().record(change, self.shared.clock.now_micros());
                 }
                 if let Some(revision_events) = applied.revision_events {

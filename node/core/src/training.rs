@@ -70,6 +70,8 @@ pub enum PlantedBug {
     WatchSkipsCompacted,
     /// The cluster token is ignored, so a member with another token can join.
     TokenIgnored,
+    /// The tokens of a user stay valid after a new password.
+    TokensKept,
 }
 
 /// The planted bug of this process, if any.

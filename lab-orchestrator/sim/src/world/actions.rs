@@ -2,7 +2,7 @@
 
 use std::hash::Hash as _;
 
-use super::{Violation, World};
+use super::{ScheduledEvent, Violation, World};
 use crate::plan::Action;
 
 impl World {
@@ -102,6 +102,10 @@ impl World {
             Action::MoveLeader(to) => self.move_leader(to),
             Action::Alarm(member_index, raised) => {
                 self.request_alarm(member_index, raised);
+                false
+            }
+            Action::Users => {
+                self.schedule(self.now(), ScheduledEvent::Users);
                 false
             }
             Action::Defragment(member_index) => self.defragment(member_index)?,

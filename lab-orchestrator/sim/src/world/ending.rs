@@ -173,7 +173,7 @@ impl World {
         Some((&leader.last_status, leader.running.as_ref()?.shared().membership.read().clone()))
     }
 
-    /// Records all keys of each member. Fails if the members have different alarms.
+    /// Records all keys of each member. Fails if the members have different alarms or users.
     fn read_back(&mut self) -> Result<(), Violation> {
         let mut reads = Vec::new();
         let mut alarms: Option<(usize, Vec<AlarmMember>)> = None;
@@ -197,6 +197,13 @@ impl World {
             let read = read_back(running, member_index)
                 .map_err(|why| format!("{} cannot be read back: {why}", member_no(member_index)))?;
             reads.push(read);
+        }
+        let listed = self.members.iter().filter(|member| list.get(member.id).is_some());
+        let stores =
+            listed.filter_map(|member| Some(member.running.as_ref()?.shared().store.read()));
+        let users: Vec<_> = stores.map(|store| store.auth().clone()).collect();
+        if users.iter().any(|other| *other != users[0]) {
+            return Err("users: the members have different users or roles".into());
         }
         for read in reads {
             self.record(Event::ReadBack(Box::new(read)));

@@ -76,7 +76,7 @@ impl World {
         let receiver = self.random_member();
         let Some(running) = &self.members[receiver].running else { return };
         let answer = Request::new(&running.member.handle, |handle: Handle| async move {
-            handle.propose(Op::Alarm(request)).await.map(drop)
+            handle.propose(handle.shared().own(Op::Alarm(request))).await.map(drop)
         });
         let kind = Action::Alarm(member_index, raised).kind();
         let gives_up_at = self.now() + CHANGE_TIMEOUT_MICROS;

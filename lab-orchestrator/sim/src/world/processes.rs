@@ -201,7 +201,8 @@ impl World {
         let changes = self.pending_changes.extract_if(.., |change| change.receiver == member_index);
         let changes: Vec<_> = changes.collect();
         let requests = (self.take_requests(member_index), self.requests.take(member_index));
-        drop_as_if_killed((running, changes, requests));
+        let calls = self.users.as_mut().map(|users| users.take_calls(member_index));
+        drop_as_if_killed((running, changes, requests, calls));
         let process = Process::Down { ended, asked, wiped: false };
         self.record(Event::Process { member: member_no(member_index), process });
         self.record_telemetry(member_index, TelemetryState::Lost);

@@ -277,6 +277,7 @@ impl World {
             Action::Defragment(member_index) if up(member_index) => {
                 format!("The administrator defragments {}.", member_no(member_index))
             }
+            Action::Users => "The administrator turns authentication on.".into(),
             Action::SlowNetwork(0) if self.slow_micros > 0 => "The network is fast again.".into(),
             Action::SlowNetwork(micros) if micros > 0 => {
                 format!("The network is slow: a message takes up to {} more.", millis(micros))

@@ -2,7 +2,7 @@
 //! `raft-node` does not contain the code of the bugs.
 
 use super::Apply;
-use crate::kv::Op;
+use crate::kv::{Op, TokenChange};
 use crate::training::PlantedBug;
 
 /// Number of puts after which a member stops applying.
@@ -16,6 +16,11 @@ pub(super) fn applies_again(apply: &Apply) -> bool {
 /// Whether the member list is written before its configuration.
 pub(super) fn writes_members_early(apply: &Apply) -> bool {
     apply.shared.planted.has(PlantedBug::MembersBeforeVotes)
+}
+
+/// Whether tokens that must end stay valid.
+pub(super) fn keeps_tokens(apply: &Apply, change: &TokenChange) -> bool {
+    apply.shared.planted.has(PlantedBug::TokensKept) && matches!(change, TokenChange::RemoveUser(_))
 }
 
 /// Whether this command must be skipped. Also counts the puts.

@@ -310,7 +310,8 @@ fn propose(running: &Running, op: Op) -> CallState {
     if let Err(refused) = kv::check_op(&op, MAX_TXN_OPS) {
         return CallState::Done(Outcome::Fail { error: refused.to_string() });
     }
-    let propose = |handle: Handle| async move { handle.propose(op).await };
+    // These clients have no tokens. They write with the rights of the member.
+    let propose = |handle: Handle| async move { handle.propose(handle.shared().own(op)).await };
     CallState::Pending(PendingRequest::Write(Request::new(&running.member.handle, propose)))
 }
 
