@@ -17,8 +17,11 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
+use tonic::{Code, Request, Status, Streaming};
+use tonic_prost::ProstCodec;
 
 use crate::args::Global;
 use crate::client::{CallKind, Client, Timeout};
@@ -205,6 +208,43 @@ calls! {
         -> AuthRoleGrantPermissionResponse;
     Write role_revoke = AuthClient::role_revoke_permission(AuthRoleRevokePermissionRequest)
         -> AuthRoleRevokePermissionResponse;
+}
+
+impl Client {
+    /// Reads a range by `RangeStream` and joins the pieces. Uses `Range` if the member does not
+    /// have that call (etcd before 3.7), or does not support it for this request.
+    pub(crate) async fn range_in_pieces(
+        &self,
+        request: pb::RangeRequest,
+    ) -> Result<pb::RangeResponse, Status> {
+        let joined = self.call(CallKind::Read, Timeout::Command, |connection| {
+            Box::pin(range_stream(grpc(connection), request.clone()))
+        });
+        match joined.await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                self.range(Timeout::Command, request).await
+            }
+            joined => joined,
+        }
+    }
+}
+
+async fn range_stream(
+    connection: UserConnection,
+    request: pb::RangeRequest,
+) -> Result<pb::RangeResponse, Status> {
+    let path = PathAndQuery::from_static("/etcdserverpb.KV/RangeStream");
+    let mut client = Grpc::new(connection).max_decoding_message_size(usize::MAX);
+    let response = client.server_streaming(Request::new(request), path, ProstCodec::default());
+    let mut pieces: Streaming<pb::RangeStreamResponse> = response.await?.into_inner();
+    let mut joined = pb::RangeResponse::default();
+    while let Some(piece) = pieces.message().await? {
+        // Only the last piece has the fields other than the keys.
+        let piece = piece.range_response.unwrap_or_default();
+        joined.kvs.extend(piece.kvs);
+        joined = pb::RangeResponse { kvs: joined.kvs, ..piece };
+    }
+    Ok(joined)
 }
 
 /// Returns a client for watch streams.

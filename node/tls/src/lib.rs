@@ -4,6 +4,7 @@
 //! - `authority` issues and revokes certificates, for `raft-ctl certs`, the lab and tests.
 //! - `options` turns etcdctl's certificate flags into a configuration of rustls.
 //! - `connect` opens connections with these options, and explains why a handshake failed.
+//! - `password` reads a user's name and password.
 //! - `login` adds the token of a user to each call, and renews the token.
 //!
 //! The server side of TLS is in the package `node`.
@@ -13,6 +14,7 @@ mod connect;
 mod files;
 mod login;
 mod options;
+mod password;
 
 pub use authority::{
     AuthorityError, CertificateAuthority, CertificateSpec, CertificateUsage, IssuedCertificate,
@@ -23,6 +25,7 @@ pub use files::{
     CertificateFileError, crypto_provider, parse_certificates, parse_private_key,
     read_certificates, read_certified_key, read_private_key, read_roots, write_private_file,
 };
-pub use login::{Credentials, UserConnection, UserPassword, is_token_error};
+pub use login::{Credentials, UserConnection, is_token_error};
 pub use options::TlsOptions;
+pub use password::{UserPassword, read_hidden_line};
 pub use tokio_rustls::rustls;

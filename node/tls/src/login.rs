@@ -24,6 +24,7 @@ use tonic::transport::Channel;
 use tower::{Service, ServiceExt as _};
 
 use crate::options::TlsOptions;
+use crate::password::UserPassword;
 
 /// Most attempts of one call. Each change of users or roles makes a new JWT unusable again.
 const MAX_ATTEMPTS: usize = 5;
@@ -39,15 +40,6 @@ pub struct Credentials {
     pub tls: TlsOptions,
     /// The user to log in as. Without it, a member may take the name in the client's certificate.
     pub user: Option<UserPassword>,
-}
-
-/// Name and password of a user. `Debug` hides the password.
-#[derive(Clone, PartialEq, Eq)]
-pub struct UserPassword {
-    /// Name of the user.
-    pub name: String,
-    /// Password of the user.
-    pub password: String,
 }
 
 /// Whether an error message of a member means that the client must log in again.
@@ -216,12 +208,6 @@ impl Service<Request<Body>> for UserConnection {
             }
             Some(login) => Box::pin(self.clone().call_with_retries(login, request)),
         }
-    }
-}
-
-impl fmt::Debug for UserPassword {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("UserPassword").field("name", &self.name).finish_non_exhaustive()
     }
 }
 

@@ -132,6 +132,11 @@ pub(crate) struct Get {
     /// Print values without keys; needs -w simple
     #[arg(long)]
     pub(crate) print_value_only: bool,
+    /// Receive the keys in pieces, so that the member needs less memory; a member without this
+    /// call sends them at once
+    #[cfg(feature = "program")]
+    #[arg(long)]
+    pub(crate) stream: bool,
 }
 
 #[derive(Debug, Args)]

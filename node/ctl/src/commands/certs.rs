@@ -15,7 +15,8 @@ use node_tls::{CertificateAuthority, CertificateSpec, Validity, write_private_fi
 use crate::args::Certs;
 use crate::failure::{Failure, print};
 
-/// Hosts of every member's certificate, for clients on the member's own machine.
+/// Hosts of every member's certificate, for clients on the member's own machine. A user's
+/// certificate has no hosts, so `localhost` also tells a member from a user.
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 const REVOKED: &str = "revoked.crl";
@@ -221,7 +222,9 @@ fn flags(dir: &Path, members: &[CertificateSpec], users: &[CertificateSpec]) -> 
              --cert-file={cert} --key-file={key} \\\n  \
              --trusted-ca-file={ca} --client-cert-auth --client-crl-file={list} \\\n  \
              --peer-cert-file={cert} --peer-key-file={key} \\\n  \
-             --peer-trusted-ca-file={ca} --peer-client-cert-auth --peer-crl-file={list}\n"
+             --peer-trusted-ca-file={ca} --peer-client-cert-auth --peer-crl-file={list} \\\n  \
+             --peer-cert-allowed-hostname=localhost\n\
+             Keep the last flag: it refuses the certificates of users at the peer port.\n"
         );
     }
     if let Some(CertificateSpec { common_name: name, .. }) = users.first() {

@@ -151,7 +151,12 @@ pub(crate) fn delete_request(del: &Del) -> Result<pb::DeleteRangeRequest, Failur
 }
 
 pub(crate) async fn get(context: &Context, args: &Get) -> Result<(), Failure> {
-    let response = context.client.range(Timeout::Command, range_request(args)?).await?;
+    let request = range_request(args)?;
+    let response = match args {
+        #[cfg(feature = "program")]
+        Get { stream: true, .. } => context.client.range_in_pieces(request).await?,
+        Get { .. } => context.client.range(Timeout::Command, request).await?,
+    };
     // As in etcdctl, these flags are checked only after the request.
     if args.count_only && context.style.format != Format::Fields {
         return Err(Failure::bad_args("--count-only is only for `--write-out=fields`"));

@@ -173,6 +173,8 @@ pub(crate) fn needs_process(line: &CommandLine) -> Option<&'static str> {
         CtlCommand::Completion(_) => Some("completion"),
         #[cfg(feature = "program")]
         CtlCommand::Certs(_) => Some("certs"),
+        #[cfg(feature = "program")]
+        CtlCommand::Get(crate::args::Get { stream: true, .. }) => Some("get --stream"),
         CtlCommand::Lease(Lease::KeepAlive(_)) => Some("lease keep-alive"),
         _ if line.global.uses_tls() && !is_offline(&line.command) => Some("with TLS"),
         CtlCommand::Get(_)
