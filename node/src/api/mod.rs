@@ -1,24 +1,32 @@
-//! The client API: etcd's gRPC services and some HTTP pages, on one port.
+//! The client API: etcd's gRPC services, the JSON gateway and some HTTP pages, on one port.
 //!
 //! ```text
-//!  listener ─► connection (h2c or HTTP/1.1) ─► dispatch ─┬─► kv watch lease cluster maintenance
-//!                                                        │       └─► ApiState ─► Handle
-//!                                                        └─► crate::admin (/health /metrics …)
+//!  listener ─► dispatch ─┬─ gRPC ───────────────────────► services ─► ApiState ─► Handle
+//!                        └─ HTTP ─► access ─┬─► gateway ─────┘
+//!                                           └─► crate::admin (/health /metrics …)
 //! ```
 //!
 //! The answers come from [`node_service::api`]. A request is handled by one task: it is not passed
-//! to other tasks, responses are moved instead of copied, and reads use the store in place.
-//!
-//! Not implemented: users and roles (every client may do everything), the JSON gateway, and the
-//! election and lock services. A gRPC call to a missing service returns `Unimplemented`.
+//! to other tasks, responses are moved instead of copied, and reads use the store in place. Only a
+//! request for a lock or for leadership gets a second task, which removes its key if it is
+//! cancelled.
 
+mod access;
 mod authority;
+mod caller;
 mod dispatch;
+mod election;
+pub mod gateway;
 mod hpack;
 mod listener;
+mod lock;
 mod maintenance;
+mod queue;
+mod range_stream;
+mod services;
 mod watch;
 
+pub use authority::ValidAuthorityStream;
 pub use dispatch::Dispatch;
 pub use listener::{ListenError, bind, serve};
 

@@ -644,10 +644,7 @@ async fn pages_share_the_port_with_grpc() {
     }
     let mut auth = etcd_api::etcdserverpb::auth_client::AuthClient::new(server.channel().await);
     let request = etcd_api::etcdserverpb::AuthStatusRequest {};
-    assert_eq!(
-        refused(auth.auth_status(request).await),
-        (Code::Unimplemented, "unknown service etcdserverpb.Auth".into())
-    );
+    assert!(!auth.auth_status(request).await.expect("is answered").into_inner().enabled);
     server.shut_down().await;
 }
 

@@ -1,0 +1,282 @@
+//! One call of a gRPC method, from the bytes of JSON requests to JSON responses.
+
+use std::{
+    convert::Infallible,
+    future::{pending, ready},
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::{
+    FutureExt, StreamExt, TryFutureExt,
+    stream::{self, BoxStream, PollNext, select_with_strategy},
+};
+use http::{HeaderMap, uri::PathAndQuery};
+use prost::Message;
+use prost_reflect::{DynamicMessage, MessageDescriptor};
+use tokio::{sync::oneshot, time::sleep};
+use tonic::{
+    Code, Extensions, Request, Status,
+    body::Body,
+    client::Grpc,
+    codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    metadata::MetadataMap,
+};
+
+use super::json;
+use super::routes::Route;
+use super::splitter::Splitter;
+use crate::api::services::{ResponseFuture, Services};
+use node_service::api::{ResponseStream, until_error};
+
+/// HTTP headers that the services get, with their names as gRPC metadata.
+const FORWARDED_HEADERS: [(&str, &str); 4] = [
+    ("authorization", "authorization"),
+    ("grpc-metadata-authorization", "authorization"),
+    ("grpc-metadata-token", "token"),
+    ("grpc-metadata-hasleader", "hasleader"),
+];
+
+/// A call whose requests are not read yet.
+pub(super) struct Call {
+    services: Arc<Services>,
+    route: Route,
+    metadata: MetadataMap,
+    timeout: Option<Duration>,
+}
+
+/// How the requests of a call arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Transport {
+    HttpBody,
+    Websocket,
+}
+
+/// One response or error.
+pub(super) struct Answer {
+    pub(super) code: Code,
+    /// JSON without line breaks.
+    pub(super) json: Vec<u8>,
+}
+
+impl Call {
+    pub(super) fn new(
+        services: Arc<Services>,
+        route: Route,
+        headers: &HeaderMap,
+    ) -> Result<Self, Status> {
+        let mut metadata = HeaderMap::new();
+        for (header, name) in FORWARDED_HEADERS {
+            if let Some(value) = headers.get(header) {
+                metadata.insert(name, value.clone());
+            }
+        }
+        let timeout = headers.get("grpc-timeout").map(|value| {
+            let text = String::from_utf8_lossy(value.as_bytes());
+            let invalid = || Status::invalid_argument(format!("invalid grpc-timeout: {text}"));
+            read_timeout(&text).ok_or_else(invalid)
+        });
+        let (metadata, timeout) = (MetadataMap::from_headers(metadata), timeout.transpose()?);
+        Ok(Self { services, route, metadata, timeout })
+    }
+
+    /// Whether the call can have more than one answer.
+    pub(super) fn is_stream(&self) -> bool {
+        self.route.method.is_server_streaming()
+    }
+
+    /// Maximum size of one request as JSON, in bytes. Base64 needs a third more than a message, and
+    /// the rest is for field names.
+    pub(super) fn max_json_bytes(&self) -> usize {
+        self.services.max_bytes.saturating_mul(2)
+    }
+
+    /// Returns the answers to the requests in `chunks`. Dropping the stream cancels the call.
+    pub(super) fn answers(
+        self,
+        chunks: ResponseStream<Bytes>,
+        transport: Transport,
+    ) -> BoxStream<'static, Answer> {
+        let (is_stream, timeout) = (self.is_stream(), self.timeout);
+        let deadline = async move {
+            match timeout {
+                Some(timeout) => sleep(timeout).await,
+                None => pending().await,
+            }
+            Status::deadline_exceeded("context deadline exceeded")
+        };
+        let requests = Requests {
+            kind: self.route.method.input(),
+            splitter: Splitter::new(self.max_json_bytes()),
+            chunks: chunks.fuse().boxed(),
+            chunk: Bytes::new(),
+        };
+        let responses = self.start(requests, transport).try_flatten_stream().boxed();
+        let answers = until_error(responses, deadline).enumerate();
+        answers.map(move |(number, response)| answer(response, is_stream, number == 0)).boxed()
+    }
+
+    async fn start(
+        self,
+        mut requests: Requests,
+        transport: Transport,
+    ) -> Result<ResponseStream<DynamicMessage>, Status> {
+        let Self { services, route, metadata, .. } = self;
+        let first = requests.next().await;
+        let has_one_request = !route.method.is_client_streaming();
+        if transport == Transport::HttpBody && (has_one_request || first.is_err()) {
+            requests.skip_rest().await;
+        }
+        let (report, failure) = oneshot::channel();
+        let messages = if has_one_request {
+            // An empty body is a request without fields.
+            let only = first?.unwrap_or_else(|| DynamicMessage::new(route.method.input()));
+            stream::iter([only]).boxed()
+        } else {
+            stream::iter(first?).chain(requests.until_failure(report)).boxed()
+        };
+        let request = Request::from_parts(metadata, Extensions::new(), messages);
+        let path = PathAndQuery::from_static(route.grpc_path);
+        let mut client = Grpc::new(Loopback(services)).max_decoding_message_size(usize::MAX);
+        let responses =
+            client.streaming(request, path, DynamicCodec(route.method.output())).await?;
+        if has_one_request {
+            return Ok(responses.into_inner().boxed());
+        }
+        // As in etcd, the watches of earlier requests go on after a request that cannot be read.
+        let failure = failure.into_stream().filter_map(|status| ready(status.ok().map(Err)));
+        let responses_first = |(): &mut ()| PollNext::Left;
+        Ok(select_with_strategy(responses.into_inner(), failure, responses_first).boxed())
+    }
+}
+
+fn answer(response: Result<DynamicMessage, Status>, is_stream: bool, is_first: bool) -> Answer {
+    match response {
+        Ok(message) => {
+            let (before, after) = if is_stream { (r#"{"result":"#, "}") } else { ("", "") };
+            let mut json = before.as_bytes().to_vec();
+            json::write_message(&message, &mut json);
+            json.extend_from_slice(after.as_bytes());
+            Answer { code: Code::Ok, json }
+        }
+        Err(status) if is_first => Answer { code: status.code(), json: json::error(&status) },
+        Err(status) => Answer { code: status.code(), json: json::stream_error(&status) },
+    }
+}
+
+/// Reads a timeout in gRPC's format: a number and a letter for the unit.
+fn read_timeout(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(number.parse().ok()?)
+}
+
+/// The requests of a call.
+struct Requests {
+    kind: MessageDescriptor,
+    splitter: Splitter,
+    chunks: ResponseStream<Bytes>,
+    /// Bytes that have arrived but are not split yet.
+    chunk: Bytes,
+}
+
+impl Requests {
+    async fn next(&mut self) -> Result<Option<DynamicMessage>, Status> {
+        loop {
+            if let Some(object) = self.splitter.take(&mut self.chunk)? {
+                return json::read_message(&self.kind, &object).map(Some);
+            }
+            match self.chunks.next().await {
+                Some(chunk) => self.chunk = chunk?,
+                None => return self.splitter.finish().map(|()| None),
+            }
+        }
+    }
+
+    /// Discards the rest of the input. With HTTP/1.1, the server notices only after the end of the
+    /// body that a client is gone, and only then can it use the connection again.
+    async fn skip_rest(&mut self) {
+        while let Some(Ok(_)) = self.chunks.next().await {}
+    }
+
+    /// Returns the remaining requests. The first one that cannot be read goes to `report`.
+    fn until_failure(self, report: oneshot::Sender<Status>) -> BoxStream<'static, DynamicMessage> {
+        stream::unfold((self, report), |(mut requests, report)| async move {
+            match requests.next().await {
+                Ok(request) => Some((request?, (requests, report))),
+                Err(status) => {
+                    // The receiver is gone if the call has ended.
+                    report.send(status).ok();
+                    requests.skip_rest().await;
+                    None
+                }
+            }
+        })
+        .boxed()
+    }
+}
+
+/// The member's own gRPC services, as a connection for tonic's client.
+struct Loopback(Arc<Services>);
+
+impl tower::Service<http::Request<Body>> for Loopback {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = ResponseFuture;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> ResponseFuture {
+        self.0.call(request)
+    }
+}
+
+/// Encodes any message, and decodes messages of one kind.
+#[derive(Clone)]
+struct DynamicCodec(MessageDescriptor);
+
+impl Codec for DynamicCodec {
+    type Encode = DynamicMessage;
+    type Decode = DynamicMessage;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        self.clone()
+    }
+
+    fn decoder(&mut self) -> Self {
+        self.clone()
+    }
+}
+
+impl Encoder for DynamicCodec {
+    type Item = DynamicMessage;
+    type Error = Status;
+
+    fn encode(&mut self, message: DynamicMessage, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        message.encode(to).map_err(|error| Status::internal(error.to_string()))
+    }
+}
+
+impl Decoder for DynamicCodec {
+    type Item = DynamicMessage;
+    type Error = Status;
+
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
+        let decoded = DynamicMessage::decode(self.0.clone(), from);
+        decoded.map(Some).map_err(|error| Status::internal(error.to_string()))
+    }
+}
