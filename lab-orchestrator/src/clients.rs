@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use lab_protocol::{Call, Event, MemberNo, MixSpec, OpId, WorkloadSpec};
+use node_tls::Credentials;
 use tokio::sync::{mpsc, oneshot};
 
 /// Capacity of [`ClientSettings::events`]. If the channel is full, a client waits, so that no
@@ -31,6 +32,10 @@ pub struct MemberUrls {
 pub struct ClientSettings {
     /// The members, by ascending number.
     pub members: Vec<MemberUrls>,
+    /// Credentials of the workload's clients.
+    pub app: Credentials,
+    /// Credentials for the calls that only root may make: compactions and read-backs.
+    pub root: Credentials,
     /// Seed of all random choices.
     pub seed: u64,
     /// Channel for the events of the clients, in the order in which they happen: `Invoked`,

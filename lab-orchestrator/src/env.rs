@@ -5,11 +5,14 @@
 //! `$M1_PEER`, under the same names as in the lab's own terminal. It also defines a function for
 //! each member, with the member's name, that starts it. `ETCDCTL_ENDPOINTS` is only in a comment:
 //! if it is set, etcdctl refuses `--endpoints`, which all examples of the guides have.
+//!
+//! For a lab with TLS it also sets the variables with which clients find the certificate of root.
 
 use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use lab_protocol::without_scheme;
 
 use crate::supervisor::{RunningLab, RunningMember, find};
 
@@ -29,7 +32,7 @@ pub fn env(dir: Option<&Path>, json: bool) -> Result<()> {
 
 /// Writes lines for a POSIX shell.
 fn shell(lab: &RunningLab) -> Result<String> {
-    let RunningLab { schema: _, directory: _, desk, members } = lab;
+    let RunningLab { schema: _, directory: _, desk, members, certificates } = lab;
     let mut text = String::new();
     let mut export = |name: &str, value: &str| -> Result<()> {
         let value = shlex::try_quote(value).context("quote a value")?;
@@ -49,7 +52,7 @@ fn shell(lab: &RunningLab) -> Result<String> {
             start,
         } = member;
         let name = member.to_string().to_uppercase();
-        let address = client_url.trim_start_matches("http://");
+        let address = without_scheme(client_url);
         endpoints.push(address);
         export(&name, address)?;
         export(&format!("{name}_CLIENT"), client_url)?;
@@ -69,6 +72,20 @@ fn shell(lab: &RunningLab) -> Result<String> {
     export("ENDPOINTS", &endpoints)?;
     export("ETCDCTL_API", "3")?;
     export("RAFTLAB_DESK", &desk.display().to_string())?;
+    match certificates {
+        Some(files) => {
+            for (name, path) in files.variables() {
+                export(name, &path.display().to_string())?;
+            }
+            let dir = files.ca.parent().unwrap_or(&files.ca);
+            export("RAFTLAB_CERTIFICATES", &dir.display().to_string())?;
+        }
+        // With the certificates of an earlier lab, clients would speak TLS to this one.
+        None => text.push_str(
+            "[ -z \"${RAFTLAB_CERTIFICATES-}\" ] || \
+             unset RAFTLAB_CERTIFICATES ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY\n",
+        ),
+    }
     text.push_str(&format!(
         "# Only for commands without --endpoints, because etcdctl refuses to get both:\n\
          # export ETCDCTL_ENDPOINTS={endpoints}\n"

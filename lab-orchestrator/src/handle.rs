@@ -73,6 +73,11 @@ impl LabHandle {
         answer.await.map_err(|_| SubmitError::Ended)?
     }
 
+    /// Whether both handles belong to one lab.
+    pub fn is_same_lab(&self, other: &Self) -> bool {
+        self.requests.same_channel(&other.requests)
+    }
+
     /// The journal, with the present state and all events.
     pub fn journal(&self) -> &Journal {
         &self.journal

@@ -42,6 +42,7 @@ pub mod replay;
 pub mod report;
 pub mod scenario;
 mod second_client;
+pub mod security;
 pub mod session;
 pub mod supervisor;
 pub mod trials;

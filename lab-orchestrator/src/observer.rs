@@ -103,20 +103,20 @@ impl Observer {
         Self { members, _tasks: tasks }
     }
 
-    /// Polls members without telemetry through the API that they serve at these ports on loopback,
+    /// Polls members without telemetry through the API that they serve at these URLs,
     /// and reads the output of their processes. The reports are sent to `events`, as by
     /// [`start`](Self::start).
     pub fn poll(
-        members: &[(MemberNo, u16)],
+        members: Vec<(MemberNo, Uri)>,
         mut lines: BTreeMap<MemberNo, Lines>,
+        dialler: &Dialler,
         clock: RunClock,
         events: &mpsc::Sender<Event>,
     ) -> Self {
-        let polled = members.iter().map(|&(member, port)| {
-            let origin = format!("http://127.0.0.1:{port}").parse().expect("an address");
-            (member, origin, ExpectedMember::Named, lines.remove(&member))
-        });
-        Self::start_pollers(polled.collect(), &Dialler::default(), clock, events)
+        let polled = members
+            .into_iter()
+            .map(|(member, origin)| (member, origin, ExpectedMember::Named, lines.remove(&member)));
+        Self::start_pollers(polled.collect(), dialler, clock, events)
     }
 
     /// Like [`poll`](Self::poll), for members that the lab did not start. Each is recognised by its

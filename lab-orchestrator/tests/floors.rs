@@ -33,6 +33,7 @@ fn no_import_goes_upward() {
             ("fabric", 1),
             ("journal", 1),
             ("supervisor", 1),
+            ("security", 1),
             ("clock", 0),
         ],
     );

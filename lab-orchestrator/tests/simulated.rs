@@ -59,6 +59,16 @@ fn a_scenario_that_cannot_be_simulated_is_unknown_with_the_reason() {
 }
 
 #[test]
+fn a_scenario_with_tls_is_not_simulated() {
+    let asked = run(&["leader-failure.toml"], &["--tls"]);
+    for output in [run(&["secured-cluster.toml"], &[]), asked] {
+        let (judgement, checks) = &verdicts(&output)[0];
+        assert_eq!(judgement, "unknown", "{checks:#}");
+        assert!(checks.to_string().contains("TLS: not simulated"), "{checks:#}");
+    }
+}
+
+#[test]
 fn a_line_that_is_not_simulated_has_not_failed() {
     let text = r#"
 title = "A line that must fail"

@@ -183,6 +183,20 @@ pub enum Event {
     /// The lab's watch over all keys received all changes of some revisions. The checks find the
     /// writes of other clients in them.
     ChangesSeen(Box<ChangesSeen>),
+    /// The lab learned whether the cluster has authentication, or is about to enable it.
+    Authentication(Authentication),
+}
+
+/// Whether a cluster checks the rights of its users.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Authentication {
+    /// Every client may do everything.
+    #[default]
+    Off,
+    /// The lab creates its users and enables authentication as soon as there is a leader.
+    Planned,
+    /// The members refuse a client without rights.
+    On,
 }
 
 /// A change of a member's clocks.
@@ -291,6 +305,18 @@ pub struct MemberPlan {
     pub client_url: String,
     /// URL for peers, such as `http://m1.test:2380`.
     pub peer_url: String,
+}
+
+impl MemberPlan {
+    /// Returns whether clients reach the member by TLS.
+    pub fn has_tls(&self) -> bool {
+        self.client_url.starts_with("https://")
+    }
+}
+
+/// Returns the host and the port of a URL such as `https://127.0.0.1:2379`.
+pub fn without_scheme(url: &str) -> &str {
+    url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")).unwrap_or(url)
 }
 
 /// The condition of a process, as the supervisor sees it.

@@ -33,9 +33,9 @@ pub use command::{Command, Grudge, WorkloadSpec};
 pub use drill::{DrillBrief, DrillEvent, Fog, Goal};
 pub use engine::{Ability, EngineKind, ReportKind, SIMULATION};
 pub use event::{
-    Backup, BackupVerdict, ClockMove, CommandId, CommandSource, Delivery, Ended, Event, Integrity,
-    LinkTraffic, LossReason, MemberPlan, Message, Numbered, Process, ReadBack, SnapshotFile,
-    THE_END, TelemetryState, TerminalOutput,
+    Authentication, Backup, BackupVerdict, ClockMove, CommandId, CommandSource, Delivery, Ended,
+    Event, Integrity, LinkTraffic, LossReason, MemberPlan, Message, Numbered, Process, ReadBack,
+    SnapshotFile, THE_END, TelemetryState, TerminalOutput, without_scheme,
 };
 pub use fault::{
     Damage, Fault, FaultPlace, HeldOrder, LinkCondition, Mangling, MemberFile, MessageKinds,

@@ -474,6 +474,9 @@ fn lessons() -> Vec<Event> {
             }),
             experiment: Some("e".into()),
         }))),
+        Event::Authentication(lab_protocol::Authentication::Off),
+        Event::Authentication(lab_protocol::Authentication::Planned),
+        Event::Authentication(lab_protocol::Authentication::On),
     ]
 }
 

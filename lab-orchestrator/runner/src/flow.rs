@@ -11,11 +11,12 @@
 use std::time::Duration;
 
 use lab_check::holds;
-use lab_protocol::{Command, Event, Link, LinkCondition};
+use lab_protocol::{Authentication, Command, Event, Link, LinkCondition};
 use lab_scenario::{Action, Condition, Mix, Scenario, Span, Step, TimeUnit, Verb};
 
 use crate::connection::LabTime;
 use crate::draws::{ActionPosition, Draws};
+use crate::observed::Observed;
 use crate::runner::Runner;
 use crate::session::{ActionError, JournalSession};
 
@@ -61,6 +62,8 @@ impl Runner<'_> {
         if scenario.cluster.hold_back.is_empty() {
             let formed = self.session.wait_for(&Condition::AllAgree, CLUSTER_FORM_TIMEOUT).await;
             self.record_failure("the start", "the cluster forms", formed)?;
+            let enabled = self.wait_for_users().await;
+            self.record_failure("the start", "the cluster gets its users", enabled)?;
         }
         self.delay_links().await?;
         if let Some(workload) = &scenario.workload {
@@ -72,6 +75,16 @@ impl Runner<'_> {
         }
         self.wait_for_predictions().await?;
         self.perform_steps(0, &scenario.steps).await
+    }
+
+    /// Waits until the lab has created its users, if it plans to.
+    async fn wait_for_users(&mut self) -> Result<(), ActionError> {
+        let is_done =
+            |observed: &Observed| observed.counters.state.authentication != Authentication::Planned;
+        match self.session.follow_for(CLUSTER_FORM_TIMEOUT, is_done).await? {
+            true => Ok(()),
+            false => Err(ActionError::Violated("authentication was not enabled in time".into())),
+        }
     }
 
     /// Performs steps in order. Their numbers begin after `before`, the number of the steps that

@@ -167,6 +167,11 @@ pub struct ClusterSettings {
     pub snapshot_count: Option<u64>,
     /// Whether members refuse a membership change that could lose the quorum; true when left out.
     pub strict_reconfig_check: bool,
+    /// Whether all connections use TLS, and clients and peers need a certificate of the lab's CA.
+    pub tls: bool,
+    /// Whether the lab creates the users `root` and `app`, and enables authentication before the
+    /// workload starts. This includes `tls`, because a client's certificate names its user.
+    pub users: bool,
     /// Whether the members run the training program, which can lose power and end at failpoints.
     pub training: bool,
     /// A bug that is planted in the members. The members then run the training program.
@@ -189,6 +194,8 @@ impl Default for ClusterSettings {
             round_trip: Span::Millis(0),
             snapshot_count: None,
             strict_reconfig_check: true,
+            tls: false,
+            users: false,
             training: false,
             bug: None,
             flags: Vec::new(),

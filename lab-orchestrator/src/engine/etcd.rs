@@ -14,7 +14,8 @@ use std::process::Stdio;
 use lab_protocol::EngineKind;
 use tokio::process::Command;
 
-use super::start_settings::{StartSettings, flags, peer_url_by_address};
+use super::addresses::Addresses;
+use super::start_settings::{StartSettings, flags};
 use super::{EngineError, MemberFiles, VERSION_DEADLINE, version_output};
 use crate::supervisor::Launch;
 
@@ -75,13 +76,18 @@ impl Etcd {
         names.into_iter().find(|name| !known(name))
     }
 
+    pub(super) fn addresses(has_tls: bool) -> Addresses {
+        Addresses { has_peer_ips: true, has_tls }
+    }
+
     /// Returns how to start a member.
     pub fn launch(&self, settings: &StartSettings) -> Launch {
+        let addresses = Self::addresses(settings.certificates.is_some());
         let mut args = self.extra_args.clone();
-        args.extend(settings.address_flags(peer_url_by_address));
+        args.extend(settings.address_flags(addresses));
         // Write the log as JSON: the lab reads elections from it.
         args.extend(flags([("--logger", "zap".into())]));
-        args.extend(settings.cluster_flags(peer_url_by_address));
+        args.extend(settings.cluster_flags(addresses));
         // The proxy variables of the lab's own environment are not passed on, not even `NO_PROXY`.
         let proxied = |name: &str| (name.to_owned(), OsString::from(&settings.proxy_url));
         Launch {
@@ -144,6 +150,7 @@ mod tests {
             token: "t".into(),
             data_dir: "/d/m2.etcd".into(),
             ports: MemberPorts { client: 1, peer: 2, telemetry: 3 },
+            certificates: None,
             proxy_url: "socks5://127.0.0.1:4".into(),
             control: "/d/m2/control".into(),
             power: None,

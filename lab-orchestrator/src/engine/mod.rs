@@ -8,11 +8,13 @@
 //! | | `raft-node` | etcd |
 //! |---|---|---|
 //! | its peer URL | `http://m1.test:2380` | `http://192.0.2.1:2380` |
+//! | its peer connections with TLS | ended by the fabric | carried as opaque bytes |
 //! | its proxy for peers | `--peer-proxy` | `HTTP_PROXY` |
 //! | end with the lab | by its closed standard input, or by the kernel | by the kernel, on Linux |
 //! | source of its status | telemetry | its API and its log |
 //! | disk faults | through its control socket | through [`strace`] |
 
+mod addresses;
 pub mod control;
 mod etcd;
 mod raft_node;
@@ -20,22 +22,21 @@ mod restored;
 mod start_settings;
 pub mod strace;
 
+pub use addresses::{Addresses, peer_url};
 pub use etcd::Etcd;
 pub use lab_terminal::MemberFiles;
 pub use raft_node::RaftNode;
 pub use restored::{Restored, read_restored};
-pub use start_settings::{JoinMode, StartSettings, client_url, initial_cluster, peer_url};
+pub use start_settings::{JoinMode, StartSettings, initial_cluster};
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use lab_protocol::{MemberNo, MemberPlan};
 use tokio::process::Command;
 
-use self::start_settings::peer_url_by_address;
-use crate::supervisor::{Launch, Reservation};
+use crate::supervisor::Launch;
 
 /// Time for a program to print its version.
 const VERSION_DEADLINE: Duration = Duration::from_secs(2);
@@ -137,17 +138,11 @@ impl Engine {
         }
     }
 
-    /// Returns the addresses of a member at its reserved ports.
-    pub fn member_plan(&self, member: MemberNo, ports: &Reservation) -> MemberPlan {
-        let ports = ports.members[usize::from(member.0) - 1];
-        MemberPlan { member, client_url: client_url(ports), peer_url: self.peer_url(member) }
-    }
-
-    /// URL by which peers dial a member.
-    pub fn peer_url(&self, member: MemberNo) -> String {
+    /// Returns the form of the members' URLs.
+    pub fn addresses(&self, has_tls: bool) -> Addresses {
         match self {
-            Self::RaftNode(_) => peer_url(member),
-            Self::Etcd(_) => peer_url_by_address(member),
+            Self::RaftNode(_) => RaftNode::addresses(has_tls),
+            Self::Etcd(_) => Etcd::addresses(has_tls),
         }
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::start_settings::{StartSettings, flags, peer_url};
+use super::addresses::Addresses;
+use super::start_settings::{StartSettings, flags};
 use super::{EngineError, MemberFiles, version_output};
 use crate::supervisor::Launch;
 
@@ -50,8 +51,13 @@ impl RaftNode {
         }
     }
 
+    pub(super) fn addresses(has_tls: bool) -> Addresses {
+        Addresses { has_peer_ips: false, has_tls }
+    }
+
     /// Returns how to start a member.
     pub fn launch(&self, settings: &StartSettings) -> Launch {
+        let addresses = Self::addresses(settings.certificates.is_some());
         let telemetry = format!("http://127.0.0.1:{}", settings.ports.telemetry);
         // The training program takes its own flags before all others.
         let mut args = Vec::new();
@@ -60,12 +66,12 @@ impl RaftNode {
         }
         args.extend(self.extra_args.iter().cloned());
         args.extend(flags([("--lab-control", settings.control.clone().into())]));
-        args.extend(settings.address_flags(peer_url));
+        args.extend(settings.address_flags(addresses));
         args.extend(flags([
             ("--listen-telemetry-urls", telemetry.into()),
             ("--peer-proxy", OsString::from(&settings.proxy_url)),
         ]));
-        args.extend(settings.cluster_flags(peer_url));
+        args.extend(settings.cluster_flags(addresses));
         args.push(EXIT_WITH_STDIN.into());
         Launch {
             member: settings.member,
@@ -108,6 +114,7 @@ mod tests {
             token: "t".into(),
             data_dir: "/d/m2/data".into(),
             ports: MemberPorts { client: 1, peer: 2, telemetry: 3 },
+            certificates: None,
             proxy_url: "socks5://127.0.0.1:4".into(),
             control: "/d/m2/control".into(),
             power: Some("/d/m2/power".into()),

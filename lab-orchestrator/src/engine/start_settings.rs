@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use lab_protocol::MemberNo;
 
-use crate::fabric::Fabric;
+use super::addresses::Addresses;
+use crate::security::{CertificateFiles, MEMBER_NAME};
 use crate::supervisor::{MemberPorts, Output};
 
 /// Everything that is needed to start a member.
@@ -22,6 +23,8 @@ pub struct StartSettings {
     pub data_dir: PathBuf,
     /// Ports on loopback.
     pub ports: MemberPorts,
+    /// Its certificate, if the cluster has TLS.
+    pub certificates: Option<CertificateFiles>,
     /// Proxy through which it dials its peers.
     pub proxy_url: String,
     /// Path of its control socket.
@@ -45,29 +48,43 @@ pub enum JoinMode {
 }
 
 impl StartSettings {
-    /// Returns the flags for name, directory and addresses, which `raft-node` and etcd share.
-    pub(super) fn address_flags(&self, peer_url: fn(MemberNo) -> String) -> Vec<OsString> {
-        let client = client_url(self.ports);
-        flags([
+    /// Returns the flags for name, directory, addresses and TLS, which `raft-node` and etcd share.
+    pub(super) fn address_flags(&self, addresses: Addresses) -> Vec<OsString> {
+        let client = addresses.client_url(self.ports);
+        let mut all = flags([
             ("--name", self.member.to_string().into()),
             ("--data-dir", self.data_dir.clone().into()),
             ("--listen-client-urls", client.clone().into()),
             ("--advertise-client-urls", client.into()),
-            ("--listen-peer-urls", format!("http://127.0.0.1:{}", self.ports.peer).into()),
-            ("--initial-advertise-peer-urls", peer_url(self.member).into()),
-        ])
+            ("--listen-peer-urls", addresses.listen_peer_url(self.ports).into()),
+            ("--initial-advertise-peer-urls", addresses.peer_url(self.member).into()),
+        ]);
+        if let Some(CertificateFiles { ca, cert, key }) = &self.certificates {
+            for side in ["--", "--peer-"] {
+                for (flag, path) in
+                    [("cert-file", cert), ("key-file", key), ("trusted-ca-file", ca)]
+                {
+                    all.extend([format!("{side}{flag}").into(), path.into()]);
+                }
+                all.push(format!("{side}client-cert-auth=true").into());
+            }
+            all.push(format!("--peer-cert-allowed-cn={MEMBER_NAME}").into());
+        }
+        all
     }
 
     /// Returns the flags that say how the member joins its cluster, or those that were typed.
-    pub(super) fn cluster_flags(&self, peer_url: fn(MemberNo) -> String) -> Vec<OsString> {
+    pub(super) fn cluster_flags(&self, addresses: Addresses) -> Vec<OsString> {
         if let Some(typed) = &self.typed {
             // These flags override the lab's settings: the last value of a repeated flag counts.
             return typed.iter().map(OsString::from).collect();
         }
         let (members, state) = match &self.cluster {
             JoinMode::Founds(members) => {
-                let named: Vec<_> =
-                    members.iter().map(|&peer| (peer.to_string(), peer_url(peer))).collect();
+                let named: Vec<_> = members
+                    .iter()
+                    .map(|&peer| (peer.to_string(), addresses.peer_url(peer)))
+                    .collect();
                 let named = named.iter().map(|(name, url)| (name.as_str(), url.as_str()));
                 (initial_cluster(named), "new")
             }
@@ -84,24 +101,6 @@ impl StartSettings {
 /// Returns flags and values as separate arguments.
 pub(super) fn flags<const N: usize>(flags: [(&str, OsString); N]) -> Vec<OsString> {
     flags.into_iter().flat_map(|(flag, value)| [flag.into(), value]).collect()
-}
-
-/// URL at which clients reach a member.
-pub fn client_url(ports: MemberPorts) -> String {
-    format!("http://127.0.0.1:{}", ports.client)
-}
-
-/// Peer URL of a member that runs our own node.
-pub fn peer_url(member: MemberNo) -> String {
-    format!("http://{}", Fabric::virtual_name(member))
-}
-
-/// Peer URL of a member that runs etcd. It has an IP address instead of a name, because etcd
-/// resolves names before it dials, and `m1.test` is not in the DNS. The address is reserved for
-/// documentation (RFC 5737) and belongs to no machine. etcd dials it through the lab's proxy, so no
-/// packet leaves this machine.
-pub(super) fn peer_url_by_address(member: MemberNo) -> String {
-    format!("http://{}", Fabric::virtual_address(member))
 }
 
 /// Writes members with name and peer URL, in the format of `--initial-cluster`.

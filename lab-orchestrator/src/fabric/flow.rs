@@ -14,18 +14,16 @@ use lab_protocol::{Delivery, HeldOrder, LinkCondition, LossReason, Mangling, Mes
 use node_protocol::FrameHeader;
 use node_protocol::frame::{FRAME_VERSION, HEADER_BYTES, MAX_FRAME_BYTES};
 use node_protocol::{FrameKind, Index, Term};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::{Instant, sleep_until};
 
 use super::fault::{NO_MESSAGE, delay_micros, lateness_micros, mangled};
 use super::links::{LinkEvent, LinkTable, ProxiedLink};
+use super::stream::{Source, Target};
+use super::tls::Encryption;
 
 /// Maximum number of bytes in flight in one flow. If there are more, the flow stops reading, so the
 /// sender has to wait.
 const MAX_QUEUED_BYTES: usize = 32 * 1024 * 1024;
-
-/// Buffer space for each read, in bytes.
-const READ_BYTES: usize = 64 * 1024;
 
 /// Maximum number of frames written with one system call.
 const WRITE_FRAMES: usize = 64;
@@ -83,9 +81,14 @@ struct Chunk {
 impl Flow {
     pub(super) fn new(table: Arc<LinkTable>, link: Arc<ProxiedLink>) -> Self {
         link.connections.fetch_add(1, Ordering::AcqRel);
+        let contents = match table.encryption {
+            Encryption::None | Encryption::Ended(_) => Contents::NotKnownYet,
+            // The first bytes of a TLS handshake can look like a frame.
+            Encryption::Opaque => Contents::Opaque,
+        };
         Self {
             table,
-            contents: Contents::NotKnownYet,
+            contents,
             input: BytesMut::new(),
             queue: VecDeque::new(),
             queued_bytes: 0,
@@ -484,11 +487,7 @@ pub(super) enum FlowEnd {
 }
 
 /// Carries one flow until the connection ends.
-pub(super) async fn pump(
-    flow: &mut Flow,
-    source: &mut OwnedReadHalf,
-    target: &mut OwnedWriteHalf,
-) -> FlowEnd {
+pub(super) async fn pump(flow: &mut Flow, source: &mut Source, target: &Target) -> FlowEnd {
     let mut condition = flow.link.condition.subscribe();
     let mut source_ended = false;
     loop {
@@ -502,7 +501,7 @@ pub(super) async fn pump(
             Ok(blocked) => blocked,
             Err(_) => return FlowEnd::Target,
         };
-        let empty = flow.queue.is_empty() && flow.held_messages.is_empty();
+        let empty = !blocked && flow.queue.is_empty() && flow.held_messages.is_empty();
         // Over a cut link the remaining data cannot be delivered.
         let drained = empty || flow.condition == LinkCondition::Cut;
         if source_ended && drained {
@@ -510,16 +509,12 @@ pub(super) async fn pump(
         }
         let due_at = flow.due_at().filter(|_| !blocked);
         let due_at = due_at.map(|at| Instant::from_std(flow.table.clock.instant(at)));
+        let wants_input = !source_ended && flow.wants_input();
         tokio::select! {
-            ready = source.readable(), if !source_ended && flow.wants_input() => {
-                flow.input.reserve(READ_BYTES);
-                match ready.and_then(|()| source.try_read_buf(&mut flow.input)) {
-                    Ok(0) => source_ended = true,
-                    Ok(_) => {}
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                    Err(_) => return FlowEnd::Source,
-                }
-            }
+            read = source.read_into(&mut flow.input), if wants_input => match read {
+                Ok(continues) => source_ended = !continues,
+                Err(_) => return FlowEnd::Source,
+            },
             ready = target.writable(), if blocked => {
                 if ready.is_err() {
                     return FlowEnd::Target;
@@ -537,7 +532,7 @@ pub(super) async fn pump(
 
 /// Reads and drops data for a receiver that is gone, while the link is half open and the sender
 /// keeps the connection.
-pub(super) async fn discard_input(flow: &mut Flow, source: &mut OwnedReadHalf) {
+pub(super) async fn discard_input(flow: &mut Flow, source: &mut Source) {
     flow.lose_receiver();
     let mut condition = flow.link.condition.subscribe();
     loop {
@@ -546,13 +541,9 @@ pub(super) async fn discard_input(flow: &mut Flow, source: &mut OwnedReadHalf) {
         }
         flow.apply_condition(flow.table.clock.now_micros());
         tokio::select! {
-            ready = source.readable() => {
-                flow.input.reserve(READ_BYTES);
-                match ready.and_then(|()| source.try_read_buf(&mut flow.input)) {
-                    Ok(0) => return,
-                    Ok(_) => {}
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                    Err(_) => return,
+            read = source.read_into(&mut flow.input) => {
+                if !matches!(read, Ok(true)) {
+                    return;
                 }
             }
             changed = condition.changed() => {
@@ -565,16 +556,19 @@ pub(super) async fn discard_input(flow: &mut Flow, source: &mut OwnedReadHalf) {
 }
 
 /// Writes the bytes that are due; returns true if the target accepts no more for now.
-fn write_due(flow: &mut Flow, target: &OwnedWriteHalf, now: u64) -> io::Result<bool> {
+fn write_due(flow: &mut Flow, target: &Target, now: u64) -> io::Result<bool> {
     while flow.is_due(now) {
         let mut slices = Vec::with_capacity(WRITE_FRAMES.min(flow.queue.len()));
         flow.collect_due(now, &mut slices);
-        match target.try_write_vectored(&slices) {
+        match target.try_write(&slices) {
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(bytes) => flow.remove_written(bytes),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(true),
             Err(error) => return Err(error),
         }
     }
-    Ok(false)
+    match target.try_flush() {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
+        flushed => flushed.map(|()| false),
+    }
 }

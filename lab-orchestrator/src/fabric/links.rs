@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::tls::Encryption;
 use super::{Endpoint, Fabric, LinkCounts};
 use crate::clock::RunClock;
 
@@ -51,6 +52,7 @@ pub(super) struct LinkTable {
     pub(super) links: BTreeMap<Link, Arc<ProxiedLink>>,
     pub(super) clock: RunClock,
     pub(super) seed: u64,
+    pub(super) encryption: Encryption,
     targets: BTreeMap<MemberNo, SocketAddr>,
     /// For each member, a token that is cancelled when its process ends, and then replaced.
     processes: Mutex<BTreeMap<MemberNo, CancellationToken>>,
@@ -83,6 +85,7 @@ pub(super) struct ProxiedLink {
 impl LinkTable {
     pub(super) fn new(
         endpoints: &[Endpoint],
+        encryption: Encryption,
         seed: u64,
         clock: RunClock,
         events: mpsc::Sender<LinkEvent>,
@@ -100,6 +103,7 @@ impl LinkTable {
             links,
             clock,
             seed,
+            encryption,
             targets: endpoints.iter().map(|e| (e.member, address(e.peer_port))).collect(),
             processes: Mutex::new(
                 endpoints.iter().map(|e| (e.member, CancellationToken::new())).collect(),

@@ -8,7 +8,7 @@
 //!
 //! Each member has a SOCKS5 proxy of its own, so the source of every byte is known. The target is
 //! the virtual name that the member dials. The names are in a fixed table: the fabric never
-//! connects to any other address. It reads the header of each plaintext frame of `raft-node`,
+//! connects to any other address. It reads the header of each frame of `raft-node`,
 //! reports the message, and may drop or delay it as a whole. Any other stream is carried as opaque
 //! bytes. A message that was delivered has *landed*.
 //!
@@ -23,6 +23,9 @@
 //! | half open | forwarded; silently lost after the receiver has ended | the same | connects |
 //! | mangled | some are lost, doubled or late | forwarded at once | connects |
 //!
+//! With TLS the same table holds. The fabric ends the TLS of `raft-node` on both sides and reads
+//! its frames; the TLS of etcd is opaque bytes ([`Encryption`]).
+//!
 //! The lab's own clients reach each member through another listener. Their bytes are opaque and
 //! pass the links between [`MemberNo::CLIENTS`] and the member.
 //!
@@ -35,9 +38,12 @@ mod fault;
 mod flow;
 mod links;
 mod socks;
+mod stream;
+mod tls;
 
 pub use fault::delay_micros;
 pub use links::LinkEvent;
+pub use tls::{Encryption, MemberKeys};
 
 use std::collections::BTreeMap;
 use std::io;
@@ -103,11 +109,12 @@ impl Fabric {
     /// be read; see [`LINK_EVENTS_CAPACITY`].
     pub async fn open(
         endpoints: &[Endpoint],
+        encryption: Encryption,
         seed: u64,
         clock: RunClock,
         events: mpsc::Sender<LinkEvent>,
     ) -> io::Result<Self> {
-        let table = Arc::new(LinkTable::new(endpoints, seed, clock, events));
+        let table = Arc::new(LinkTable::new(endpoints, encryption, seed, clock, events));
         let (listeners, connections) = (TaskTracker::new(), TaskTracker::new());
         let ended = CancellationToken::new();
         let (mut proxies, mut client_listeners) = (BTreeMap::new(), BTreeMap::new());
@@ -137,14 +144,21 @@ impl Fabric {
 
     /// Virtual name and port at which peers dial a member.
     pub fn virtual_name(member: MemberNo) -> String {
-        format!("{member}.test:{VIRTUAL_PORT}")
+        let [name, _] = Self::virtual_hosts(member);
+        format!("{name}:{VIRTUAL_PORT}")
     }
 
     /// Virtual address and port at which etcd dials a member. Etcd cannot use the virtual name: it
     /// resolves names before it dials, and this name is not in the DNS. The address is reserved and
     /// belongs to no machine.
     pub fn virtual_address(member: MemberNo) -> String {
-        format!("192.0.2.{}:{VIRTUAL_PORT}", member.0)
+        let [_, address] = Self::virtual_hosts(member);
+        format!("{address}:{VIRTUAL_PORT}")
+    }
+
+    /// Virtual name and virtual address of a member, without the port.
+    pub fn virtual_hosts(member: MemberNo) -> [String; 2] {
+        [format!("{member}.test"), format!("192.0.2.{}", member.0)]
     }
 
     /// URL of the proxy through which this member must dial its peers.
@@ -154,7 +168,11 @@ impl Fabric {
 
     /// URL at which the lab's own clients reach a member, over the links between it and clients.
     pub fn client_url(&self, member: MemberNo) -> Option<String> {
-        self.client_listeners.get(&member).map(|address| format!("http://{address}"))
+        let scheme = match self.table.encryption {
+            Encryption::None => "http",
+            Encryption::Opaque | Encryption::Ended(_) => "https",
+        };
+        self.client_listeners.get(&member).map(|address| format!("{scheme}://{address}"))
     }
 
     /// Carries out a command for one held message: releases, drops or duplicates it. The result is

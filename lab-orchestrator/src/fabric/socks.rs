@@ -16,8 +16,9 @@ use tokio_util::task::TaskTracker;
 use super::fault::{NO_MESSAGE, delay_micros};
 use super::flow::{Flow, FlowEnd, discard_input, pump};
 use super::links::LinkTable;
+use super::stream::Stream;
 
-/// A connection without a request is closed after this time.
+/// A connection without a request, or without a complete TLS handshake, is closed after this time.
 const GREETING_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Timeout of a dial over a cut link. The system's TCP gives up after about the same time.
@@ -88,7 +89,12 @@ async fn serve_member(mut stream: TcpStream, from: MemberNo, table: Arc<LinkTabl
     let sender_ended = table.end_of_process(from);
     let connected =
         sender_ended.run_until_cancelled(accept_request(&mut stream, from, &table)).await;
-    let Some(Some((to, target))) = connected else { return };
+    let Some(Some((to, host, target))) = connected else { return };
+    let handshakes = table.encryption.establish(Link { from, to }, host, (stream, target));
+    let established =
+        sender_ended.run_until_cancelled(timeout(GREETING_DEADLINE, handshakes)).await;
+    // After a failed handshake both connections are closed, and the member dials again.
+    let Some(Ok(Ok((stream, target)))) = established else { return };
     let outbound = table.links[&Link { from, to }].clone();
     let inbound = table.links[&Link { from: to, to: from }].clone();
     let receiver_ended = table.end_of_process(to);
@@ -150,26 +156,28 @@ async fn serve_client(stream: TcpStream, to: MemberNo, address: SocketAddr, tabl
     let mut inbound = Flow::opaque(table, inbound);
     let mut flows =
         FlowPair { outbound: &mut outbound, inbound: &mut inbound, why: LossReason::SenderDown };
+    let (stream, target) = (Stream::plain(stream), Stream::plain(target));
     forward_both_ways(&mut flows, stream, target, (CancellationToken::new(), receiver_ended)).await;
 }
 
-/// Reads a member's request and connects to the target. Returns `None` if this is not possible. A
-/// valid request that is refused gets a reply.
+/// Reads a member's request and connects to the target. Returns the target, the host that
+/// was requested and the connection; `None` if this is not possible. A valid request that is
+/// refused gets a reply.
 async fn accept_request(
     stream: &mut TcpStream,
     from: MemberNo,
     table: &LinkTable,
-) -> Option<(MemberNo, TcpStream)> {
+) -> Option<(MemberNo, String, TcpStream)> {
     let request = match timeout(GREETING_DEADLINE, read_request(stream)).await {
         Ok(Ok(request)) => request,
         Ok(Err(_)) | Err(_) => return None,
     };
-    let refusal = match request.map(|(host, port)| table.resolve(&host, port)) {
-        Ok(Some((to, address))) if to != from => {
+    let refusal = match request.map(|(host, port)| (table.resolve(&host, port), host)) {
+        Ok((Some((to, address)), host)) if to != from => {
             match dial(Some(stream), table, from, to, address).await {
                 Ok(target) => {
                     send_reply(stream, Reply::Succeeded).await.ok()?;
-                    return Some((to, target));
+                    return Some((to, host, target));
                 }
                 Err(DialError::Refused) => Reply::ConnectionRefused,
                 Err(DialError::Unreachable) => Reply::HostUnreachable,
@@ -210,15 +218,15 @@ impl Drop for FlowPair<'_> {
 /// Forwards bytes in both directions until the connection ends.
 async fn forward_both_ways(
     flows: &mut FlowPair<'_>,
-    stream: TcpStream,
-    target: TcpStream,
+    stream: Stream,
+    target: Stream,
     (sender_ended, receiver_ended): (CancellationToken, CancellationToken),
 ) {
-    let (mut from_source, mut to_source) = stream.into_split();
-    let (mut from_target, mut to_target) = target.into_split();
+    let (mut from_source, to_source) = stream.split();
+    let (mut from_target, to_target) = target.split();
     let ended = tokio::select! {
-        end = pump(flows.outbound, &mut from_source, &mut to_target) => end,
-        end = pump(flows.inbound, &mut from_target, &mut to_source) => match end {
+        end = pump(flows.outbound, &mut from_source, &to_target) => end,
+        end = pump(flows.inbound, &mut from_target, &to_source) => match end {
             FlowEnd::Source => FlowEnd::Target,
             FlowEnd::Target => FlowEnd::Source,
             FlowEnd::Reset => FlowEnd::Reset,
@@ -250,10 +258,8 @@ async fn forward_both_ways(
             }
         }
         FlowEnd::Reset => {
-            // Reset the connection, so that both sides notice it at once. If this fails, the
-            // connection is closed normally instead.
-            to_source.as_ref().set_zero_linger().ok();
-            to_target.as_ref().set_zero_linger().ok();
+            to_source.reset();
+            to_target.reset();
         }
         FlowEnd::Source | FlowEnd::Target => {}
     }

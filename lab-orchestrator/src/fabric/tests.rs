@@ -1,17 +1,19 @@
 //! Tests of the fabric over real sockets: two members that speak frames to each other.
 
+mod tls;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use lab_protocol::{Delivery, Link, LinkCondition, LossReason, MemberNo};
 use node_protocol::frame::HEADER_BYTES;
 use node_protocol::{FrameHeader, FrameKind, MemberId};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use super::{Endpoint, Fabric, LINK_EVENTS_CAPACITY, LinkCounts, LinkEvent};
+use super::{Encryption, Endpoint, Fabric, LINK_EVENTS_CAPACITY, LinkCounts, LinkEvent};
 use crate::clock::RunClock;
 
 const M1: MemberNo = MemberNo(1);
@@ -33,6 +35,10 @@ struct Pair {
 
 impl Pair {
     async fn new() -> Self {
+        Self::with(Encryption::None).await
+    }
+
+    async fn with(encryption: Encryption) -> Self {
         let m2 = TcpListener::bind(("127.0.0.1", 0)).await.expect("a port");
         let peer_port = m2.local_addr().expect("an address").port();
         let client_port = peer_port;
@@ -41,8 +47,9 @@ impl Pair {
             Endpoint { member: M2, peer_port, client_port },
         ];
         let (sender, events) = mpsc::channel(LINK_EVENTS_CAPACITY);
-        let fabric =
-            Fabric::open(&endpoints, 7, RunClock::start(), sender).await.expect("it opens");
+        let fabric = Fabric::open(&endpoints, encryption, 7, RunClock::start(), sender)
+            .await
+            .expect("it opens");
         let proxy = fabric.proxy_url(M1).expect("m1 has a proxy").replace("socks5://", "");
         Self { fabric, events, reported: VecDeque::new(), sent: 0, proxy, m2 }
     }
@@ -117,7 +124,7 @@ fn frame(kind: FrameKind, seq: u64, payload: usize) -> Vec<u8> {
     frame
 }
 
-async fn read_frame(stream: &mut TcpStream) -> FrameHeader {
+async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> FrameHeader {
     let read = async {
         let mut bytes = [0; HEADER_BYTES];
         stream.read_exact(&mut bytes).await.expect("a frame");
@@ -129,7 +136,7 @@ async fn read_frame(stream: &mut TcpStream) -> FrameHeader {
     timeout(Duration::from_secs(5), read).await.expect("a frame arrives")
 }
 
-async fn expect_no_data(stream: &mut TcpStream, during: Duration) {
+async fn expect_no_data(stream: &mut (impl AsyncRead + Unpin), during: Duration) {
     let mut byte = [0; 1];
     assert!(timeout(during, stream.read(&mut byte)).await.is_err(), "something came");
 }

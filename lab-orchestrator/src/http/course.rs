@@ -12,15 +12,17 @@ use tokio::sync::oneshot;
 
 use super::progress::{Achieved, ProgressError, ProgressFile};
 use super::responses::{describe_run, error_response};
-use super::state::{AppState, RunRefusal, RunRequest};
+use super::state::{AppState, RunRefusal, RunRequest, WantedRun};
 
 /// Body of `POST /api/run`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WantedRun {
+struct RunBody {
     /// With `deserialize_with`, the field may be `null` but not missing.
     #[serde(deserialize_with = "Option::deserialize")]
     scenario: Option<String>,
+    #[serde(default)]
+    secured: bool,
 }
 
 /// Body of `POST /api/progress`.
@@ -38,11 +40,17 @@ pub(super) async fn run(State(app): State<Arc<AppState>>) -> Response {
 }
 
 /// `POST /api/run {"scenario": NAME}`: starts a new run of a lesson or drill, or with `null` shows
-/// the free lab. Answers when a new websocket shows it.
+/// the free lab; with `"secured": true` beside it, the secured lab. Answers when a new websocket
+/// shows it.
 pub(super) async fn change_run(State(app): State<Arc<AppState>>, body: Bytes) -> Response {
-    let Ok(WantedRun { scenario }) = serde_json::from_slice(&body) else {
-        let how = "send {\"scenario\": \"NAME\"}, or {\"scenario\": null} for the free lab";
-        return error_response(StatusCode::BAD_REQUEST, how);
+    let wanted = match serde_json::from_slice(&body) {
+        Ok(RunBody { scenario: None, secured: false }) => WantedRun::FreeLab,
+        Ok(RunBody { scenario: None, secured: true }) => WantedRun::SecuredLab,
+        Ok(RunBody { scenario: Some(name), secured: false }) => WantedRun::Scenario(name),
+        Ok(RunBody { scenario: Some(_), secured: true }) | Err(_) => {
+            let how = r#"send {"scenario": "NAME"}, or {"scenario": null} for the free lab, or {"scenario": null, "secured": true} for the secured lab"#;
+            return error_response(StatusCode::BAD_REQUEST, how);
+        }
     };
     let Some(requests) = &app.site.run_requests else {
         let why = "only `raft-lab up` with raft-node members can start the lessons and drills";
@@ -50,7 +58,7 @@ pub(super) async fn change_run(State(app): State<Arc<AppState>>, body: Bytes) ->
     };
     let (reply, answer) = oneshot::channel();
     // If the labs are ending, `reply` is dropped.
-    requests.send(RunRequest { scenario, reply }).await.ok();
+    requests.send(RunRequest { wanted, reply }).await.ok();
     match answer.await {
         Ok(Ok(())) => describe_run(true, &app.served()),
         Ok(Err(why @ RunRefusal::Unknown)) => {

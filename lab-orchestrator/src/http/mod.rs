@@ -42,4 +42,4 @@ pub use progress::ProgressFile;
 pub use serve::{Listening, listen};
 pub use served::ServedRun;
 pub use session::Token;
-pub use state::{OpenPages, RUN_REQUESTS_CAPACITY, RunRefusal, RunRequest, Site};
+pub use state::{OpenPages, RUN_REQUESTS_CAPACITY, RunRefusal, RunRequest, Site, WantedRun};

@@ -49,10 +49,21 @@ impl From<ServedRun> for Site {
 /// A request to show another run.
 #[derive(Debug)]
 pub struct RunRequest {
-    /// Name of the lesson or drill of which a new run starts; `None` for the free lab.
-    pub scenario: Option<String>,
+    /// The run to show.
+    pub wanted: WantedRun,
     /// Receives the result when the run is shown.
     pub reply: oneshot::Sender<Result<(), RunRefusal>>,
+}
+
+/// A run that the page can ask for.
+#[derive(Debug)]
+pub enum WantedRun {
+    /// The free lab.
+    FreeLab,
+    /// A temporary free lab with TLS and users.
+    SecuredLab,
+    /// A new run of the lesson or drill with this name.
+    Scenario(String),
 }
 
 /// Why the requested run is not shown.

@@ -11,12 +11,12 @@ use etcd_api::etcdserverpb::{
 };
 use http::Uri;
 use lab_core::Change;
-use lab_protocol::MemberNo;
+use lab_protocol::{MemberNo, without_scheme};
 use node_protocol::{ClusterId, MemberId};
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
-use crate::engine::{Engine, initial_cluster};
+use crate::engine::{Addresses, Engine, initial_cluster};
 use crate::workload::{CallError, Connection, Dialler, classify};
 
 /// Timeout of a call: longer than the member's own timeout (5 s and two election timeouts), so that
@@ -61,6 +61,7 @@ pub(super) struct AddedMember {
 pub(super) async fn request_change(
     dialler: &Dialler,
     engine: &Engine,
+    addresses: Addresses,
     (member, client_url): (MemberNo, Uri),
     change: Change,
 ) -> Result<ChangeResult, String> {
@@ -69,13 +70,14 @@ pub(super) async fn request_change(
         Engine::Etcd(_) => UNHEALTHY_RETRY_TIME,
     };
     let retry_until = Instant::now() + retry_time;
-    let connection = dialler
-        .dial(&client_url)
+    // A member that is paused does not complete the handshake of TLS.
+    let connection = tokio::time::timeout(DEADLINE, dialler.dial(&client_url))
         .await
+        .map_err(|error| format!("{member} was not reached: {error}"))?
         .map_err(|error| format!("{member} was not reached: {error}"))?;
     let attempts = async {
         loop {
-            match make_change(&connection, engine, change).await {
+            match make_change(&connection, addresses, change).await {
                 // etcd has not proposed the change, so it is safe to try again.
                 Err(status)
                     if status.message().contains(UNHEALTHY) && Instant::now() < retry_until =>
@@ -119,12 +121,12 @@ fn may_have_happened(code: Code, message: &str) -> bool {
 
 async fn make_change(
     connection: &Connection,
-    engine: &Engine,
+    addresses: Addresses,
     change: Change,
 ) -> Result<ChangeResult, Status> {
     let mut cluster = connection.cluster();
     match change {
-        Change::Add { member, learner } => add_member(connection, engine, member, learner).await,
+        Change::Add { member, learner } => add_member(connection, addresses, member, learner).await,
         Change::Promote { id } => {
             cluster.member_promote(MemberPromoteRequest { id: id.0 }).await?;
             Ok(ChangeResult::Other)
@@ -145,12 +147,12 @@ async fn make_change(
 /// it and the answer was lost, the existing member is returned: no other member has this URL.
 async fn add_member(
     connection: &Connection,
-    engine: &Engine,
+    addresses: Addresses,
     member: MemberNo,
     learner: bool,
 ) -> Result<ChangeResult, Status> {
     let mut cluster = connection.cluster();
-    let url = engine.peer_url(member);
+    let url = addresses.peer_url(member);
     let list = cluster.member_list(MemberListRequest::default()).await?.into_inner();
     let existing = list.members.into_iter().find(|member| member.peer_urls.contains(&url));
     let (header, added, members) = match existing {
@@ -168,7 +170,9 @@ async fn add_member(
     };
     let named: Vec<_> = members
         .iter()
-        .flat_map(|one| one.peer_urls.iter().map(|url| (name_from_url(engine, url), url.as_str())))
+        .flat_map(|one| {
+            one.peer_urls.iter().map(|url| (name_from_url(addresses, url), url.as_str()))
+        })
         .collect();
     let named = named.iter().map(|(name, url)| (name.as_str(), *url));
     Ok(ChangeResult::Added(AddedMember {
@@ -182,9 +186,9 @@ async fn add_member(
 
 /// Returns the name of the member with this peer URL. A member that has not started yet has no name
 /// in the cluster, but in the lab the URL contains it.
-fn name_from_url(engine: &Engine, url: &str) -> String {
+fn name_from_url(addresses: Addresses, url: &str) -> String {
     (1..=crate::supervisor::MAX_MEMBERS)
         .map(MemberNo)
-        .find(|&member| url == engine.peer_url(member))
-        .map_or_else(|| url.trim_start_matches("http://").to_owned(), |member| member.to_string())
+        .find(|&member| url == addresses.peer_url(member))
+        .map_or_else(|| without_scheme(url).to_owned(), |member| member.to_string())
 }

@@ -26,6 +26,7 @@ mod plan;
 mod run_name;
 mod traffic;
 mod turn;
+mod users;
 
 pub use plan::{Lab, LabPlan, StartError};
 pub(crate) use run_name::run_name;

@@ -14,16 +14,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::run_name::run_name;
 use super::turn::{Inputs, Loop};
+use super::users::PROBE;
 use crate::clients::MakeClients;
 use crate::clock::RunClock;
 use crate::engine::{Engine, EngineError, EngineName};
-use crate::fabric::{Endpoint, Fabric, LINK_EVENTS_CAPACITY};
+use crate::fabric::{Encryption, Endpoint, Fabric, LINK_EVENTS_CAPACITY, MemberKeys};
 use crate::handle::{LabHandle, REQUESTS_CAPACITY};
 use crate::journal::{self, RING_BYTES};
 use crate::observer::{FOUND_CAPACITY, Finder, OBSERVATIONS_CAPACITY, Observer};
+use crate::security::{Certificates, IssueError, ROOT, Security, credentials};
 use crate::supervisor::{
     DirectoryError, LabDirectory, LabRecord, MAX_MEMBERS, Output, PortError, Supervisor, reserve,
 };
+use crate::workload::Dialler;
 
 /// Default number of members.
 const DEFAULT_MEMBERS: u8 = 3;
@@ -47,6 +50,8 @@ pub struct LabPlan {
     pub node: PathBuf,
     /// Flags for every member, besides its own.
     pub node_args: Vec<OsString>,
+    /// The least protection of the cluster. The cluster in the directory keeps a higher one.
+    pub security: Security,
     /// Seed of all random choices.
     pub seed: u64,
     /// Members whose process is not started with the lab; the command *restart* starts them.
@@ -68,6 +73,7 @@ impl LabPlan {
             engine: EngineName::RaftNode,
             node,
             node_args: Vec::new(),
+            security: Security::Plain,
             seed,
             hold_back: BTreeSet::new(),
             power: false,
@@ -78,8 +84,19 @@ impl LabPlan {
 
 impl fmt::Debug for LabPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { members, dir, fresh, engine, node, node_args, seed, hold_back, power, clients } =
-            self;
+        let Self {
+            members,
+            dir,
+            fresh,
+            engine,
+            node,
+            node_args,
+            security,
+            seed,
+            hold_back,
+            power,
+            clients,
+        } = self;
         f.debug_struct("LabPlan")
             .field("members", members)
             .field("dir", dir)
@@ -87,6 +104,7 @@ impl fmt::Debug for LabPlan {
             .field("engine", engine)
             .field("node", node)
             .field("node_args", node_args)
+            .field("security", security)
             .field("seed", seed)
             .field("hold_back", hold_back)
             .field("power", power)
@@ -107,6 +125,10 @@ pub enum StartError {
     Engine(#[from] EngineError),
     #[error(transparent)]
     Ports(#[from] PortError),
+    #[error(transparent)]
+    Certificates(#[from] IssueError),
+    #[error("cannot read the members' certificates")]
+    Keys(#[source] io::Error),
     #[error("cannot start the supervisor's thread")]
     Supervisor(#[source] io::Error),
     #[error("cannot open the fabric's listeners on loopback")]
@@ -119,6 +141,7 @@ pub enum StartError {
 pub struct Lab {
     handle: LabHandle,
     directory: Arc<LabDirectory>,
+    certificates: Option<Arc<Certificates>>,
     ended: CancellationToken,
     running: JoinSet<()>,
 }
@@ -132,20 +155,31 @@ impl Lab {
         }
         let directory = Arc::new(LabDirectory::open(plan.dir.as_deref(), plan.fresh)?);
         let record = directory.record(plan.members)?;
-        // Members may be added later, so each possible member has its ports, proxy and observer
-        // from the start.
+        // The peer URLs are in the members' data, so a cluster cannot get TLS here.
+        if !plan.security.is_plain() && record.as_ref().is_some_and(|it| it.security.is_plain()) {
+            return Err(DirectoryError::WithoutTls { path: directory.root().to_owned() }.into());
+        }
+        // Members may be added later, so each possible member has its ports, proxy, certificate and
+        // observer from the start.
         let old_ports = record.as_ref().map_or(&[][..], |record| &record.ports);
         let ports = reserve(MAX_MEMBERS, old_ports)?;
         let run = run_name();
         let mut record = record.unwrap_or_else(|| {
             let size = plan.members.unwrap_or(DEFAULT_MEMBERS);
-            LabRecord::new(size, format!("raftlab-{run}"), Vec::new())
+            LabRecord::new(size, format!("raftlab-{run}"), Vec::new(), plan.security)
         });
+        record.security = record.security.max(plan.security);
         record.ports.clone_from(&ports.members);
         directory.write_record(&record)?;
 
         let clock = RunClock::start();
         let all_members: Vec<MemberNo> = (1..=MAX_MEMBERS).map(MemberNo).collect();
+        let certificates = match record.security {
+            Security::Plain => None,
+            Security::Tls | Security::Users => Some(issue_certificates(&directory, &all_members)?),
+        };
+        let addresses = engine.addresses(certificates.is_some());
+        let encryption = encryption(&engine, certificates.as_deref(), &all_members)?;
         let (link_event_sender, link_events) = mpsc::channel(LINK_EVENTS_CAPACITY);
         let (observations, observed) = mpsc::channel(OBSERVATIONS_CAPACITY);
         let (process_events, processes) = mpsc::channel(PROCESS_EVENTS_CAPACITY);
@@ -160,21 +194,24 @@ impl Lab {
                 client_port: ports.client,
             })
             .collect();
-        let fabric = Fabric::open(&endpoints, plan.seed, clock, link_event_sender)
+        let fabric = Fabric::open(&endpoints, encryption, plan.seed, clock, link_event_sender)
             .await
             .map_err(StartError::Fabric)?;
         // Members without telemetry are polled, and their output is read.
-        let (telemetry_ports, client_ports): (Vec<_>, Vec<_>) = match engine.has_control_socket() {
+        let (telemetry_ports, client_urls): (Vec<_>, Vec<_>) = match engine.has_control_socket() {
             true => {
                 (members.clone().map(|(no, ports)| (no, ports.telemetry)).collect(), Vec::new())
             }
-            false => (Vec::new(), members.clone().map(|(no, ports)| (no, ports.client)).collect()),
+            false => {
+                let url = |ports| addresses.client_url(ports).parse().expect("the lab's own URL");
+                (Vec::new(), members.clone().map(|(no, ports)| (no, url(ports))).collect())
+            }
         };
         let mut outputs = BTreeMap::new();
         let mut log_lines = BTreeMap::new();
         for &member in &all_members {
             let output = Output::new(Some(directory.output_path(member)));
-            if !client_ports.is_empty() {
+            if !client_urls.is_empty() {
                 log_lines.insert(member, output.listen());
             }
             outputs.insert(member, output);
@@ -182,13 +219,16 @@ impl Lab {
         let outputs = Arc::new(outputs);
         let observer = match engine.has_control_socket() {
             true => Observer::start(&telemetry_ports, clock, &observations),
-            false => Observer::poll(&client_ports, log_lines, clock, &observations),
+            false => {
+                let root = Dialler::new(credentials(certificates.as_deref(), ROOT));
+                Observer::poll(client_urls, log_lines, &root, clock, &observations)
+            }
         };
         let (found_sender, found) = mpsc::channel(FOUND_CAPACITY);
         let finder = Finder::start(&telemetry_ports, found_sender);
         let supervisor = Supervisor::start(process_events).map_err(StartError::Supervisor)?;
         let plans = record.current_members().into_iter();
-        let plans = plans.map(|member| engine.member_plan(member, &ports)).collect();
+        let plans = plans.map(|member| addresses.member_plan(member, &ports)).collect();
         let (writer, journal) = journal::open(clock, RING_BYTES);
         let engine_version = engine.version().await;
         let ended = CancellationToken::new();
@@ -210,6 +250,8 @@ impl Lab {
                 seed: plan.seed,
                 engine,
                 engine_version,
+                addresses,
+                certificates: certificates.clone(),
                 directory: directory.clone(),
                 outputs: outputs.clone(),
                 fabric,
@@ -226,7 +268,7 @@ impl Lab {
         // Wait for the first event, so that callers never see an empty state.
         journal.follow(0).ready().await.ok();
         let handle = LabHandle { requests, journal, outputs };
-        Ok(Self { handle, directory, ended, running })
+        Ok(Self { handle, directory, certificates, ended, running })
     }
 
     /// The handle through which commands are submitted and the journal is read.
@@ -239,11 +281,47 @@ impl Lab {
         &self.directory
     }
 
+    /// The lab's CA, if the cluster has TLS.
+    pub fn certificates(&self) -> Option<&Certificates> {
+        self.certificates.as_deref()
+    }
+
     /// Heals everything, stops every process (SIGTERM, after a deadline SIGKILL) and ends the
     /// journal. A temporary directory is deleted when its last user drops it.
     pub async fn shutdown(mut self) {
         self.ended.cancel();
         // If the loop panicked, the panic was printed and the supervisor has ended its processes.
         while self.running.join_next().await.is_some() {}
+    }
+}
+
+/// Makes a new CA in the lab's directory, with certificates for these members and the lab's clients.
+fn issue_certificates(
+    directory: &LabDirectory,
+    members: &[MemberNo],
+) -> Result<Arc<Certificates>, StartError> {
+    let certificates = Certificates::create(directory.new_certificates_dir()?)?;
+    certificates.issue_to_user(PROBE)?;
+    for &member in members {
+        let [name, address] = Fabric::virtual_hosts(member);
+        certificates.issue_to_member(member, &[&name, &address, "localhost", "127.0.0.1"])?;
+    }
+    Ok(Arc::new(certificates))
+}
+
+/// Returns what the fabric does with the TLS of these members.
+fn encryption(
+    engine: &Engine,
+    certificates: Option<&Certificates>,
+    members: &[MemberNo],
+) -> Result<Encryption, StartError> {
+    match (certificates, engine) {
+        (None, _) => Ok(Encryption::None),
+        (Some(_), Engine::Etcd(_)) => Ok(Encryption::Opaque),
+        (Some(certificates), Engine::RaftNode(_)) => {
+            let keys = |&member| Ok((member, MemberKeys::read(&certificates.of_member(member))?));
+            let keys: io::Result<_> = members.iter().map(keys).collect();
+            keys.map(Encryption::Ended).map_err(StartError::Keys)
+        }
     }
 }

@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
     use crate::clock::RunClock;
-    use crate::fabric::{Endpoint, LINK_EVENTS_CAPACITY};
+    use crate::fabric::{Encryption, Endpoint, LINK_EVENTS_CAPACITY};
 
     const M1_TO_M2: Link = Link { from: MemberNo(1), to: MemberNo(2) };
 
@@ -131,8 +131,9 @@ mod tests {
             Endpoint { member: M1_TO_M2.to, peer_port, client_port: 1 },
         ];
         let (sender, mut link_events) = mpsc::channel(LINK_EVENTS_CAPACITY);
-        let fabric =
-            Fabric::open(&endpoints, 7, RunClock::start(), sender).await.expect("it opens");
+        let fabric = Fabric::open(&endpoints, Encryption::None, 7, RunClock::start(), sender)
+            .await
+            .expect("it opens");
         let proxy = fabric.proxy_url(M1_TO_M2.from).expect("m1 has a proxy");
         let mut m1 =
             TcpStream::connect(proxy.trim_start_matches("socks5://")).await.expect("connects");

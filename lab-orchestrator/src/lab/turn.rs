@@ -1,11 +1,13 @@
 //! The lab's loop: each turn handles one input completely.
 
+mod authentication;
 mod backups;
 mod by_hand;
 mod ending;
 mod faults;
 mod members;
 mod snapshots;
+mod starts;
 mod typed;
 mod wipe;
 
@@ -24,6 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use self::authentication::AuthenticationTest;
 use self::faults::{ControlReply, Faults};
 use self::snapshots::Snapshots;
 use super::change::ChangeResult;
@@ -32,16 +35,17 @@ use super::traffic::Traffic;
 use crate::clients::{CLIENT_EVENTS_CAPACITY, ClientSettings, Clients, MakeClients, MemberUrls};
 use crate::clock::{RunClock, wall_millis};
 use crate::engine::control::Order as ControlOrder;
-use crate::engine::{self, Engine, JoinMode, Restored, StartSettings};
+use crate::engine::{Addresses, Engine, Restored};
 use crate::fabric::{Fabric, LinkEvent};
 use crate::handle::{Request, SubmitError};
 use crate::journal::JournalWriter;
 use crate::observer::{ExpectedReports, Finder, FoundProcess, Observer};
+use crate::security::{APP, Certificates, ROOT, credentials};
 use crate::supervisor::{
     LabDirectory, LabRecord, Order, Output, ProcessEvent, Reservation, Supervisor,
 };
 use crate::workload::Dialler;
-use lab_terminal::{describe_end, with_causes};
+use lab_terminal::{describe_end, with_causes, without_passwords};
 
 /// Minimum time between two reports of the links' traffic.
 const TRAFFIC_EVERY: Duration = Duration::from_millis(100);
@@ -69,6 +73,9 @@ pub(super) struct Parts {
     pub(super) seed: u64,
     pub(super) engine: Engine,
     pub(super) engine_version: String,
+    pub(super) addresses: Addresses,
+    /// The lab's CA, if the cluster has TLS.
+    pub(super) certificates: Option<Arc<Certificates>>,
     pub(super) directory: Arc<LabDirectory>,
     pub(super) outputs: Arc<BTreeMap<MemberNo, Output>>,
     pub(super) fabric: Fabric,
@@ -108,8 +115,9 @@ pub(super) struct Loop {
     read_backs: JoinSet<(CommandId, bool)>,
     /// Membership changes in progress.
     changes: JoinSet<(CommandId, Result<ChangeResult, String>)>,
-    /// Connections for membership changes.
+    /// Connections as root, for changes of members and users.
     dialler: Dialler,
+    authentication: AuthenticationTest,
     /// Removed members that still run, with the time at which they are stopped.
     leaving: BTreeMap<MemberNo, Instant>,
     /// Terminal lines in progress.
@@ -168,6 +176,8 @@ enum Input {
         id: CommandId,
         answer: Result<ChangeResult, String>,
     },
+    /// Whether the cluster has authentication, or why this is unknown.
+    AuthenticationTested(Result<bool, String>),
     LineEnded(TerminalOutput),
     Backups(backups::ToolReport),
     /// The list of database files on the desk is ready.
@@ -196,6 +206,8 @@ impl Input {
 impl Loop {
     pub(super) fn new(parts: Parts, journal: JournalWriter) -> Self {
         Self {
+            dialler: Dialler::new(credentials(parts.certificates.as_deref(), ROOT)),
+            authentication: AuthenticationTest::default(),
             parts,
             journal,
             clients: None,
@@ -209,7 +221,6 @@ impl Loop {
             snapshots: Snapshots::default(),
             data_dirs: BTreeMap::new(),
             restored: BTreeMap::new(),
-            dialler: Dialler::default(),
             leaving: BTreeMap::new(),
             tokens: BTreeMap::new(),
             starting: BTreeSet::new(),
@@ -263,6 +274,7 @@ impl Loop {
                 Input::Found(found) => self.handle_found_process(found).await,
                 Input::ReadBack { id, complete } => self.finish_read_back(id, complete),
                 Input::MembersChanged { id, answer } => self.handle_change_answer(id, answer).await,
+                Input::AuthenticationTested(result) => self.handle_authentication_test(result),
                 Input::LineEnded(output) => self.handle_line_end(output),
                 Input::Backups(report) => self.handle_tool_report(report),
                 Input::DeskScanned => self.handle_desk_scan(),
@@ -281,6 +293,7 @@ impl Loop {
             if is_about_processes {
                 self.update_finder();
             }
+            self.test_authentication();
         }
         self.finish(inputs).await;
     }
@@ -304,6 +317,9 @@ impl Loop {
             () = receive_reports(clients, &mut reported) => Input::Clients(reported),
             Some(Ok((id, complete))) = self.read_backs.join_next() => Input::ReadBack { id, complete },
             Some(Ok((id, answer))) = self.changes.join_next() => Input::MembersChanged { id, answer },
+            Some(Ok(result)) = self.authentication.running.join_next() => {
+                Input::AuthenticationTested(result)
+            }
             report = self.backups.next() => Input::Backups(report),
             Some(Ok(output)) = self.terminal_lines.join_next() => Input::LineEnded(output),
             () = self.snapshots.scanned() => Input::DeskScanned,
@@ -336,11 +352,14 @@ impl Loop {
         self.clients = parts.make_clients.as_ref().map(|make| {
             let (events, reports) = mpsc::channel(CLIENT_EVENTS_CAPACITY);
             let members = parts.plans.iter().map(|plan| member_urls(&parts.fabric, plan)).collect();
-            let settings = ClientSettings { members, seed: parts.seed, events };
+            let [app, root] =
+                [APP, ROOT].map(|user| credentials(parts.certificates.as_deref(), user));
+            let settings = ClientSettings { members, app, root, seed: parts.seed, events };
             ClientsAndReports { clients: make(settings), reports }
         });
         self.traffic = Traffic::default();
         self.append(event);
+        self.plan_users();
     }
 
     /// Appends a member's report. Real etcd does not report that its cluster was restored from a
@@ -391,7 +410,11 @@ impl Loop {
             Request::Command { by, command, reply } => {
                 self.last_command += 1;
                 let id = CommandId(self.last_command);
-                self.append(Event::Asked { id, by, command: command.clone() });
+                let recorded = match &command {
+                    Command::Type { line } => Command::Type { line: without_passwords(line) },
+                    other => other.clone(),
+                };
+                self.append(Event::Asked { id, by, command: recorded });
                 // Make room in the channel, so that a change of a link can be reported.
                 self.drain_link_events(inputs);
                 match self.carry_out(id, &command).await {
@@ -596,67 +619,6 @@ impl Loop {
 
     fn clients_and_reports(&mut self) -> Result<&mut ClientsAndReports, String> {
         self.clients.as_mut().ok_or_else(|| "this lab runs without clients".to_owned())
-    }
-
-    /// Orders a member's process to start.
-    async fn start(&mut self, member: MemberNo) -> Result<(), String> {
-        self.start_with(member, None).await
-    }
-
-    /// Orders a member's process to start, with flags that a person typed.
-    async fn start_with(
-        &mut self,
-        member: MemberNo,
-        typed: Option<&[String]>,
-    ) -> Result<(), String> {
-        if self.starting.contains(&member) {
-            return Err(format!("{member} is being started already"));
-        }
-        let directory = &self.parts.directory;
-        // Creates the missing directories. A member that runs in another data directory needs only
-        // the one for its output and control socket.
-        match self.data_dirs.get(&member) {
-            Some(_) => directory.member_dir(member),
-            None => directory.data_dir(member),
-        }
-        .map_err(|error| with_causes(&error))?;
-        self.write_start_faults(member).await?;
-        let settings = self.start_settings(member, typed);
-        self.restored.remove(&member);
-        if let Engine::Etcd(_) = self.parts.engine {
-            let data_dir = settings.data_dir.clone();
-            let found = run_blocking(move || engine::read_restored(&data_dir)).await;
-            self.restored.extend(found.map(|found| (member, found)));
-        }
-        let launch = self.parts.engine.launch(&settings);
-        self.parts.supervisor.order(Order::Start(Box::new(launch))).await;
-        self.starting.insert(member);
-        Ok(())
-    }
-
-    /// Returns everything that is needed to start a member.
-    fn start_settings(&self, member: MemberNo, typed: Option<&[String]>) -> StartSettings {
-        let parts = &self.parts;
-        let record = &parts.record;
-        let index = usize::from(member.0) - 1;
-        let joined = record.added.iter().find(|joined| joined.member == member);
-        let default_dir = || parts.directory.data_path(member);
-        let data_dir = self.data_dirs.get(&member).cloned().unwrap_or_else(default_dir);
-        StartSettings {
-            member,
-            cluster: match joined {
-                Some(joined) => JoinMode::Joins(joined.initial_cluster.clone()),
-                None => JoinMode::Founds((1..=record.members).map(MemberNo).collect()),
-            },
-            token: self.tokens.get(&member).unwrap_or(&record.token).clone(),
-            data_dir,
-            ports: parts.ports.members[index],
-            proxy_url: parts.fabric.proxy_url(member).expect("every member has a proxy"),
-            control: parts.directory.control_socket(member),
-            power: parts.power.then(|| parts.directory.power_dir(member)),
-            output: parts.outputs[&member].clone(),
-            typed: typed.map(<[String]>::to_vec),
-        }
     }
 
     /// Members whose process runs, is paused, or is about to run.

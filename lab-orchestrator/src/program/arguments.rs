@@ -16,6 +16,7 @@ use crate::doctor::DoctorArgs;
 use crate::http::ClassOptions;
 use crate::list::ListArgs;
 use crate::scenario::{CheckFileArgs, LanguageArgs, MatrixArgs, RunArgs};
+use crate::security::SecurityArgs;
 use crate::trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 use crate::up::PageOptions;
 
@@ -103,6 +104,8 @@ pub(super) struct Up {
     pub(super) fresh: bool,
     #[command(flatten)]
     pub(super) node: NodeChoice,
+    #[command(flatten)]
+    pub(super) security: SecurityArgs,
     /// Seed of all random choices of the lab; drawn by default.
     #[arg(long)]
     pub(super) seed: Option<u64>,

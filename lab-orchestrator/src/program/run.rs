@@ -82,10 +82,11 @@ async fn perform(command: Command) -> Result<ExitCode> {
 
 async fn up(args: Up) -> Result<()> {
     let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
-    let Up { backups, drill, lesson, runs, class, .. } = args;
+    let Up { backups, drill, lesson, runs, class, security, .. } = args;
     let file = drill.map(ScenarioFile::Drill).or(lesson.map(ScenarioFile::Lesson));
     let workload = !no_workload;
-    let options = UpOptions { node, seed, members, dir, fresh, workload, backups, file, runs };
+    let options =
+        UpOptions { node, security, seed, members, dir, fresh, workload, backups, file, runs };
     Box::pin(up::up(options, page.into(), class.options())).await
 }
 

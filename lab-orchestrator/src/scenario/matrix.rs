@@ -18,6 +18,7 @@ use super::performance::{Performance, all_runs, variants};
 use super::{Play, Report, read_scenario};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, judgement_word, wants_json};
 use crate::engine::EngineName;
+use crate::security::SecurityArgs;
 
 /// Perform many scenarios, each in all its variants and with several seeds.
 #[derive(Clone, Debug, Args)]
@@ -29,6 +30,9 @@ pub struct MatrixArgs {
     /// `not_on_etcd`).
     #[command(flatten)]
     pub node: NodeChoice,
+    #[command(flatten)]
+    #[expect(missing_docs, reason = "the type says it")]
+    pub security: SecurityArgs,
     /// Number of seeds for each: the first one, and those that follow it.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub seeds: u32,
@@ -120,7 +124,8 @@ pub async fn matrix(args: MatrixArgs) -> Result<Outcome> {
 
 /// Reads a file, and lists its runs: each variant with each seed.
 fn runs_of(args: &MatrixArgs, file: &Path) -> Result<Vec<Performance>> {
-    let (name, scenario) = read_scenario(file).context("read the scenario")?;
+    let (name, mut scenario) = read_scenario(file).context("read the scenario")?;
+    args.security.add_to(&mut scenario.cluster);
     let first = args.seed.or(scenario.seed).unwrap_or_else(draw_seed);
     let mut all = Vec::new();
     for (name, variant, scenario) in variants(&name, &scenario) {

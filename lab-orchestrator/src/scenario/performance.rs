@@ -18,6 +18,7 @@ use crate::lab::{Lab, LabPlan};
 use crate::record::{self, Recorder};
 use crate::report::{self, Figures, HISTORY_FILE, Page, REPORT_FILE};
 use crate::second_client::{self, Calls};
+use crate::security::{ROOT, Security, credentials};
 use crate::session::{connect, failed_start};
 use crate::supervisor::quoted;
 use crate::workload;
@@ -149,7 +150,9 @@ impl Performance {
         let verdict = if *second_client {
             let only_the_lab = &scenario.only_the_lab;
             let journal = handle.journal();
-            let both = second_client::with_second_client(journal, seed, only_the_lab, performed);
+            let root = credentials(lab.certificates(), ROOT);
+            let both =
+                second_client::with_second_client(journal, root, seed, only_the_lab, performed);
             let (verdict, Calls { sent, answered }) = both.await;
             say(&format!("     the second client made {sent} calls, {answered} were answered"));
             verdict
@@ -197,6 +200,11 @@ fn command_to_repeat(performance: &Performance, node: &NodeChoice) -> String {
     }
     words.extend(node.iter().flat_map(|node| ["--node".into(), node.into()]));
     words.extend(node_args.iter().flat_map(|argument| ["--node-arg".into(), argument.into()]));
+    match Security::of(&scenario.cluster) {
+        Security::Plain => {}
+        Security::Tls => words.push("--tls".into()),
+        Security::Users => words.push("--users".into()),
+    }
     if performance.second_client {
         words.push("--second-client".into());
     }
@@ -323,6 +331,7 @@ pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan
         members: Some(cluster.members),
         engine: node.engine,
         node_args,
+        security: Security::of(cluster),
         hold_back: held_back(scenario),
         clients: Some(workload::make_clients()),
         power: cluster.training && is_raft_node,

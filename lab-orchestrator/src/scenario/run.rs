@@ -12,6 +12,7 @@ use super::performance::{Performance, all_runs, variants};
 use super::ways::{best_points, describe_test, drill_outcome};
 use super::{Play, Report, read_scenario, simulated};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, wants_json};
+use crate::security::SecurityArgs;
 
 /// Perform scenarios on real processes and judge them.
 #[derive(Clone, Debug, Args)]
@@ -22,6 +23,9 @@ pub struct RunArgs {
     #[command(flatten)]
     #[expect(missing_docs, reason = "the type says it")]
     pub node: NodeChoice,
+    #[command(flatten)]
+    #[expect(missing_docs, reason = "the type says it")]
+    pub security: SecurityArgs,
     /// Seed of all random choices; by default that of the scenario, or a drawn one.
     #[arg(long)]
     pub seed: Option<u64>,
@@ -165,7 +169,8 @@ fn graded<'a>(names: &'a [String], reports: &'a [Report]) -> impl Iterator<Item 
 
 /// Reads a file, and lists the runs that it asks for.
 fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
-    let (name, scenario) = read_scenario(file).context("read the scenario")?;
+    let (name, mut scenario) = read_scenario(file).context("read the scenario")?;
+    args.security.add_to(&mut scenario.cluster);
     let mut chosen = variants(&name, &scenario);
     if let Some(wanted) = &args.variant {
         let named = scenario.variants.iter().find(|variant| variant.is_named(wanted));

@@ -7,6 +7,7 @@ use http::Uri;
 use lab_protocol::{Call, Outcome};
 use lab_scenario::OnlyTheLab;
 use lab_state::Standing;
+use node_tls::Credentials;
 
 use super::plan::{Plan, Planned, Results};
 use crate::journal::Journal;
@@ -35,6 +36,7 @@ pub(crate) struct Calls {
 /// Cancel safe: the client ends.
 pub(crate) async fn with_second_client<T>(
     journal: &Journal,
+    credentials: Credentials,
     seed: u64,
     only_the_lab: &OnlyTheLab,
     work: impl Future<Output = T>,
@@ -42,7 +44,7 @@ pub(crate) async fn with_second_client<T>(
     let mut client = SecondClient {
         journal: journal.clone(),
         plan: Plan::new(seed, only_the_lab),
-        dialler: Dialler::default(),
+        dialler: Dialler::new(credentials),
         member_index: 0,
         connection: None,
         results: Results::default(),

@@ -6,6 +6,7 @@
 //!  D/lab.json           the record of the cluster (LabRecord)
 //!  D/running.json       addresses and start commands of the members, while a lab runs (mode 0600)
 //!  D/token              the run's token for programs (mode 0600)
+//!  D/certificates/      the CA and the certificates of a lab with TLS
 //!  D/desk/              working directory of the terminal
 //!  D/desk/m1.etcd       a member's data directory
 //!  D/m1/output.log      output of its processes
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use super::{MAX_MEMBERS, MemberPorts};
+use crate::security::Security;
 
 /// File that marks a directory as a lab's directory.
 pub const MARKER: &str = "raftlab-marker";
@@ -35,8 +37,14 @@ pub(super) const TEMPORARY: &str = "raftlab-";
 const MARKER_TEXT: &str = "This directory belongs to raft-lab, which may delete what is in it.\n";
 
 /// Version of [`LabRecord`]. Since version 2, members can be added and removed. Since version 3,
-/// their data directories are on the desk.
-const SCHEMA: u32 = 3;
+/// their data directories are on the desk. Since version 4, a cluster can have TLS and users.
+const SCHEMA: u32 = 4;
+
+/// Version of the record of a cluster without TLS, which earlier programs can still resume.
+const PLAIN_SCHEMA: u32 = 3;
+
+/// Name of the directory with the certificates.
+const CERTIFICATES: &str = "certificates";
 
 /// Name of the *desk*: the working directory of the terminal, with the members' data directories.
 const DESK: &str = "desk";
@@ -78,6 +86,9 @@ pub struct LabRecord {
     /// Members that were removed; their numbers are not used again.
     #[serde(default)]
     pub removed: BTreeSet<MemberNo>,
+    /// How the cluster is protected.
+    #[serde(default, skip_serializing_if = "Security::is_plain")]
+    pub security: Security,
 }
 
 /// A member that was added to a running cluster.
@@ -91,8 +102,9 @@ pub struct Joined {
 
 impl LabRecord {
     /// Returns the record of a new cluster.
-    pub fn new(members: u8, token: String, ports: Vec<MemberPorts>) -> Self {
-        Self { schema: SCHEMA, members, token, ports, added: Vec::new(), removed: BTreeSet::new() }
+    pub fn new(members: u8, token: String, ports: Vec<MemberPorts>, security: Security) -> Self {
+        let (added, removed) = (Vec::new(), BTreeSet::new());
+        Self { schema: schema_for(security), members, token, ports, added, removed, security }
     }
 
     /// Members that were not removed, ascending.
@@ -109,6 +121,11 @@ impl LabRecord {
         let last = self.added.last().map_or(self.members, |joined| joined.member.0);
         (last < MAX_MEMBERS).then(|| MemberNo(last + 1))
     }
+}
+
+/// Returns the oldest version of the record that can describe such a cluster.
+fn schema_for(security: Security) -> u32 {
+    if security.is_plain() { PLAIN_SCHEMA } else { SCHEMA }
 }
 
 /// A directory that is locked for this process.
@@ -146,6 +163,11 @@ pub enum DirectoryError {
          deletes it and starts over", .path.display()
     )]
     OtherSize { path: PathBuf, found: u8, asked: u8 },
+    #[error(
+        "{} holds a cluster without TLS; omit --tls and --users, or `--fresh` deletes it and \
+         starts over", .path.display()
+    )]
+    WithoutTls { path: PathBuf },
     #[error("{} is a symbolic link, which the lab does not follow", .path.display())]
     Symlink { path: PathBuf },
     #[error("cannot use {}", .path.display())]
@@ -228,7 +250,7 @@ impl LabDirectory {
             return Err(DirectoryError::Newer { path, found });
         }
         let record: LabRecord = serde_json::from_value(value).map_err(unreadable)?;
-        let record = LabRecord { schema: SCHEMA, ..record };
+        let record = LabRecord { schema: schema_for(record.security), ..record };
         match asked.filter(|asked| *asked != record.members) {
             Some(asked) => {
                 let path = self.root.clone();
@@ -274,6 +296,14 @@ impl LabDirectory {
         let desk = self.root.join(DESK);
         make_dir(&desk)?;
         Ok(desk)
+    }
+
+    /// Returns an empty directory for certificates. It replaces the one of an earlier start.
+    pub fn new_certificates_dir(&self) -> Result<PathBuf, DirectoryError> {
+        let dir = self.root.join(CERTIFICATES);
+        self.remove(&dir)?;
+        make_dir(&dir)?;
+        Ok(dir)
     }
 
     /// Path of a member's data directory, which need not exist.
@@ -338,6 +368,7 @@ impl LabDirectory {
 
     fn wipe_all(&self) -> Result<(), DirectoryError> {
         self.wipe_desk()?;
+        self.remove(&self.root.join(CERTIFICATES))?;
         for number in 1..=MAX_MEMBERS {
             self.remove(&self.root.join(MemberNo(number).to_string()))?;
         }
@@ -489,7 +520,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let lab = LabDirectory::open(Some(dir.path()), false).expect("opens");
         assert_eq!(lab.record(Some(3)).expect("none yet"), None);
-        let mut record = LabRecord::new(3, "t".into(), vec![PORTS; 3]);
+        let mut record = LabRecord::new(3, "t".into(), vec![PORTS; 3], Security::Users);
         for number in 4..=9 {
             let member = MemberNo(number);
             assert_eq!(record.next_member(), Some(member));

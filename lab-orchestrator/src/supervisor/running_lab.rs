@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directory::{TEMPORARY, is_file};
 use super::{DirectoryError, LabDirectory, MARKER};
+use crate::security::CertificateFiles;
 
 /// Name of the file in the lab's directory; it exists while the lab runs.
 const FILE: &str = "running.json";
@@ -32,6 +33,9 @@ pub struct RunningLab {
     pub desk: PathBuf,
     /// The members, ascending.
     pub members: Vec<RunningMember>,
+    /// The certificate of the user root, if the cluster has TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificates: Option<CertificateFiles>,
 }
 
 /// Addresses and start command of one member.
@@ -58,7 +62,7 @@ pub struct RunningMember {
 impl RunningLab {
     /// Makes the record of the lab in this directory.
     pub fn new(directory: &Path, desk: PathBuf, members: Vec<RunningMember>) -> Self {
-        Self { schema: SCHEMA, directory: directory.to_owned(), desk, members }
+        Self { schema: SCHEMA, directory: directory.to_owned(), desk, members, certificates: None }
     }
 
     /// Writes the file, which only this user can read.

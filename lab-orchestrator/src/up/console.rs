@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use lab_protocol::{Event, Process};
+use lab_protocol::{Event, Process, without_scheme};
 use tokio::time::{Instant, timeout_at};
 
 use crate::handle::LabHandle;
 use crate::journal::FollowError;
 use crate::lab::Lab;
+use crate::security::ROOT;
 use crate::supervisor::quoted;
 
 /// Time to wait for a leader before the user is told that there is none.
@@ -96,9 +97,15 @@ fn addresses(lab: &Lab, token_file: &Path) -> String {
     });
     let mut text: String =
         urls.iter().map(|(member, url)| format!("  {member}           {url}\n")).collect();
-    let endpoints: Vec<_> = urls.iter().map(|(_, url)| url.trim_start_matches("http://")).collect();
+    let endpoints: Vec<_> = urls.iter().map(|(_, url)| without_scheme(url)).collect();
     let endpoints = endpoints.join(",");
-    text.push_str(&format!("  a write      etcdctl --endpoints={endpoints} put greeting hello\n"));
+    let files = lab.certificates().map(|certificates| certificates.of_user(ROOT));
+    let tls = files.map_or_else(String::new, |files| {
+        let [ca, cert, key] = files.variables().map(|(_, path)| quoted(path));
+        format!(" --cacert {ca} --cert {cert} --key {key}")
+    });
+    let write = format!("etcdctl --endpoints={endpoints}{tls} put greeting hello");
+    text.push_str(&format!("  a write      {write}\n"));
     let shell = format!("eval \"$({})\"", this_program("env --dir", lab.directory().root()));
     text.push_str(&format!("  a shell      {shell}\n"));
     text.push_str(&format!("  for programs the token is in {}\n", token_file.display()));

@@ -1,10 +1,11 @@
-//! The free lab: its plan, and the default workload that runs while the page shows it.
+//! The free lab and the secured lab: their plans, and the default workload that runs while the page
+//! shows one of them.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::Result;
-use lab_protocol::{Command, CommandSource, WorkloadSpec};
+use lab_protocol::{Authentication, Command, CommandSource, WorkloadSpec};
 use tokio::sync::watch;
 
 use super::options::UpOptions;
@@ -12,6 +13,7 @@ use crate::cli::draw_seed;
 use crate::handle::LabHandle;
 use crate::http::ServedRun;
 use crate::lab::LabPlan;
+use crate::security::Security;
 use crate::workload;
 
 /// Time between two checks whether the workload must start or pause.
@@ -19,20 +21,27 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// Returns the plan of the free lab.
 pub(super) fn plan(options: &UpOptions) -> Result<LabPlan> {
-    let UpOptions { node, seed, members, dir, fresh, .. } = options;
+    let UpOptions { node, security, seed, members, dir, fresh, .. } = options;
     Ok(LabPlan {
         members: *members,
         dir: dir.clone(),
         fresh: *fresh,
         engine: node.engine,
         node_args: node.node_args.clone(),
+        security: security.level(),
         clients: Some(workload::make_clients()),
         ..LabPlan::of(node.member()?, seed.unwrap_or_else(draw_seed))
     })
 }
 
+/// Returns the plan of the secured lab: a temporary free lab with TLS and users.
+pub(super) fn secured_plan(options: &UpOptions) -> Result<LabPlan> {
+    Ok(LabPlan { dir: None, fresh: false, security: Security::Users, ..plan(options)? })
+}
+
 /// Starts the default workload, and again each time the lab starts over. Pauses it while the page
-/// shows a scenario. A workload that the user has changed is left as it is.
+/// shows another lab. A workload that the user has changed is left as it is. A cluster that gets
+/// users gets them first.
 ///
 /// With `is_due`, the first cluster gets the workload also if it has no leader.
 pub(super) async fn keep_workload_running(
@@ -45,13 +54,15 @@ pub(super) async fn keep_workload_running(
         async |spec| handle.submit(CommandSource::Lab, Command::SetWorkload { spec }).await.is_ok();
     let mut run_with_workload = None;
     loop {
-        let (run, has_leader, is_default) = handle.journal().with_state(|state| {
+        let (run, is_ready, is_default) = handle.journal().with_state(|state| {
             let is_default = state.workload.as_ref() == Some(&WorkloadSpec::default());
-            (state.run.clone(), state.leader().is_some(), is_default)
+            let is_ready = (is_due || state.leader().is_some())
+                && state.authentication != Authentication::Planned;
+            (state.run.clone(), is_ready, is_default)
         });
-        let is_shown = shown.borrow().scenario.is_none();
+        let is_shown = shown.borrow().lab.as_ref().is_some_and(|lab| lab.is_same_lab(handle));
         let has_workload = run_with_workload.as_ref() == Some(&run);
-        if is_shown && !has_workload && (is_due || has_leader) {
+        if is_shown && !has_workload && is_ready {
             if set(WorkloadSpec::default()).await {
                 (run_with_workload, is_due) = (Some(run), false);
             }

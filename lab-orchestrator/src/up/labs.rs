@@ -17,23 +17,25 @@ use super::hosted::HostedLab;
 use super::options::UpOptions;
 use super::play::{LoadedScenario, assist_without_page};
 use crate::cli::draw_seed;
-use crate::http::{OpenPages, RunRefusal, RunRequest, ServedRun, Token};
+use crate::http::{OpenPages, RunRefusal, RunRequest, ServedRun, Token, WantedRun};
 use crate::scenario;
 use crate::session::{UnexpectedExit, failed_start};
 use crate::supervisor::{LabDirectory, RunningLab, has_cluster};
 
-/// The free lab, and at most one lab of a scenario. If there is such a lab, the page shows it.
+/// The free lab, and at most one temporary lab: that of a scenario, or the secured lab. If there is
+/// such a lab, the page shows it.
 #[derive(Debug)]
 pub(super) struct Labs {
     starter: Starter,
     free: Option<HostedLab>,
     scenario: Option<ScenarioLab>,
+    secured: Option<HostedLab>,
     shown: watch::Sender<ServedRun>,
     /// A failure of the shown lab ends the command. This holds until the page chooses another lab.
     is_first: bool,
     /// The first lab resumes a cluster.
     is_resumed: bool,
-    /// Labs of earlier scenarios that are ending.
+    /// Earlier temporary labs that are ending.
     ending: JoinSet<Result<()>>,
     console: JoinSet<Infallible>,
 }
@@ -59,7 +61,8 @@ struct ScenarioLab {
 impl Labs {
     /// Starts the first lab. Its workload or scenario waits for [`Self::begin_first`].
     pub(super) async fn start(options: UpOptions, token: Token) -> Result<Self> {
-        let loaded = options.file.as_ref().map(LoadedScenario::from_file).transpose()?;
+        let load = |file| LoadedScenario::from_file(file, options.security);
+        let loaded = options.file.as_ref().map(load).transpose()?;
         let is_resumed =
             loaded.is_none() && !options.fresh && options.dir.as_deref().is_some_and(has_cluster);
         if let (Some(_), Some(dir)) = (&loaded, &options.dir) {
@@ -84,6 +87,7 @@ impl Labs {
             starter,
             free,
             scenario,
+            secured: None,
             shown: watch::Sender::new(served),
             is_first: true,
             is_resumed,
@@ -100,7 +104,7 @@ impl Labs {
     /// The lab that the page shows.
     pub(super) fn shown(&self) -> &HostedLab {
         let scenario = self.scenario.as_ref().map(|scenario| &scenario.hosted);
-        scenario.or(self.free.as_ref()).expect("one lab always runs")
+        scenario.or(self.secured.as_ref()).or(self.free.as_ref()).expect("one lab always runs")
     }
 
     /// Prints how the first lab's members start, until there is a leader or the deadline has passed.
@@ -150,13 +154,17 @@ impl Labs {
     ) -> Result<()> {
         loop {
             let scenario = self.scenario.as_mut().map(|scenario| &mut scenario.hosted);
-            let shown = scenario.or(self.free.as_mut()).expect("one lab always runs");
+            let shown = scenario
+                .or(self.secured.as_mut())
+                .or(self.free.as_mut())
+                .expect("one lab always runs");
             let result = tokio::select! {
                 () = interrupted.cancelled() => return Ok(()),
-                Some(RunRequest { scenario, reply }) = requests.recv() => {
-                    let result = match scenario {
-                        Some(name) => self.show_scenario(&name).await,
-                        None => self.show_free().await.map_err(|error| failure(&error)),
+                Some(RunRequest { wanted, reply }) = requests.recv() => {
+                    let result = match wanted {
+                        WantedRun::Scenario(name) => self.show_scenario(&name).await,
+                        WantedRun::FreeLab => self.show_free().await.map_err(|it| failure(&it)),
+                        WantedRun::SecuredLab => self.show_secured().await.map_err(|it| failure(&it)),
                     };
                     reply.send(result).ok(); // The page may have left.
                     continue;
@@ -176,7 +184,7 @@ impl Labs {
     async fn show_scenario(&mut self, name: &str) -> Result<(), RunRefusal> {
         let own_file = self.starter.options.file.as_ref().filter(|file| file.has_name(name));
         let loaded = match own_file {
-            Some(file) => LoadedScenario::from_file(file).map(Some),
+            Some(file) => LoadedScenario::from_file(file, self.starter.options.security).map(Some),
             None => LoadedScenario::from_course(name),
         };
         let loaded = loaded.map_err(|error| failure(&error))?.ok_or(RunRefusal::Unknown)?;
@@ -189,13 +197,33 @@ impl Labs {
         }
         print_other_lab(name, &lab.hosted.lab, &lab.hosted.token_file);
         lab.begin();
-        self.show(Some(lab));
+        self.show(Some(lab), None);
+        Ok(())
+    }
+
+    /// Shows the secured lab. Starts a new one unless it is shown already.
+    async fn show_secured(&mut self) -> Result<()> {
+        if self.secured.is_some() {
+            return Ok(());
+        }
+        self.wait_for_ending().await;
+        let Starter { options, token, runs } = &self.starter;
+        let mut lab =
+            HostedLab::start(free::secured_plan(options)?, token, runs.as_deref()).await?;
+        print_other_lab("the secured lab", &lab.lab, &lab.token_file);
+        if options.workload {
+            let shown = self.shown_run();
+            lab.begin(async move |handle| {
+                match free::keep_workload_running(&handle, &shown, false).await {}
+            });
+        }
+        self.show(None, Some(lab));
         Ok(())
     }
 
     /// Shows the free lab. Starts it if it does not run yet.
     async fn show_free(&mut self) -> Result<()> {
-        if self.scenario.is_none() {
+        if self.scenario.is_none() && self.secured.is_none() {
             return Ok(());
         }
         if self.free.is_none() {
@@ -206,25 +234,27 @@ impl Labs {
             self.is_first = false;
             self.begin_free();
         }
-        self.show(None);
+        self.show(None, None);
         print_other_lab("the free lab", &self.shown().lab, &self.shown().token_file);
         Ok(())
     }
 
-    /// Shows the lab of a scenario, or else the free lab. Ends the lab of the previous scenario.
-    fn show(&mut self, scenario: Option<ScenarioLab>) {
+    /// Shows one of these labs, or else the free lab. Ends the previous temporary lab.
+    fn show(&mut self, scenario: Option<ScenarioLab>, secured: Option<HostedLab>) {
         self.is_first = false;
-        let previous = std::mem::replace(&mut self.scenario, scenario);
+        let previous = std::mem::replace(&mut self.scenario, scenario).map(|it| it.hosted);
+        let previous = previous.or(std::mem::replace(&mut self.secured, secured));
         let served = match &self.scenario {
             Some(scenario) => scenario.served(),
             None => ServedRun::of_lab(self.shown().handle()),
         };
         self.shown.send_replace(served);
         if let Some(free) = &self.free {
-            RunningLab::set_hidden(free.lab.directory(), self.scenario.is_some());
+            let is_hidden = self.scenario.is_some() || self.secured.is_some();
+            RunningLab::set_hidden(free.lab.directory(), is_hidden);
         }
         if let Some(previous) = previous {
-            self.ending.spawn(previous.hosted.end());
+            self.ending.spawn(previous.end());
         }
     }
 
@@ -261,7 +291,8 @@ impl Labs {
         self.console.shutdown().await;
         let directory = self.free.as_ref().map(|free| free.lab.directory());
         let kept = directory.filter(|it| !it.is_temporary()).map(|it| it.root().to_owned());
-        for lab in self.free.into_iter().chain(self.scenario.map(|scenario| scenario.hosted)) {
+        let scenario = self.scenario.map(|scenario| scenario.hosted);
+        for lab in [self.free, scenario, self.secured].into_iter().flatten() {
             self.ending.spawn(lab.end());
         }
         let results = self.ending.join_all().await;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  page ─ POST /api/run ─► labs ─┬─► the free lab, with its workload
-//!    ▲                       │   └─► the lab of one lesson or drill, with its runner
+//!    ▲                       │   └─► the lab of one lesson or drill, or the secured lab
 //!    └──── the shown lab ◄───┘
 //! ```
 //!

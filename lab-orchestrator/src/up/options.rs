@@ -4,12 +4,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::cli::NodeChoice;
+use crate::security::SecurityArgs;
 
 /// The settings of all labs that one `raft-lab up` starts.
 #[derive(Clone, Debug)]
 pub struct UpOptions {
     /// The members' program.
     pub node: NodeChoice,
+    /// TLS and users in the free lab and in the runs of `file`.
+    pub security: SecurityArgs,
     /// Seed of every random choice; with `None`, each lab draws one.
     pub seed: Option<u64>,
     /// Number of members of the free lab.

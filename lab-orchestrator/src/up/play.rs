@@ -18,6 +18,7 @@ use crate::cli::{print_score, print_verdict};
 use crate::handle::LabHandle;
 use crate::http::{OpenPages, ServedRun};
 use crate::scenario::{Play, Runner, read_embedded, read_scenario};
+use crate::security::SecurityArgs;
 use crate::session::connect;
 use crate::supervisor::quoted;
 
@@ -33,11 +34,12 @@ pub(super) struct LoadedScenario {
 }
 
 impl LoadedScenario {
-    /// Reads the file of the command line.
-    pub(super) fn from_file(file: &ScenarioFile) -> Result<Self> {
+    /// Reads the file of the command line, and adds the options for TLS and users.
+    pub(super) fn from_file(file: &ScenarioFile, security: SecurityArgs) -> Result<Self> {
         let (ScenarioFile::Drill(path) | ScenarioFile::Lesson(path)) = file;
         let read = read_scenario(path);
-        let (name, scenario) = read.with_context(|| format!("read {}", path.display()))?;
+        let (name, mut scenario) = read.with_context(|| format!("read {}", path.display()))?;
+        security.add_to(&mut scenario.cluster);
         match file {
             ScenarioFile::Drill(_) if scenario.drill.is_none() => bail!(
                 "play {name} as a drill: it has no [drill], so it leaves nothing for you to do; \

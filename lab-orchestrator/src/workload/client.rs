@@ -29,6 +29,8 @@ pub struct Client {
     /// *pinned*: it never changes its member.
     members: Vec<(MemberNo, Uri)>,
     dialler: Dialler,
+    /// Connects as root, for compactions; `None` if the client's own user may compact.
+    root_dialler: Option<Dialler>,
     events: mpsc::Sender<Event>,
     /// Index in `members` of its present or last connection. It is not behind the lock, so reports
     /// need not wait while the client dials.
@@ -64,7 +66,20 @@ impl Client {
     ) -> Self {
         assert!(!members.is_empty(), "a client needs a member");
         let position = AtomicUsize::new(0);
-        Self { no, members, dialler, events, position, current: Mutex::default() }
+        Self {
+            no,
+            members,
+            dialler,
+            root_dialler: None,
+            events,
+            position,
+            current: Mutex::default(),
+        }
+    }
+
+    /// Lets the client make each compaction on a connection of this dialler, if there is one.
+    pub(super) fn compacting_by(self, root_dialler: Option<Dialler>) -> Self {
+        Self { root_dialler, ..self }
     }
 
     /// Its number.
@@ -87,7 +102,13 @@ impl Client {
     /// If the future is dropped, the outcome of a write is unknown.
     pub async fn perform(&self, call: &Call, deadline: Instant) -> (Outcome, Option<ClusterId>) {
         let mut answered_by = None;
-        let outcome = self.try_until(deadline, call, &mut answered_by).await;
+        let root = self.root_dialler.as_ref().filter(|_| matches!(call, Call::Compact { .. }));
+        let root = root.map(|dialler| {
+            let member = self.members[self.position.load(Ordering::Relaxed)].clone();
+            Self::new(self.no, vec![member], dialler.clone(), self.events.clone())
+        });
+        let client = root.as_ref().unwrap_or(self);
+        let outcome = client.try_until(deadline, call, &mut answered_by).await;
         (outcome, answered_by)
     }
 

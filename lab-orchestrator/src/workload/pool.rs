@@ -92,7 +92,8 @@ impl ClientPool {
                 first_cluster: Arc::default(),
                 all_keys: AllKeys::default(),
             },
-            dialler: Dialler::default(),
+            root_dialler: (settings.root != settings.app).then(|| Dialler::new(settings.root)),
+            dialler: Dialler::new(settings.app),
             ending: ending.clone(),
             clients: Vec::new(),
             allowed: BTreeSet::new(),
@@ -188,6 +189,8 @@ struct ClientTask {
     seed: u64,
     caller: Caller,
     dialler: Dialler,
+    /// Connects as root; `None` if the workload has the same credentials.
+    root_dialler: Option<Dialler>,
     ending: CancellationToken,
     /// Clients of the workload.
     clients: Vec<Arc<Client>>,
@@ -292,6 +295,17 @@ impl ClientTask {
         while self.tasks.join_next().await.is_some() {}
         self.caller.report_other_clients().await;
         self.dialler.shutdown().await;
+        self.root().shutdown().await;
+    }
+
+    /// The dialler for calls that need all rights.
+    fn root(&self) -> &Dialler {
+        self.root_dialler.as_ref().unwrap_or(&self.dialler)
+    }
+
+    fn new_client(&self, no: ClientNo, members: Vec<(MemberNo, Uri)>) -> Arc<Client> {
+        let client = Client::new(no, members, self.dialler.clone(), self.caller.events.clone());
+        Arc::new(client.compacting_by(self.root_dialler.clone()))
     }
 
     /// Watches all keys through a member, to record the writes of other clients. Ends the earlier
@@ -303,7 +317,7 @@ impl ClientTask {
             earlier.cancel();
         }
         let Caller { all_keys, events, .. } = self.caller.clone();
-        self.tasks.spawn(all_keys.follow(origin, self.dialler.clone(), events, ending));
+        self.tasks.spawn(all_keys.follow(origin, self.root().clone(), events, ending));
     }
 
     /// Start time of the next operation or errand.
@@ -408,8 +422,7 @@ impl ClientTask {
         };
         let client = |number: u32| {
             let no = ClientNo(ClientNo::FIRST_ERRANDS + number);
-            let events = self.caller.events.clone();
-            Arc::new(Client::new(no, members_for(number), self.dialler.clone(), events))
+            self.new_client(no, members_for(number))
         };
         let clients = (0..spec.clients).map(client).collect();
         let watcher = |index: u32| {
@@ -480,10 +493,7 @@ impl ClientTask {
                     .chain(others)
                     .map(|member| (member, self.over_links[&member].clone()))
                     .collect();
-                let no = ClientNo(self.clients_made);
-                let client =
-                    Client::new(no, members, self.dialler.clone(), self.caller.events.clone());
-                self.clients.push(Arc::new(client));
+                self.clients.push(self.new_client(ClientNo(self.clients_made), members));
             }
         }
         self.allowed = allowed;
@@ -508,7 +518,7 @@ impl ClientTask {
                     .iter()
                     .filter_map(|member| Some((*member, self.over_links.get(member)?.clone())))
                     .collect();
-                let (dialler, events) = (self.dialler.clone(), self.caller.events.clone());
+                let (dialler, events) = (self.root().clone(), self.caller.events.clone());
                 let (ending, all_keys) = (self.ending.clone(), self.caller.all_keys.clone());
                 self.tasks.spawn(async move {
                     let reading =
@@ -528,8 +538,7 @@ impl ClientTask {
             return Some(client.clone());
         }
         let members = vec![(member, self.over_links.get(&member)?.clone())];
-        let client =
-            Arc::new(Client::new(no, members, self.dialler.clone(), self.caller.events.clone()));
+        let client = self.new_client(no, members);
         self.pinned.insert(member, client.clone());
         Some(client)
     }

@@ -25,8 +25,9 @@ use serde::{Deserialize, Serialize};
 use backups::Backups;
 use drill::DrillState;
 use lab_protocol::{
-    Command, CommandSource, Delivery, Event, Fault, Link, LinkCondition, LinkTraffic, MemberNo,
-    MemberPlan, Message, Numbered, Process, SnapshotFile, TelemetryState, WorkloadSpec, gather,
+    Authentication, Command, CommandSource, Delivery, Event, Fault, Link, LinkCondition,
+    LinkTraffic, MemberNo, MemberPlan, Message, Numbered, Process, SnapshotFile, TelemetryState,
+    WorkloadSpec, gather,
 };
 use lesson::LessonState;
 use recovery::ClusterHistory;
@@ -91,6 +92,8 @@ pub struct LabState {
     pub usual_delay_millis: Option<u32>,
     /// The first step of a scenario has begun.
     pub has_steps: bool,
+    /// Whether the cluster checks the rights of its users.
+    pub authentication: Authentication,
 }
 
 /// A current fault.
@@ -230,6 +233,11 @@ impl LabState {
             }
             other => other == LinkCondition::Open,
         }
+    }
+
+    /// Returns whether clients reach the members by TLS.
+    pub fn has_tls(&self) -> bool {
+        self.members.values().any(|member| member.plan.has_tls())
     }
 
     /// Returns the number of the member with this id.
@@ -440,6 +448,7 @@ impl LabState {
                 self.usual_delay_millis.get_or_insert(*millis);
             }
             Event::Step { .. } => self.has_steps = true,
+            Event::Authentication(authentication) => self.authentication = *authentication,
             Event::BackupsChanged { .. }
             | Event::Backup(_)
             | Event::AnsweredBy { .. }

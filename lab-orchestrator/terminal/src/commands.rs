@@ -16,7 +16,7 @@ use crate::process::{VERBS, parse_member};
 use crate::words::{AND, ShellCommand, commands};
 
 /// Commands of `raft-ctl` that can be typed without the program's name.
-pub(crate) const CLIENT_COMMANDS: [&str; 13] = [
+pub(crate) const CLIENT_COMMANDS: [&str; 16] = [
     "get",
     "put",
     "del",
@@ -30,6 +30,9 @@ pub(crate) const CLIENT_COMMANDS: [&str; 13] = [
     "compaction",
     "defrag",
     "move-leader",
+    "user",
+    "role",
+    "auth",
 ];
 
 /// Splits a text into its commands, each of which can be read alone.

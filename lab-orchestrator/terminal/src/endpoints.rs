@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use lab_protocol::Process;
+use lab_protocol::{Process, without_scheme};
 
 use crate::names::Variables;
 
@@ -109,7 +109,7 @@ fn each(list: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the host and the port of an endpoint.
 fn address(endpoint: &str) -> String {
-    let address = endpoint.strip_prefix("http://").unwrap_or(endpoint).trim_end_matches('/');
+    let address = without_scheme(endpoint).trim_end_matches('/');
     match address.strip_prefix("localhost:") {
         Some(port) => format!("127.0.0.1:{port}"),
         None => address.to_owned(),

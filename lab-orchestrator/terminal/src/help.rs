@@ -23,6 +23,14 @@ const HELP: [(&str, &str); 14] = [
     ("clear", "Empties the terminal."),
 ];
 
+/// More examples, for a lab with TLS.
+const HELP_WITH_TLS: [(&str, &str); 4] = [
+    ("raft-ctl user list", "Lists the users. Clients get a certificate with the name root."),
+    ("CERT_NAME=app raft-ctl user list", "Uses the name app, which may only read and write keys."),
+    ("CERT_NAME=guest raft-ctl get KEY", "Uses a name that is no user, and has no rights."),
+    ("CERT_NAME=none raft-ctl get KEY", "Uses no certificate."),
+];
+
 /// The commands that are neither a verb for a process nor a command of the client.
 const PROGRAMS: [&str; 15] = [
     "raft-ctl",
@@ -43,8 +51,12 @@ const PROGRAMS: [&str; 15] = [
 ];
 
 /// Returns the output of `help`. Two or more spaces separate an example from its description.
-pub(crate) fn help() -> String {
-    HELP.map(|(example, description)| format!("{example:<33}  {description}\n")).concat()
+pub(crate) fn help(has_tls: bool) -> String {
+    let examples = HELP.iter().chain(HELP_WITH_TLS.iter().filter(|_| has_tls));
+    examples
+        .map(|(example, description)| format!("{example:<33}  {description}\n"))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
 /// Returns the message for a command that does not exist here.

@@ -13,7 +13,7 @@
 //! `--endpoints` gets those of the lab's members, and other endpoints are refused, so it never
 //! connects to port 2379 of this machine. All files are on the *desk*, a folder of the lab;
 //! paths that lead out of it are refused. The lab treats a member that is started here like any
-//! other member.
+//! other member. In a lab with TLS, a client also gets a certificate of the lab.
 //!
 //! Commands of tools that would run further programs or wait for ever are refused by name.
 //!
@@ -21,6 +21,7 @@
 //! builds for WebAssembly.
 
 mod builtin;
+mod certificates;
 mod commands;
 mod desk;
 mod endpoints;
@@ -29,11 +30,13 @@ mod line;
 mod member_files;
 mod names;
 mod output;
+mod passwords;
 mod process;
 mod snapshots;
 mod words;
 
 pub use builtin::Builtin;
+pub use certificates::LabCertificates;
 pub use commands::{check_line_before, split};
 pub use desk::Desk;
 pub use line::{NodeLine, Tool, Typed, read};
@@ -42,4 +45,5 @@ pub use names::{MemberAddresses, Variables};
 pub use output::{
     MAX_LINES, OUTPUT_BYTES, TOOL_DEADLINE, added_id, describe_end, timed_out, with_causes,
 };
+pub use passwords::without_passwords;
 pub use snapshots::{SnapshotList, damage_snapshot};

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use lab_protocol::{Command, MemberNo};
 
 use crate::builtin::Builtin;
+use crate::certificates::{self, LabCertificates};
 use crate::desk::Desk;
 use crate::endpoints::{self, with_endpoints};
 use crate::help::{help, unknown_command};
@@ -59,6 +60,8 @@ pub enum Typed {
         words: Vec<String>,
         /// Variables typed before it.
         variables: BTreeMap<String, String>,
+        /// The files that the lab must add to the variables.
+        certificates: LabCertificates,
     },
     /// Run a built-in command for files.
     Builtin(Builtin),
@@ -145,6 +148,7 @@ pub fn read(line: &str, lab_variables: &Variables, desk: &Desk) -> Result<Option
     // etcdctl refuses this variable beside the flag, and every client gets the flag.
     variables.remove(endpoints::VARIABLE);
     variables.extend(assigned);
+    let certificates = certificates::choose(words, &variables, lab_variables)?;
     variables.retain(|name, _| name.starts_with("ETCDCTL_") || name.starts_with("ETCD_"));
     let mut words = tool_words(words, desk)?;
     if matches!(tool, Tool::RaftCtl | Tool::Etcdctl) {
@@ -153,7 +157,7 @@ pub fn read(line: &str, lab_variables: &Variables, desk: &Desk) -> Result<Option
             && !command.iter().any(|word| word == "--help" || word == "-h");
         words = with_endpoints(words, &mut variables, lab_variables, is_save)?;
     }
-    Ok(Some(Typed::Tool { tool, words, variables }))
+    Ok(Some(Typed::Tool { tool, words, variables, certificates }))
 }
 
 /// Parses a command that is not a tool.
@@ -166,7 +170,7 @@ fn read_other(
     let typed = match program {
         "raft-node" | "etcd" => Typed::Node(parse_node(words, desk)?),
         "cp" | "ls" | "rm" | "cat" | "cmp" => Typed::Builtin(Builtin::read(program, words)?),
-        "help" => Typed::Print(help()),
+        "help" => Typed::Print(help(lab_variables.has_tls)),
         "echo" => Typed::Print(words.join(" ") + "\n"),
         // The page hides the lines before this one.
         "clear" => return Ok(None),
@@ -360,7 +364,7 @@ mod tests {
 
     #[test]
     fn examples_of_the_guide_can_be_pasted_unchanged() {
-        let Typed::Tool { tool, words, variables } =
+        let Typed::Tool { tool, words, variables, .. } =
             typed("$ ETCDCTL_API=3 etcdctl --endpoints $ENDPOINT snapshot save snapshot.db")
         else {
             panic!("a tool")
@@ -478,6 +482,32 @@ mod tests {
         assert_eq!(run("etcdctl --endpoints $M3"), r#"--endpoints=h:2 ["ETCDCTL_API"]"#);
         run("unset ETCDCTL_ENDPOINTS ETCDCTL_API");
         assert_eq!(run("PATH=. etcdctl"), "--endpoints=lab:1,lab:2 []");
+    }
+
+    #[test]
+    fn a_client_gets_the_certificates_that_its_line_does_not_name() {
+        let lab = Variables { has_tls: true, ..lab_variables() };
+        for (line, has_ca, name) in [
+            ("etcdctl get a", true, Some("root")),
+            ("CERT_NAME=app etcdctl get a", true, Some("app")),
+            ("CERT_NAME=None etcdctl get a", true, None),
+            ("CERT_NAME= etcdctl get a", true, None),
+            ("etcdctl --cert my.pem --key=my.key get a", true, None),
+            ("ETCDCTL_CACERT=my.pem etcdctl put -- --cert a", false, Some("root")),
+        ] {
+            let Ok(Some(Typed::Tool { certificates, .. })) = read(line, &lab, &desk()) else {
+                panic!("{line}")
+            };
+            assert_eq!(
+                certificates,
+                LabCertificates { has_ca, name: name.map(Into::into) },
+                "{line}"
+            );
+        }
+        let error = read("CERT_NAME=../x etcdctl get a", &lab, &desk()).expect_err("a path");
+        assert!(error.contains("letters, digits"), "{error}");
+        let error = read("CERT_NAME=app etcdctl get a", &lab_variables(), &desk());
+        assert!(error.expect_err("no TLS").contains("has no TLS"));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lab_protocol::{MemberNo, MemberPlan, Process};
+use lab_protocol::{MemberNo, MemberPlan, Process, without_scheme};
 use lab_scenario::nearest;
 use lab_state::{LabState, Standing};
 
@@ -43,6 +43,8 @@ pub struct Variables {
     pub exported: BTreeMap<String, String>,
     /// The process of each member.
     pub processes: BTreeMap<MemberNo, Process>,
+    /// Whether the members use TLS.
+    pub has_tls: bool,
 }
 
 impl Variables {
@@ -59,7 +61,7 @@ impl Variables {
                 cluster.push(format!("{member}={peer_url}"));
             }
             let name = format!("M{}", member.0);
-            values.insert(name.clone(), client_url.replace("http://", ""));
+            values.insert(name.clone(), without_scheme(&client_url).to_owned());
             values.insert(format!("{name}_CLIENT"), client_url);
             values.insert(format!("{name}_PEER"), peer_url);
             values.insert(format!("{name}_LISTEN"), listen_peer_url);
@@ -87,6 +89,7 @@ impl Variables {
         values.extend(added_id.map(|id| ("ADDED_ID".to_owned(), id.to_owned())));
         values
             .extend(state.backups.last_good().map(|last| ("BACKUP".to_owned(), last.file.clone())));
+        self.has_tls = state.has_tls();
         self.endpoints = default_endpoints(state, plans, running);
     }
 
@@ -146,7 +149,7 @@ fn default_endpoints(state: &LabState, plans: &[MemberPlan], running: &[MemberNo
 }
 
 fn join_endpoints<'a>(plans: impl Iterator<Item = &'a MemberPlan>) -> String {
-    plans.map(|plan| plan.client_url.replace("http://", "")).collect::<Vec<_>>().join(",")
+    plans.map(|plan| without_scheme(&plan.client_url)).collect::<Vec<_>>().join(",")
 }
 
 /// Splits the text after a dollar sign into the name, which may be in braces, and the rest.

@@ -11,6 +11,7 @@ fn no_import_goes_upward() {
             ("help", 4),
             ("commands", 3),
             ("endpoints", 2),
+            ("certificates", 2),
             ("process", 2),
             ("builtin", 2),
             ("words", 2),
@@ -19,6 +20,7 @@ fn no_import_goes_upward() {
             ("desk", 1),
             ("member_files", 1),
             ("output", 0),
+            ("passwords", 0),
         ],
     );
 }

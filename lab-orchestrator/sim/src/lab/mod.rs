@@ -507,7 +507,7 @@ impl SimulatedLab {
 pub const NOT_SIMULATED: &str = "not simulated";
 
 /// Returns the reason for a refusal: `what` exists only in a lab on real processes.
-fn not_simulated(what: &str) -> String {
+pub(crate) fn not_simulated(what: &str) -> String {
     format!("{what}: {NOT_SIMULATED}; a lab on real processes has it (`raft-lab up`)")
 }
 

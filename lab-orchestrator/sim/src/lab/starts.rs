@@ -137,6 +137,9 @@ impl LabSettings {
 
 /// Refuses the flags that would have no effect in a simulated lab.
 fn check_simulated(member: MemberNo, config: &Config) -> Result<(), String> {
+    if let Some(flag) = config.tls_flag() {
+        return Err(not_simulated(&format!("TLS ({flag})")));
+    }
     let own = addresses(member);
     for (flag, urls, expected) in [
         ("--listen-client-urls", &config.listen_client_urls, own.client_url),

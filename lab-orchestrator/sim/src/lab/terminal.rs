@@ -68,7 +68,7 @@ impl SimulatedLab {
                 builtin.check_not_in_use(&desk, &self.dirs_in_use())?;
                 self.show_output(builtin.output(id, &desk));
             }
-            Some(Typed::Tool { tool, words, variables }) => {
+            Some(Typed::Tool { tool, words, variables, certificates: _ }) => {
                 let command = EmbeddedCommand::new(self.world.machine.clone(), &words, &variables)
                     .map_err(|name| not_simulated(&format!("`{} {name}`", tool.program())))?;
                 self.terminal.tools.push((id, command, self.world.machine.now() + TOOL_DEADLINE));

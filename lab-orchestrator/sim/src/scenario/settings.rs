@@ -2,7 +2,7 @@
 
 use lab_scenario::{Scenario, Span, Target};
 
-use crate::lab::{LabSettings, planted_bug};
+use crate::lab::{LabSettings, not_simulated, planted_bug};
 
 impl LabSettings {
     /// Returns the settings of the simulated lab that a scenario needs.
@@ -11,6 +11,9 @@ impl LabSettings {
     /// The scenario needs something that is not simulated.
     pub fn of_scenario(scenario: &Scenario, seed: u64) -> Result<Self, String> {
         let cluster = &scenario.cluster;
+        if cluster.tls || cluster.users {
+            return Err(not_simulated("TLS"));
+        }
         let mut settings = Self { seed, members: cluster.members, ..Self::default() };
         let millis = |span: Span| span.millis(cluster.unit_lengths());
         settings.election_timeout_millis = millis(cluster.election_timeout);

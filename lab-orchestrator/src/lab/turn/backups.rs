@@ -16,7 +16,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use lab_protocol::{Backup, BackupVerdict, Event};
+use lab_protocol::{Backup, BackupVerdict, Event, without_scheme};
 use lab_terminal::Tool;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Loop, with_causes};
 use crate::clock::{RunClock, wall_millis};
+use crate::security::{CertificateFiles, ROOT};
 use crate::supervisor::end_with_lab;
 
 /// Capacity of the channel of reports. When it is full, the reader of raft-ctl's output waits, and
@@ -133,7 +134,7 @@ impl Loop {
             }
         };
         let endpoints: Vec<_> =
-            self.parts.plans.iter().map(|plan| plan.client_url.replace("http://", "")).collect();
+            self.parts.plans.iter().map(|plan| without_scheme(&plan.client_url)).collect();
         let mut words = vec![
             format!("--endpoints={}", endpoints.join(",")),
             "-w=json".to_owned(),
@@ -148,6 +149,7 @@ impl Loop {
         let tool = BackupTool {
             program: self.program(Tool::RaftCtl),
             words,
+            certificates: self.parts.certificates.as_ref().map(|it| it.of_user(ROOT)),
             desk,
             number: self.backups.number,
             clock: self.parts.clock,
@@ -198,6 +200,7 @@ impl Loop {
 struct BackupTool {
     program: PathBuf,
     words: Vec<String>,
+    certificates: Option<CertificateFiles>,
     desk: PathBuf,
     number: u64,
     clock: RunClock,
@@ -229,6 +232,7 @@ impl BackupTool {
         let mut command = Command::new(&self.program);
         command.args(&self.words).current_dir(&self.desk).env_clear().kill_on_drop(true);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.envs(self.certificates.iter().flat_map(CertificateFiles::variables));
         for name in ["PATH", "HOME", "TMPDIR"] {
             if let Some(value) = std::env::var_os(name) {
                 command.env(name, value);

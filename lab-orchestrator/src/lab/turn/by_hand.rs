@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use lab_protocol::{Event, MemberNo, Process};
 
 use super::{Loop, run_blocking, with_causes};
-use crate::engine::client_url;
 use crate::observer::FoundProcess;
+use crate::security::ROOT;
 use crate::supervisor::{Adoption, Order, RunningLab, RunningMember};
 
 impl Loop {
@@ -19,9 +19,9 @@ impl Loop {
             let ports = settings.ports;
             members.push(RunningMember {
                 member: plan.member,
-                client_url: client_url(ports),
-                peer_url: self.parts.engine.peer_url(plan.member),
-                listen_peer_url: format!("http://127.0.0.1:{}", ports.peer),
+                client_url: plan.client_url,
+                peer_url: plan.peer_url,
+                listen_peer_url: self.parts.addresses.listen_peer_url(ports),
                 telemetry_url: match self.parts.engine.has_control_socket() {
                     true => format!("http://127.0.0.1:{}", ports.telemetry),
                     false => String::new(),
@@ -33,9 +33,11 @@ impl Loop {
         }
         members.sort_by_key(|member| member.member);
         let directory = self.parts.directory.clone();
+        let certificates = self.parts.certificates.as_ref().map(|it| it.of_user(ROOT));
         let written = run_blocking(move || {
             let desk = directory.desk()?;
-            RunningLab::new(directory.root(), desk, members).write(&directory)
+            RunningLab { certificates, ..RunningLab::new(directory.root(), desk, members) }
+                .write(&directory)
         });
         if let Err(error) = written.await {
             let text = format!(

@@ -27,10 +27,11 @@ impl Loop {
         self.leaving.clear();
         let directory = self.parts.directory.clone();
         let run = run_name();
-        let Parts { record, ports, plans, engine, .. } = &mut self.parts;
-        *record = LabRecord::new(record.members, format!("raftlab-{run}"), ports.members.clone());
+        let Parts { record, ports, plans, addresses, .. } = &mut self.parts;
+        let token = format!("raftlab-{run}");
+        *record = LabRecord::new(record.members, token, ports.members.clone(), record.security);
         let members = record.current_members();
-        *plans = members.iter().map(|&member| engine.member_plan(member, ports)).collect();
+        *plans = members.iter().map(|&member| addresses.member_plan(member, ports)).collect();
         let new = record.clone();
         let wiped = run_blocking(move || -> Result<(), DirectoryError> {
             directory.wipe_desk()?;
@@ -123,6 +124,7 @@ impl Loop {
             self.parts.fabric.set_condition(link, LinkCondition::Open);
             self.drain_link_events(&mut inputs);
         }
+        self.authentication.running.shutdown().await;
         self.dialler.shutdown().await;
         for pending in self.pending_commands.clear() {
             pending.reply.send(Err(SubmitError::Ended)).ok(); // The caller may have left.

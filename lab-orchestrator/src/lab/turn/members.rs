@@ -32,8 +32,9 @@ impl Loop {
         let client_url =
             client_url.ok_or_else(|| format!("{contact} has no address for this request"))?;
         let (dialler, engine) = (self.dialler.clone(), self.parts.engine.clone());
+        let (addresses, contact) = (self.parts.addresses, (contact, client_url));
         self.changes.spawn(async move {
-            (id, change::request_change(&dialler, &engine, (contact, client_url), change).await)
+            (id, change::request_change(&dialler, &engine, addresses, contact, change).await)
         });
         Ok(Await::ChangeAnswered(id))
     }
@@ -77,7 +78,7 @@ impl Loop {
     ) -> MemberPlan {
         self.parts.record.added.push(Joined { member, initial_cluster });
         self.write_record().await;
-        let plan = self.parts.engine.member_plan(member, &self.parts.ports);
+        let plan = self.parts.addresses.member_plan(member, &self.parts.ports);
         self.parts.plans.push(plan.clone());
         if let Some(pool) = &mut self.clients {
             pool.clients.add_member(&member_urls(&self.parts.fabric, &plan));

@@ -7,15 +7,15 @@ use std::process::Stdio;
 use lab_core::decide;
 use lab_protocol::{CommandId, Event, MemberNo, Process, TerminalOutput};
 use lab_terminal::{
-    Desk, MAX_LINES, MemberAddresses, NodeLine, OUTPUT_BYTES, TOOL_DEADLINE, Tool, Typed,
-    Variables, added_id, check_line_before, timed_out,
+    Desk, LabCertificates, MAX_LINES, MemberAddresses, NodeLine, OUTPUT_BYTES, TOOL_DEADLINE, Tool,
+    Typed, Variables, added_id, check_line_before, timed_out,
 };
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::{Await, Loop, run_blocking, with_causes};
-use crate::engine::client_url;
+use crate::security::ROOT;
 use crate::supervisor::MAX_MEMBERS;
 
 /// Exit code if a tool cannot be started: the one that a shell returns.
@@ -56,7 +56,8 @@ impl Loop {
                 self.terminal_lines.spawn(run_blocking(move || builtin.output(id, &desk)));
                 Ok(Some(Await::LineEnded(id)))
             }
-            Some(Typed::Tool { tool, words, variables }) => {
+            Some(Typed::Tool { tool, words, mut variables, certificates }) => {
+                variables.extend(self.certificate_variables(certificates).await?);
                 let program = self.installed_program(tool);
                 self.terminal_lines.spawn(run_tool(id, program, words, variables, desk));
                 Ok(Some(Await::LineEnded(id)))
@@ -64,11 +65,29 @@ impl Loop {
         }
     }
 
+    /// Returns the variables that give a client these files. Issues a certificate that is missing.
+    async fn certificate_variables(
+        &mut self,
+        LabCertificates { has_ca, name }: LabCertificates,
+    ) -> Result<Vec<(String, String)>, String> {
+        let Some(certificates) = self.parts.certificates.clone() else { return Ok(Vec::new()) };
+        let has_own = name.is_some();
+        let issue = move || certificates.issue_to_user(name.as_deref().unwrap_or(ROOT));
+        let files = run_blocking(issue).await.map_err(|error| with_causes(&error))?;
+        let all = files.variables().into_iter().zip([has_ca, has_own, has_own]);
+        let wanted = all.filter(|(_, is_wanted)| *is_wanted);
+        Ok(wanted.map(|((name, path), _)| (name.to_owned(), path.display().to_string())).collect())
+    }
+
     /// Handles the end of a line: appends its output and completes its command.
     pub(super) fn handle_line_end(&mut self, output: TerminalOutput) {
         let id = output.id;
         if let Some(added) = added_id(&output.out) {
             self.last_added_id = Some(added.to_owned());
+        }
+        // The output of `auth enable` and `auth disable` begins with this word.
+        if output.out.starts_with("Authentication") {
+            self.authentication.repeat();
         }
         self.append(Event::Said(Box::new(output)));
         self.scan_desk();
@@ -82,9 +101,9 @@ impl Loop {
         let ports = (1..).map(MemberNo).zip(&self.parts.ports.members);
         let addresses = ports.map(|(member, ports)| MemberAddresses {
             member,
-            client_url: client_url(*ports),
-            peer_url: self.parts.engine.peer_url(member),
-            listen_peer_url: format!("http://127.0.0.1:{}", ports.peer),
+            client_url: self.parts.addresses.client_url(*ports),
+            peer_url: self.parts.addresses.peer_url(member),
+            listen_peer_url: self.parts.addresses.listen_peer_url(*ports),
         });
         let record = &self.parts.record;
         let mut variables = Variables::of_addresses(addresses, record.members, &record.token);

@@ -404,7 +404,7 @@ fn parse_saved_file(line: &str, at_micros: u64) -> Option<SavedSnapshot> {
     let endpoint = words.iter().find_map(|word| word.strip_prefix("--endpoints="));
     let flag = words.iter().position(|word| *word == "--endpoints");
     let endpoint = endpoint.or_else(|| flag.and_then(|index| words.get(index + 1).copied()));
-    let endpoint = endpoint.and_then(|word| word.trim_start_matches("http://").strip_prefix('$'));
+    let endpoint = endpoint.and_then(|word| lab_protocol::without_scheme(word).strip_prefix('$'));
     let member = endpoint.and_then(|name| member_in_name(&name.to_ascii_lowercase()));
     Some(SavedSnapshot { name: (*name).to_owned(), member, at_micros, copied: false })
 }

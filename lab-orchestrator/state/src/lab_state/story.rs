@@ -30,8 +30,8 @@ pub use wording::{format_duration, join_names};
 
 use crate::{LabState, tape::Gap};
 use lab_protocol::{
-    Command, CommandId, CommandSource, DrillEvent, Event, Link, LinkCondition, MemberNo,
-    SIMULATION, WorkloadSpec,
+    Authentication, Command, CommandId, CommandSource, DrillEvent, Event, Link, LinkCondition,
+    MemberNo, MemberPlan, SIMULATION, WorkloadSpec,
 };
 
 /// Maximum number of lines. The oldest are dropped.
@@ -179,6 +179,22 @@ impl Story {
                 };
                 self.leadership = Leadership::of_new_cluster(at_micros);
                 self.add_line(at_micros, Tone::Asked, text);
+                if members.iter().any(MemberPlan::has_tls) {
+                    let text = "The cluster uses TLS: its connections are encrypted.";
+                    self.add_line(at_micros, Tone::Asked, text.to_owned());
+                }
+            }
+            Event::Authentication(authentication) => {
+                let text = match authentication {
+                    Authentication::Off => "Authentication is off: roles restrict no client.",
+                    Authentication::Planned => {
+                        "The lab creates the users root and app as soon as there is a leader."
+                    }
+                    Authentication::On => {
+                        "Authentication is on: the members refuse a client without rights."
+                    }
+                };
+                self.add_line(at_micros, Tone::Seen, text.to_owned());
             }
             Event::Asked { id, by, command } => {
                 self.open.push_back((*id, *by, command.clone()));

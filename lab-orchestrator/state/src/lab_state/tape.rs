@@ -347,6 +347,7 @@ impl Tape {
             | Event::Drill(_)
             | Event::Lesson(_)
             | Event::ChangesSeen(_)
+            | Event::Authentication(_)
             | Event::RunEnded => {}
         }
         None

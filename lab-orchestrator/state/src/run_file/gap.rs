@@ -5,12 +5,16 @@
 //! decode the state rebuilds members, links, faults and workload from these events. The story, the
 //! timeline and the counts then begin after the gap.
 
-use lab_protocol::{Event, LinkCondition, Numbered};
+use lab_protocol::{Authentication, Event, LinkCondition, Numbered};
 use serde::{Deserialize, Serialize};
 
 use super::columns::Columns;
 use crate::lab_state::{ActiveFault, LabState, story::Story};
 use crate::socket::LAB_PROTOCOL_VERSION;
+
+/// The last version whose state has no field `authentication`. Its encoding lacks only the last
+/// byte.
+const VERSION_WITHOUT_AUTHENTICATION: u32 = 10;
 
 /// A state in two encodings.
 #[derive(Debug, Serialize, Deserialize)]
@@ -35,8 +39,13 @@ impl StateAfterGap {
 
     /// Returns the state, or `None` if neither encoding can be read.
     pub(super) fn state(&self) -> Option<LabState> {
-        if self.version == LAB_PROTOCOL_VERSION
-            && let Ok((state, [])) = postcard::take_from_bytes(&self.state)
+        let missing: Option<&[u8]> = match self.version {
+            LAB_PROTOCOL_VERSION => Some(&[]),
+            VERSION_WITHOUT_AUTHENTICATION => Some(&[Authentication::Off as u8]),
+            _ => None,
+        };
+        if let Some(missing) = missing
+            && let Ok((state, [])) = postcard::take_from_bytes(&[&self.state, missing].concat())
         {
             return Some(state);
         }
@@ -88,5 +97,23 @@ fn describe(state: &LabState) -> Vec<Numbered> {
     if let Some(spec) = state.workload.clone() {
         add(Event::WorkloadChanged { spec });
     }
+    if state.authentication != Authentication::Off {
+        add(Event::Authentication(state.authentication));
+    }
     events
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_state_from_before_authentication_is_read_completely() {
+        // No event of the description sets this field.
+        let state = LabState { has_steps: true, ..LabState::default() };
+        let mut gap = StateAfterGap::of(&state);
+        gap.version = VERSION_WITHOUT_AUTHENTICATION;
+        gap.state.pop();
+        assert_eq!(gap.state(), Some(state));
+    }
 }
