@@ -36,7 +36,7 @@ export async function readServed() {
   return course ? (scenario ?? "") : null;
 }
 
-export async function startRun(scenario) {
-  const response = await post("/api/run", { scenario: scenario ?? null });
+export async function startRun(scenario, secured) {
+  const response = await post("/api/run", { scenario: scenario ?? null, secured });
   if (!response.ok) throw (await response.json()).error;
 }

@@ -21,7 +21,7 @@ extern "C" {
     fn read_served() -> Promise;
 
     #[wasm_bindgen(js_name = startRun)]
-    fn request_run(scenario: Option<&str>) -> Promise;
+    fn request_run(scenario: Option<&str>, is_secured: bool) -> Promise;
 }
 
 /// The run that the server shows.
@@ -66,11 +66,11 @@ pub async fn served() -> Served {
     }
 }
 
-/// Lets the server start a lesson or drill, or show the free lab.
+/// Lets the server start a lesson or drill, or show the free lab or the secured lab.
 ///
 /// # Errors
 /// The reason why the server has not done it.
-pub async fn start_run(scenario: Option<&str>) -> Result<(), String> {
-    let started = JsFuture::from(request_run(scenario)).await;
+pub async fn start_run(scenario: Option<&str>, is_secured: bool) -> Result<(), String> {
+    let started = JsFuture::from(request_run(scenario, is_secured)).await;
     started.map(drop).map_err(|why| why.as_string().unwrap_or("the lab does not answer".into()))
 }

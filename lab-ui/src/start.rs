@@ -5,6 +5,7 @@
 //! | none | the start page, unless the server has no course or performs a scenario |
 //! | `#course` | the start page |
 //! | `#lab` | the free lab |
+//! | `#secured` | a temporary free lab with TLS and users |
 //! | `#scenario=NAME` | a new run of this lesson, drill or scenario |
 //! | any other | the run that the server shows, or the simulated run that the fragment describes |
 
@@ -45,11 +46,11 @@ pub async fn start() {
 /// Lets the server start the run that the fragment names.
 async fn change_run(hash: &str) -> Result<(), String> {
     if let Some(name) = fragment::value(hash, "scenario") {
-        course::start_run(Some(name)).await?;
+        course::start_run(Some(name), false).await?;
         // A reload must continue this run, not start another one.
         replace_fragment("run");
-    } else if fragment::is(hash, "lab") {
-        course::start_run(None).await?;
+    } else if fragment::is(hash, "lab") || fragment::is(hash, "secured") {
+        course::start_run(None, fragment::is(hash, "secured")).await?;
     }
     Ok(())
 }

@@ -42,6 +42,7 @@ impl App {
             <div {class}>
                 <Top scenario={title} {run} engine={summary.engine} drill={summary.drill.clone()}
                     cluster={summary.cluster} is_viewer={summary.is_viewer}
+                    has_tls={summary.has_tls} has_users={summary.has_users}
                     connection={summary.connection} may_command={summary.may_command}
                     past={summary.moment_micros.is_some()} menu={self.render_menu(act)}
                     drawer={self.drawer} terminal={self.terminal} on_action={act.clone()} />

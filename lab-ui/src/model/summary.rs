@@ -51,6 +51,10 @@ pub struct Summary {
     pub run: String,
     /// What the members are: for example, `raft-node` or etcd.
     pub engine: Option<EngineKind>,
+    /// The members use TLS.
+    pub has_tls: bool,
+    /// The members check the rights of users.
+    pub has_users: bool,
     /// Cluster id.
     pub cluster: Option<u64>,
     /// The members, ascending.
@@ -232,6 +236,8 @@ impl Summary {
             newest_step: store.newest_step.clone(),
             has_state: true,
             engine: Some(EngineKind::of(&state.engine)),
+            has_tls: state.has_tls(),
+            has_users: state.authentication == lab_protocol::Authentication::On,
             run: state.run.clone(),
             cluster: cluster(state),
             members: reuse_if_equal(&earlier.members, members(state)),

@@ -18,15 +18,17 @@ const COMMANDS: &str = "raft-ctl etcdctl etcdutl raft-node stop start restart cr
                         wipe ls cp rm cat cmp export unset echo clear help";
 
 /// The commands of the clients.
-const CLIENT_COMMANDS: &str =
-    "get put del txn lease member endpoint snapshot alarm compaction defrag move-leader";
+const CLIENT_COMMANDS: &str = "get put del txn lease member endpoint snapshot alarm compaction defrag move-leader user role auth";
 
 /// Commands of the clients, each with its subcommands and its flags.
-const CLIENT_WORDS: [(&str, &str, &str); 7] = [
+const CLIENT_WORDS: [(&str, &str, &str); 10] = [
     ("get", "", "--prefix --rev --keys-only --consistency --limit"),
     ("del", "", "--prefix"),
     ("lease", "grant revoke timetolive list", ""),
     ("alarm", "list disarm", ""),
+    ("user", "list get add delete grant-role revoke-role", "--no-password"),
+    ("role", "list get add delete grant-permission revoke-permission", "--prefix"),
+    ("auth", "status enable disable", ""),
     ("member", "list add remove update promote", "--peer-urls --learner"),
     ("endpoint", "status health hashkv", "--cluster"),
     (
@@ -192,7 +194,7 @@ pub fn restore_lines(state: &LabState, file: &SnapshotFile) -> Result<Vec<String
 
 /// Returns the variables of the terminal and their values in this lab.
 pub fn variables(state: &LabState) -> Vec<(String, String)> {
-    let address = |url: &str| url.trim_start_matches("http://").to_owned();
+    let address = |url: &str| lab_protocol::without_scheme(url).to_owned();
     let mut variables = Vec::new();
     for (no, member) in &state.members {
         let (plan, name) = (&member.plan, format!("$M{}", no.0));

@@ -54,6 +54,9 @@ pub fn StartPage(props: &StartPageProps) -> Html {
                     {first.map(|entry| render_way("first", &entry.link(), "See it fail", "Kill a leader while clients write. Two minutes."))}
                     {drill.map(|entry| render_way("drill", &entry.link(), "Practise a recovery", &entry.title))}
                     {render_way("lab", "#lab", "Free lab", "Break whatever you like.")}
+                    if !has_no_server() {
+                        {render_way("secured", "#secured", "Secured lab", "A free lab with TLS and users.")}
+                    }
                 </nav>
                 if course.tracks.is_empty() {
                     <p role="alert">{"The course could not be loaded. Reload the page."}</p>

@@ -318,6 +318,8 @@ fn the_top_bar_shows_live_replay_or_reconnecting() {
             drill: None,
             run: "r".into(),
             engine: Some(EngineKind::Simulation),
+            has_tls: false,
+            has_users: false,
             cluster: Some(0xcdf8_1819_4e3a_0001),
             connection,
             may_command,
@@ -334,6 +336,9 @@ fn the_top_bar_shows_live_replay_or_reconnecting() {
     assert!(render::<Top>(|| top(Connection::Lost, true)).contains("</i>Reconnecting<"));
     let html = render::<Top>(|| top(Connection::Live, true));
     assert!(html.contains("cluster cdf8 1819 4e3a") && html.contains(">simulated<"), "{html}");
+    assert!(!html.contains("TLS"), "{html}");
+    let secured = || TopProps { has_tls: true, has_users: true, ..top(Connection::Live, true) };
+    assert!(render::<Top>(secured).contains(">TLS and users<"));
 }
 
 #[test]

@@ -22,6 +22,10 @@ pub struct TopProps {
     pub drill: Option<Rc<DrillSummary>>,
     /// What the members are: for example, `raft-node` or etcd.
     pub engine: Option<EngineKind>,
+    /// The members use TLS.
+    pub has_tls: bool,
+    /// The members check the rights of users.
+    pub has_users: bool,
     /// Cluster id.
     pub cluster: Option<u64>,
     /// Connection to the lab.
@@ -61,6 +65,8 @@ pub fn Top(props: &TopProps) -> Html {
     let TopProps {
         run,
         engine,
+        has_tls,
+        has_users,
         scenario,
         drill,
         cluster,
@@ -109,6 +115,9 @@ pub fn Top(props: &TopProps) -> Html {
             <span class={class} id="connection"><i></i>{connection_text}</span>
             if let Some((kind, meaning)) = engine.map(engine_in_words) {
                 <span class="muted kind" id="kind" title={meaning}>{kind}</span>
+            }
+            if *has_tls {
+                <span class="kind" id="security">{if *has_users { "TLS and users" } else { "TLS" }}</span>
             }
             <button class="button terminal-button" type="button" onclick={toggle_terminal}
                 id="open-terminal" aria-keyshortcuts="/" aria-pressed={terminal.to_string()}>{"Terminal"}</button>
