@@ -6,6 +6,7 @@
 //!          ─► copy the keys
 //! ```
 
+mod clients;
 mod copies;
 mod error;
 mod peer_pages;
@@ -25,7 +26,6 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::api::{self, Dispatch};
 use crate::control::{self, Controls};
 use crate::corruption;
 use crate::host::Host;
@@ -102,7 +102,6 @@ impl Server {
         let member = assemble(&config, &dialer, planted, opened, clock.clone(), &tasks, &stop)?;
         let (handle, flush) = (member.handle.clone(), member.flush_queue.clone());
         let shared = handle.shared().clone();
-        let metrics = shared.metrics.clone();
         if config.initial_corrupt_check {
             compare_with_peers(&shared, &dialer).await?;
         }
@@ -128,7 +127,7 @@ impl Server {
                 force_removed: force_removed.clone(),
                 pages: peer_pages::pages(shared.clone(), pages.clone()),
                 read_runtime: replica_runtime.clone(),
-                metrics: metrics.clone(),
+                metrics: shared.metrics.clone(),
                 tasks: tasks.clone(),
                 stop: stop.clone(),
                 rejections: Mutex::default(),
@@ -145,29 +144,7 @@ impl Server {
                 (compactor::run(handle.clone(), retention), stop.clone());
             tasks.spawn(async move { compactor_stop.run_until_cancelled(compactor).await });
         }
-        for socket in ports.metrics {
-            let pages = hyper_util::service::TowerToHyperService::new(pages.clone());
-            tasks.spawn(api::serve(socket, pages, metrics.clone(), stop.clone(), DRAIN_TIMEOUT));
-        }
-        let dispatch = Dispatch::new(&api, pages);
-        for socket in ports.clients.into_iter().chain(ports.http_clients) {
-            let served =
-                api::serve(socket, dispatch.clone(), metrics.clone(), stop.clone(), DRAIN_TIMEOUT);
-            tasks.spawn(served);
-        }
-        for (socket, host) in ports.telemetry {
-            let port = socket.local_addr().map_err(system_error("listen for telemetry"))?.port();
-            let hosts = [host, format!("127.0.0.1:{port}"), format!("localhost:{port}")];
-            let router = crate::admin::telemetry(
-                shared.telemetry.clone(),
-                hosts,
-                stop.clone(),
-                tasks.clone(),
-            );
-            let router = hyper_util::service::TowerToHyperService::new(router);
-            let served = api::serve(socket, router, metrics.clone(), stop.clone(), DRAIN_TIMEOUT);
-            tasks.spawn(served);
-        }
+        clients::serve(ports.clients, &config, &api, &pages, &tasks, &stop);
         let (writing_copies, copies_stop) = (copies.clone().write_periodically(), stop.clone());
         tasks.spawn(async move { copies_stop.run_until_cancelled(writing_copies).await });
         // This text is the same as in etcd, because test harnesses wait for it.

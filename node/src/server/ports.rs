@@ -11,18 +11,23 @@ use crate::api;
 use crate::tls::{Acceptor, Callers, Port, TlsContext};
 use node_service::config::Config;
 
-/// The listening sockets, by purpose.
+/// The listening sockets, and their certificates.
 pub(super) struct Ports {
-    pub(super) clients: Vec<Port>,
-    /// The ports of `--listen-client-http-urls`.
-    pub(super) http_clients: Vec<Port>,
+    pub(super) clients: ClientPorts,
     pub(super) peers: Vec<Port>,
-    pub(super) metrics: Vec<Port>,
-    /// Each socket with the `host:port` of its URL. Requests can have this value in the header
-    /// `Host`.
-    pub(super) telemetry: Vec<(TcpListener, String)>,
     pub(super) client_tls: Arc<TlsContext>,
     pub(super) peer_tls: Arc<TlsContext>,
+}
+
+/// The sockets that are not for peers, by purpose.
+pub(super) struct ClientPorts {
+    /// The ports of `--listen-client-urls`.
+    pub(super) api: Vec<Port>,
+    /// The ports of `--listen-client-http-urls`.
+    pub(super) http: Vec<Port>,
+    pub(super) metrics: Vec<Port>,
+    /// Each port with the values that requests can have in the header `Host`.
+    pub(super) telemetry: Vec<(Port, [String; 3])>,
 }
 
 /// A socket for all URLs of a flag that have the same address.
@@ -53,19 +58,23 @@ impl Ports {
         ];
         let client_tls = context(&config.tls.clients, "client", &client_urls)?;
         let peer_tls = context(&config.tls.peers, "peer", &[&config.listen_peer_urls])?;
-        let with_host = |BoundAddress { socket, urls }: BoundAddress<'_>| {
-            (socket, format!("{}:{}", urls[0].host(), urls[0].port()))
-        };
-        Ok(Self {
-            clients: into_ports(clients, Callers::Clients, &client_tls),
-            http_clients: into_ports(http_clients, Callers::Clients, &client_tls),
-            peers: into_ports(peers, Callers::Peers, &peer_tls),
+        let clients = ClientPorts {
+            api: into_ports(clients, Callers::Clients, &client_tls),
+            http: into_ports(http_clients, Callers::Clients, &client_tls),
             metrics: into_ports(metrics, Callers::Clients, &client_tls),
-            telemetry: telemetry.into_iter().map(with_host).collect(),
-            client_tls,
-            peer_tls,
-        })
+            telemetry: telemetry.into_iter().map(with_hosts).collect::<Result<_, _>>()?,
+        };
+        let peers = into_ports(peers, Callers::Peers, &peer_tls);
+        Ok(Self { clients, peers, client_tls, peer_tls })
     }
+}
+
+/// Returns a telemetry port with its accepted values of `Host`.
+fn with_hosts(bound: BoundAddress<'_>) -> Result<(Port, [String; 3]), ServerError> {
+    let BoundAddress { socket, urls } = bound;
+    let port = socket.local_addr().map_err(system_error("listen for telemetry"))?.port();
+    let own = format!("{}:{}", urls[0].host(), urls[0].port());
+    Ok((socket.into(), [own, format!("127.0.0.1:{port}"), format!("localhost:{port}")]))
 }
 
 /// Binds each address once. An http URL and an https URL with the same address share the socket.

@@ -36,8 +36,14 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A TLS handshake has failed. The text names the cause.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct HandshakeError(pub(super) String);
+pub enum HandshakeError {
+    /// One side has refused the other.
+    #[error("{0}")]
+    Refused(String),
+    /// The connection has ended without a reason.
+    #[error("the other side has left the TLS handshake without a reason ({0})")]
+    Abandoned(String),
+}
 
 /// The certificates and rules of one kind of port.
 pub struct TlsContext {
@@ -156,8 +162,9 @@ impl TlsContext {
     /// In TLS 1.3 the server checks the caller's certificate afterwards. If it refuses it, the
     /// first read fails; [`explain`] names the cause.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream, HandshakeError> {
-        let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| HandshakeError(format!("{host} is not a valid host name for TLS")))?;
+        let name = ServerName::try_from(host.to_owned()).map_err(|_| {
+            HandshakeError::Refused(format!("{host} is not a valid host name for TLS"))
+        })?;
         let is_automatic =
             matches!(self.security.certificate, Some(OwnCertificate::SelfSigned { .. }));
         let verifier = self.verifier(!is_automatic);
@@ -231,9 +238,10 @@ impl TlsContext {
 
 fn handshake_error(error: &io::Error, verifier: Option<&Verifier>) -> HandshakeError {
     let refused = verifier.and_then(|verifier| verifier.cause.lock().take());
-    HandshakeError(refused.or_else(|| explain(error)).unwrap_or_else(|| {
-        format!("the other side has left the TLS handshake without a reason ({error})")
-    }))
+    match refused.or_else(|| explain(error)) {
+        Some(why) => HandshakeError::Refused(why),
+        None => HandshakeError::Abandoned(error.to_string()),
+    }
 }
 
 /// Ends a connection so that the caller can read the last bytes. Closing a socket with unread data

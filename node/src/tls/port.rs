@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::context::TlsContext;
+use super::context::{HandshakeError, TlsContext};
 use super::stream::Stream;
 
 /// First byte of every TLS connection: the type of a handshake record (RFC 8446 §5.1).
@@ -123,7 +123,12 @@ impl Acceptor {
         let handshake = Box::pin(tls.accept(socket, protocols));
         let why = match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => error.0,
+            // A peer gives up when this member is slow to start. A client often leaves in this way
+            // when it does not trust the member's certificate.
+            Ok(Err(HandshakeError::Abandoned(_))) if self.callers == Callers::Peers => {
+                return Err(AcceptError::Closed);
+            }
+            Ok(Err(error)) => error.to_string(),
             Err(_) => format!("the TLS handshake has not ended within {HANDSHAKE_TIMEOUT:?}"),
         };
         self.log_refusal(from, &why);

@@ -1,0 +1,46 @@
+//! Starts to serve the ports for clients, metrics and telemetry.
+
+use std::sync::Arc;
+
+use hyper_util::service::TowerToHyperService;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::DRAIN_TIMEOUT;
+use super::ports::ClientPorts;
+use crate::api::{self, Dispatch};
+use node_service::api::ApiState;
+use node_service::config::Config;
+
+/// Spawns a task for each port. `pages` are the HTTP pages for operators.
+pub(super) fn serve(
+    ports: ClientPorts,
+    config: &Config,
+    api: &Arc<ApiState>,
+    pages: &axum::Router,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) {
+    let (metrics, telemetry) = (&api.shared().metrics, &api.shared().telemetry);
+    let dispatch = Dispatch::new(api, pages.clone()).with_config(config);
+    tasks.spawn(dispatch.wait_for_tasks());
+    let for_http = dispatch.clone().only_http();
+    let for_api = if ports.http.is_empty() { dispatch } else { dispatch.only_grpc() };
+    for (ports, dispatch) in [(ports.api, for_api), (ports.http, for_http)] {
+        for port in ports {
+            let dispatch = dispatch.clone();
+            tasks.spawn(api::serve(port, dispatch, metrics.clone(), stop.clone(), DRAIN_TIMEOUT));
+        }
+    }
+    let serve_pages = |port, router| {
+        let router = TowerToHyperService::new(router);
+        tasks.spawn(api::serve(port, router, metrics.clone(), stop.clone(), DRAIN_TIMEOUT));
+    };
+    for port in ports.metrics {
+        serve_pages(port, pages.clone());
+    }
+    for (port, hosts) in ports.telemetry {
+        let router = crate::admin::telemetry(telemetry.clone(), hosts, stop.clone(), tasks.clone());
+        serve_pages(port, router);
+    }
+}
