@@ -1,0 +1,176 @@
+//! The book's new cluster with certificates and roles: callers without the right certificate get no
+//! answer on the client port and the peer port, and change nothing.
+
+use std::fs::{self, File};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Child, Stdio};
+use std::sync::Arc;
+
+use node::transport::handshake::{FIRST_SEQ, Hello, Purpose, encode_hello};
+use node_protocol::{ClusterId, FrameHeader, FrameKind, MemberId};
+use node_tls::{CertificateAuthority, CertificateSpec, TlsOptions, Validity};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::member::TIMEOUT;
+use super::secured::{
+    GUIDE, client, code_blocks, connect, count_keys, eventually, put, put_over, run, shell,
+    wait_for_text,
+};
+
+/// The shell that has run the book's lines. It ends its members when its input is closed.
+struct BookCluster {
+    shell: Child,
+    /// The digits that replace 2379 in the client ports. The next number replaces 2380.
+    prefix: u16,
+}
+
+impl BookCluster {
+    async fn start(dir: &Path) -> Self {
+        let is_free = |prefix: &u16| {
+            (1..14).all(|n| TcpListener::bind(("127.0.0.1", prefix * 10 + n)).is_ok())
+        };
+        // These ports are below those that the other tests use.
+        let first = u16::try_from(std::process::id() % 190).expect("it is small");
+        let prefix = (0..190).map(|n| 1000 + (first + n) % 190 * 2).find(is_free).expect("ports");
+        let (_, after_marker) = GUIDE.split_once("<!-- new cluster -->").expect("the marker");
+        let (_, lines) = code_blocks(after_marker).next().expect("a block");
+        let lines = lines
+            .replace(":2379", &format!(":{prefix}"))
+            .replace(":2380", &format!(":{}", prefix + 1));
+        let script = format!("trap 'kill $(jobs -p); wait' EXIT\n{lines}\necho all done\nread");
+        let output = File::create(dir.join("shell.log")).expect("a new file");
+        let shell = shell(dir, &script)
+            .stdin(Stdio::piped())
+            .stdout(output.try_clone().expect("a second handle"))
+            .stderr(output)
+            .spawn()
+            .expect("bash starts");
+        let cluster = Self { shell, prefix };
+        wait_for_text(&dir.join("shell.log"), "all done").await;
+        cluster
+    }
+
+    fn client_url(&self, member: u16) -> String {
+        format!("https://127.0.0.1:{}{member}", self.prefix)
+    }
+
+    /// Sends a request to the peer port of `m1`. Returns whether the answer names a member.
+    async fn peer_port_answers(&self, options: Option<&TlsOptions>, request: &[u8]) -> bool {
+        let socket = TcpStream::connect(("127.0.0.1", (self.prefix + 1) * 10 + 1)).await.unwrap();
+        let Some(options) = options else { return names_a_member(socket, request).await };
+        let connector = TlsConnector::from(Arc::new(options.client_config().unwrap()));
+        match connector.connect("localhost".try_into().unwrap(), socket).await {
+            Ok(stream) => names_a_member(stream, request).await,
+            Err(_) => false,
+        }
+    }
+}
+
+impl Drop for BookCluster {
+    fn drop(&mut self) {
+        let shell = rustix::process::Pid::from_child(&self.shell);
+        // The shell may have ended already.
+        rustix::process::kill_process(shell, rustix::process::Signal::TERM).ok();
+        self.shell.wait().ok();
+    }
+}
+
+async fn names_a_member(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &[u8]) -> bool {
+    let mut answer = Vec::new();
+    // A refusal ends the connection with an error.
+    stream.write_all(request).await.ok();
+    tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await.expect("it ends").ok();
+    String::from_utf8_lossy(&answer).contains("https://127.0.0.1")
+}
+
+/// Returns requests for the member list: that of a joining member, and that of HTTP.
+fn peer_requests() -> [Vec<u8>; 2] {
+    let mut frame = Vec::new();
+    let hello = Hello { cluster: ClusterId(0), purpose: Purpose::Members };
+    let header = FrameHeader::new(FrameKind::Hello, MemberId(0), MemberId(0));
+    node_core::packet::append_frame(header, FIRST_SEQ, |out| encode_hello(hello, out), &mut frame);
+    [frame, b"GET /members HTTP/1.0\r\n\r\n".to_vec()]
+}
+
+/// Writes certificates with a name that has all rights, and one defect each.
+fn write_bad_certificates(dir: &Path, name: &str) {
+    let ca = CertificateAuthority::read(&dir.join("pki/ca.crt"), &dir.join("pki/ca.key")).unwrap();
+    let foreign = CertificateAuthority::new("another CA").unwrap();
+    let good = CertificateSpec::member(name, &["127.0.0.1"]);
+    let expired = CertificateSpec { validity: Validity::expired(), ..good.clone() };
+    let elsewhere = CertificateSpec::member(name, &["127.0.0.99"]);
+    for (defect, issued) in [
+        ("foreign", foreign.issue(&good)),
+        ("expired", ca.issue(&expired)),
+        ("revoked", ca.issue(&good)),
+        ("elsewhere", ca.issue(&elsewhere)),
+    ] {
+        let path = |ending| dir.join(format!("pki/{defect}-{name}.{ending}"));
+        issued.unwrap().write(&path("crt"), &path("key")).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn only_the_right_certificates_get_an_answer() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let cluster = BookCluster::start(dir).await;
+    let (pki, log, url) = (dir.join("pki"), dir.join("m1.log"), cluster.client_url(1));
+    let holder = |name: Option<&str>| client(&pki, "ca.crt", name);
+    let (root, shop) = (holder(Some("root")), holder(Some("shop")));
+    write_bad_certificates(dir, "root");
+    write_bad_certificates(dir, "m2");
+    for member in 1..=3 {
+        eventually(async || put(&cluster.client_url(member), &shop, "shop/a").await).await;
+    }
+
+    // A connection that is open when its certificate is revoked.
+    let open = connect(&url, &holder(Some("revoked-root"))).await.unwrap();
+    put_over(open.clone(), "before", Vec::new()).await.unwrap();
+    run(shell(dir, "raft-ctl certs pki --revoke revoked-root --revoke revoked-m2")).await;
+    wait_for_text(&log, "closed a TLS connection").await;
+    let before = count_keys(&url, &root).await.unwrap();
+    put_over(open, "after", Vec::new()).await.expect_err("it is closed");
+
+    for (name, cause) in [
+        (None, "the caller has presented no certificate"),
+        (Some("foreign-root"), "'root' is not from a CA in pki/ca.crt"),
+        (Some("expired-root"), "'root' expired on"),
+        (Some("revoked-root"), "'root' is revoked"),
+    ] {
+        for member in 1..=3 {
+            let url = cluster.client_url(member);
+            connect(&url, &holder(name)).await.expect_err(cause);
+        }
+        wait_for_text(&log, cause).await;
+    }
+    let plaintext = url.replace("https", "http");
+    put(&plaintext, &TlsOptions::default(), "k").await.expect_err("no plaintext");
+    wait_for_text(&log, "this port requires TLS").await;
+    // The wrong role, and a certificate of the CA whose name is no user.
+    for options in [&shop, &holder(Some("m2"))] {
+        assert!(put(&url, options, "bank/a").await.unwrap_err().contains("permission denied"));
+        assert!(count_keys(&url, options).await.unwrap_err().contains("permission denied"));
+    }
+
+    for request in peer_requests() {
+        assert!(cluster.peer_port_answers(Some(&holder(Some("m2"))), &request).await);
+        assert!(!cluster.peer_port_answers(None, &request).await);
+        for (name, cause) in [
+            (None, "presented no certificate"),
+            (Some("foreign-m2"), "'m2' is not from a CA in pki/ca.crt"),
+            (Some("expired-m2"), "'m2' expired on"),
+            (Some("revoked-m2"), "'m2' is revoked"),
+            (Some("elsewhere-m2"), "but the caller's address is 127.0.0.1"),
+            (Some("root"), "'root' has none of the allowed common names"),
+        ] {
+            assert!(!cluster.peer_port_answers(Some(&holder(name)), &request).await, "{cause}");
+            wait_for_text(&log, cause).await;
+        }
+    }
+    assert_eq!(count_keys(&url, &root).await.unwrap(), before);
+    assert!(!fs::read_to_string(log).unwrap().contains("PRIVATE KEY"));
+}
