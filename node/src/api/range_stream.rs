@@ -24,7 +24,7 @@ use tonic::{
 use tonic_prost::ProstCodec;
 
 use node_core::handle::Refusal;
-use node_core::kv::{self, KeyRange};
+use node_core::kv::{self, KeyRange, KvError};
 use node_service::api::{ApiState, ResponseStream, grpc_status, until_error};
 
 /// Path of the method. The generated `Kv` service does not have it: see `rpc.proto`.
@@ -127,7 +127,9 @@ impl Cursor {
 /// Refuses the requests that etcd refuses. Clients then use `Range`.
 fn check(request: &RangeRequest) -> Result<(), Status> {
     kv::check_range(request).map_err(grpc_status)?;
-    if request.sort_target() != SortTarget::Key || request.sort_order() == SortOrder::Descend {
+    let order = SortOrder::try_from(request.sort_order);
+    let order = order.map_err(|_| grpc_status(KvError::SortUnknown))?;
+    if request.sort_target() != SortTarget::Key || order == SortOrder::Descend {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
     }
     let filters = [

@@ -2,7 +2,7 @@
 
 use std::{
     convert::Infallible,
-    future::{pending, ready},
+    future::ready,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
@@ -10,13 +10,14 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{
-    FutureExt, StreamExt, TryFutureExt,
+    FutureExt, StreamExt, TryFutureExt, TryStreamExt,
     stream::{self, BoxStream, PollNext, select_with_strategy},
 };
 use http::{HeaderMap, uri::PathAndQuery};
 use prost::Message;
 use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tokio::{sync::oneshot, time::sleep};
+use tokio_util::sync::CancellationToken;
 use tonic::{
     Code, Extensions, Request, Status,
     body::Body,
@@ -100,12 +101,18 @@ impl Call {
         transport: Transport,
     ) -> BoxStream<'static, Answer> {
         let (is_stream, timeout) = (self.is_stream(), self.timeout);
-        let deadline = async move {
-            match timeout {
-                Some(timeout) => sleep(timeout).await,
-                None => pending().await,
+        // If a client disconnects in the middle of its body, the HTTP server reports this only
+        // as an error of the body. A watch would otherwise stay open until its next event.
+        let broken = CancellationToken::new();
+        let is_broken = broken.clone().cancelled_owned();
+        let chunks = chunks.inspect_err(move |_| broken.cancel());
+        let interruption = async move {
+            tokio::select! {
+                () = is_broken => Status::invalid_argument("the request's body is incomplete"),
+                () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
+                    Status::deadline_exceeded("context deadline exceeded")
+                }
             }
-            Status::deadline_exceeded("context deadline exceeded")
         };
         let requests = Requests {
             kind: self.route.method.input(),
@@ -114,7 +121,7 @@ impl Call {
             chunk: Bytes::new(),
         };
         let responses = self.start(requests, transport).try_flatten_stream().boxed();
-        let answers = until_error(responses, deadline).enumerate();
+        let answers = until_error(responses, interruption).enumerate();
         answers.map(move |(number, response)| answer(response, is_stream, number == 0)).boxed()
     }
 
@@ -127,7 +134,7 @@ impl Call {
         let first = requests.next().await;
         let has_one_request = !route.method.is_client_streaming();
         if transport == Transport::HttpBody && (has_one_request || first.is_err()) {
-            requests.skip_rest().await;
+            requests.skip_rest().await?;
         }
         let (report, failure) = oneshot::channel();
         let messages = if has_one_request {
@@ -205,8 +212,9 @@ impl Requests {
 
     /// Discards the rest of the input. With HTTP/1.1, the server notices only after the end of the
     /// body that a client is gone, and only then can it use the connection again.
-    async fn skip_rest(&mut self) {
-        while let Some(Ok(_)) = self.chunks.next().await {}
+    async fn skip_rest(&mut self) -> Result<(), Status> {
+        while self.chunks.try_next().await?.is_some() {}
+        Ok(())
     }
 
     /// Returns the remaining requests. The first one that cannot be read goes to `report`.
@@ -217,7 +225,8 @@ impl Requests {
                 Err(status) => {
                     // The receiver is gone if the call has ended.
                     report.send(status).ok();
-                    requests.skip_rest().await;
+                    // An error of the body ends the whole call.
+                    requests.skip_rest().await.ok();
                     None
                 }
             }
