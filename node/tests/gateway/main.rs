@@ -1,0 +1,10 @@
+//! Tests of the JSON gateway, of locks and elections, and of `RangeStream`, on real processes.
+
+mod access;
+mod http;
+mod limits;
+mod locks;
+mod member;
+mod range_stream;
+mod same_as_etcd;
+mod streams;
