@@ -424,7 +424,13 @@ impl ComparedProgram<'_> {
         {
             self.lease = granted.0.to_owned();
         }
-        let err = err.lines().filter(|line| !line.starts_with("{\"level\""));
+        // Some builds of etcdctl 3.5 recommend etcdutl for the commands that need no member.
+        let err = match err.split_once(" instead.\n\n") {
+            Some((notice, rest)) if notice.starts_with("Deprecated: Use `etcdutl") => rest,
+            _ => &err,
+        };
+        let is_log = |line: &str| line.starts_with("{\"level\"") || line.contains("Z\tinfo\t");
+        let err = err.lines().filter(|line| !is_log(line));
         let err = err.map(|line| format!("{line}\n")).collect();
         (out, err, output.status.code())
     }

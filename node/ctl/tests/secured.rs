@@ -247,6 +247,25 @@ fn certificate_flags_work_and_fail_as_in_etcdctl() {
     assert_eq!(member.as_root("get a --stream"), "a\nworks\n");
 }
 
+/// etcd makes a key with the curve P-521, whose signatures `raft-ctl` cannot verify.
+#[test]
+fn a_member_with_auto_tls_is_reached_only_without_verification() {
+    let Some(programs) = Programs::find() else { return };
+    let (folder, ports) = (Folder::new(), free_ports(2));
+    let client = format!("https://127.0.0.1:{}", ports[0]);
+    let peer = format!("http://127.0.0.1:{}", ports[1]);
+    let line = format!(
+        "--auto-tls --listen-client-urls={client} --advertise-client-urls={client} \
+         --listen-peer-urls={peer} --initial-advertise-peer-urls={peer} \
+         --initial-cluster=default={peer}"
+    );
+    let _etcd = folder.spawn(&programs.etcd, &line, "etcd.log");
+    let get = |flag| folder.run(RAFT_CTL, &format!("get a --endpoints={client} {flag}"));
+    folder.wait_until("etcd.log", |_| get("--insecure-skip-tls-verify").code == Some(0));
+    let printed = get("--cacert=default.etcd/fixtures/client/cert.pem");
+    assert!(printed.code == Some(1) && printed.errors.contains("P-521"), "{printed:?}");
+}
+
 #[test]
 fn users_are_accepted_and_refused_as_in_etcdctl() {
     let Some(member) = Member::start() else { return };

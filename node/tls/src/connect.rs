@@ -182,6 +182,7 @@ fn explain(error: &io::Error, transport: Transport) -> ConnectError {
                                    requires a client certificate, give --cert and --key"
                 .into()
         }
+        (Some(Error::General(text)), _) => text.clone(),
         (Some(error), _) => format!("the TLS handshake failed: {error}"),
     };
     ConnectError::Handshake(text)

@@ -100,6 +100,22 @@ struct MemberVerifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
+/// etcd's `--auto-tls` makes keys with the curve P-521, whose signatures ring cannot verify. The
+/// client offers this scheme anyway, so that `--insecure-skip-tls-verify` works with such members.
+const P521: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
+
+impl MemberVerifier {
+    /// If any certificate is accepted, a signature proves no identity, so it need not be checked.
+    fn unverifiable_signature(&self) -> Result<HandshakeSignatureValid, Error> {
+        if self.accepts_all {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        let advice = "the member's key has the curve P-521, which cannot be verified; give the \
+                      member a key with P-256, P-384 or RSA";
+        Err(Error::General(advice.into()))
+    }
+}
+
 impl ServerCertVerifier for MemberVerifier {
     fn verify_server_cert(
         &self,
@@ -129,6 +145,9 @@ impl ServerCertVerifier for MemberVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        if signature.scheme == P521 {
+            return self.unverifiable_signature();
+        }
         crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
@@ -138,11 +157,14 @@ impl ServerCertVerifier for MemberVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        if signature.scheme == P521 {
+            return self.unverifiable_signature();
+        }
         crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        [self.algorithms.supported_schemes(), vec![P521]].concat()
     }
 }
 
