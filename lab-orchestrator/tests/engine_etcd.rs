@@ -414,7 +414,8 @@ async fn check_observation(cluster: &TestCluster) {
     let state = cluster.state();
     // One endpoint is enough: it reports the others.
     let endpoint = state.members[&MemberNo(1)].plan.client_url.parse().expect("an address");
-    let watch = ObservedCluster::start(vec![endpoint]).await.expect("it answers");
+    let watch =
+        ObservedCluster::start(vec![endpoint], Default::default()).await.expect("it answers");
     let seen = || watch.handle().journal().state();
     wait_until("a leader from outside", seen, |seen| {
         seen.members.len() == 3

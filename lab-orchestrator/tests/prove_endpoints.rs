@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
-use etcd_api::etcdserverpb::auth_client::AuthClient;
 use etcd_api::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, LeaseGrantRequest,
     LeaseLeasesRequest, PutRequest, RangeRequest, StatusRequest,
@@ -21,7 +20,8 @@ use kine::{Flaw, Kine};
 use lab_orchestrator::engine::EngineName;
 use lab_orchestrator::lab::{Lab, LabPlan};
 use lab_orchestrator::session::Session;
-use lab_orchestrator::workload::{Connection, Dialler};
+use lab_orchestrator::workload::{Connection, Credentials, Dialler};
+use node_tls::{CertificateAuthority, CertificateSpec, TlsOptions};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -302,11 +302,11 @@ impl LoneEtcd {
     }
 
     /// Adds the user `root`. From then on, the member refuses clients that do not log in.
-    async fn require_users(&self) {
-        let dialler = Dialler::default();
-        let origin: Uri = format!("http://{}", self.endpoint).parse().expect("an address");
+    async fn require_users(&self, scheme: &str, credentials: Credentials) {
+        let dialler = Dialler::new(credentials);
+        let origin: Uri = format!("{scheme}://{}", self.endpoint).parse().expect("an address");
         let connection = dialler.dial(&origin).await.expect("dials");
-        let mut auth = AuthClient::with_origin(connection, origin);
+        let mut auth = connection.auth();
         let (name, password) = ("root".to_owned(), "secret".to_owned());
         let user = AuthUserAddRequest { name, password, ..AuthUserAddRequest::default() };
         auth.user_add(user).await.expect("a user");
@@ -330,7 +330,7 @@ async fn assert_refused(endpoints: &str, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_with_tls_or_users_or_without_space_is_refused() {
+async fn a_cluster_that_needs_credentials_or_has_no_space_is_refused() {
     let Some(etcd) = installed_etcd().await else { return };
     let (with_tls, with_users, small) = tokio::join!(
         LoneEtcd::start(&etcd, "https", &["--auto-tls"]),
@@ -338,12 +338,54 @@ async fn a_cluster_with_tls_or_users_or_without_space_is_refused() {
         LoneEtcd::start(&etcd, "http", &["--quota-backend-bytes", "4000000"]),
     );
     assert_refused(&small.endpoint, "of 4.0 MB, its quota, and could grow by 6.0 MB").await;
-    assert_refused(&with_tls.endpoint, "without TLS").await;
-    assert_refused(&format!("https://{}", with_tls.endpoint), "without TLS").await;
-    with_users.require_users().await;
-    assert_refused(&with_users.endpoint, "use a cluster without users").await;
+    assert_refused(&with_tls.endpoint, "it needs https:// and --cacert").await;
+    assert_refused(&format!("https://{}", with_tls.endpoint), "unknown authority").await;
+    with_users.require_users("http", Credentials::default()).await;
+    assert_refused(&with_users.endpoint, "its password with --user").await;
     let named = format!("http://root:secret@{}", with_users.endpoint);
-    assert_refused(&named, "use a cluster without users").await;
+    assert_refused(&named, "give the user with --user").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_with_client_certificates_and_users_is_proved() {
+    let Some(etcd) = installed_etcd().await else { return };
+    let folder = tempfile::tempdir().expect("a folder");
+    let [ca, cert, key] = ["ca", "cert", "key"].map(|name| folder.path().join(name));
+    let authority = CertificateAuthority::new("CA").expect("a CA");
+    std::fs::write(&ca, authority.certificate_pem()).expect("written");
+    let issued = authority.issue(&CertificateSpec::member("m1", &["127.0.0.1"])).expect("issued");
+    issued.write(&cert, &key).expect("written");
+    let flags = format!(
+        "--trusted-ca-file={} --cert-file={} --key-file={} --client-cert-auth --bcrypt-cost=4",
+        ca.display(),
+        cert.display(),
+        key.display()
+    );
+    let flags: Vec<_> = flags.split(' ').collect();
+    let small_flags = [&flags[..], &["--quota-backend-bytes=4000000"]].concat();
+    let (member, small) = tokio::join!(
+        LoneEtcd::start(&etcd, "https", &flags),
+        LoneEtcd::start(&etcd, "https", &small_flags),
+    );
+    let [cacert, own_cert, own_key] = [&ca, &cert, &key].map(|path| Some(path.clone()));
+    let tls = TlsOptions { cacert, cert: own_cert, key: own_key, ..TlsOptions::default() };
+    member.require_users("https", Credentials { tls, user: None }).await;
+    let run = |proof: &str, endpoint: &str, user: &str| {
+        let mut program = prove(proof, endpoint);
+        program.env("ETCDCTL_CACERT", &ca).arg("--cert").arg(&cert).arg("--key").arg(&key);
+        let output = program.args(["--user", user]).output();
+        async { output.await.expect("the program runs") }
+    };
+    let output = run(PROOFS[2].0, &member.endpoint, "root:secret").await;
+    assert_eq!(output.status.code(), Some(0), "{:#}", verdict(&output));
+    for (endpoint, user, reason) in [
+        (&member.endpoint, "root:wrong", "authentication failed"),
+        (&small.endpoint, "root:unused", "of 4.0 MB, its quota"),
+    ] {
+        let output = run("kubernetes", endpoint, user).await;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(3) && errors.contains(reason), "{errors}");
+    }
 }
 
 #[tokio::test]

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use etcd_api::etcdserverpb::{Member, MemberListRequest, StatusRequest};
 use http::Uri;
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use tokio::time::timeout;
 
-use crate::workload::Dialler;
+use crate::workload::{CallError, Dialler};
 
 /// Time limit for the answer of an endpoint.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -78,7 +78,7 @@ pub(super) async fn find(dialler: &Dialler, endpoints: &[Uri]) -> Result<FoundCl
         .into_iter()
         .map(|member| {
             let id = MemberId(member.id);
-            let listed = || member.client_urls.iter().find_map(|url| url.parse().ok());
+            let listed = || listed_url(&member, endpoints, dialler.credentials().user.is_some());
             let origin = endpoint_by_id.get(&id).cloned().or_else(listed);
             let peer_url = member.peer_urls.first().cloned().unwrap_or_default();
             FoundMember { id, name: member.name, peer_url, origin, is_learner: member.is_learner }
@@ -86,6 +86,15 @@ pub(super) async fn find(dialler: &Dialler, endpoints: &[Uri]) -> Result<FoundCl
         .collect();
     members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
     Ok(FoundCluster { cluster, version, members })
+}
+
+/// Chooses one of a member's client URLs, if possible with the scheme of a given endpoint. If all
+/// given endpoints have TLS, a password is never sent without it.
+fn listed_url(member: &Member, endpoints: &[Uri], has_password: bool) -> Option<Uri> {
+    let urls = || member.client_urls.iter().filter_map(|url| url.parse::<Uri>().ok());
+    let like_given = |url: &Uri| endpoints.iter().any(|given| given.scheme() == url.scheme());
+    let is_safe = |url: &Uri| !has_password || url.scheme_str() == Some("https");
+    urls().find(like_given).or_else(|| urls().find(is_safe))
 }
 
 /// Returns the id, cluster and version of a member, and its member list. The list is empty if the
@@ -96,8 +105,9 @@ async fn query_endpoint(
 ) -> Result<(MemberId, ClusterId, String, Vec<Member>)> {
     let failed = || format!("ask {origin}");
     let connection = dialler.dial(origin).await.with_context(failed)?;
-    let status = connection.maintenance().status(StatusRequest {}).await.with_context(failed)?;
-    let status = status.into_inner();
+    let status = connection.maintenance().status(StatusRequest {}).await;
+    let status = status.map_err(|status| anyhow!(CallError::of(&status).with_advice()));
+    let status = status.with_context(failed)?.into_inner();
     let header = status.header.unwrap_or_default();
     let request = MemberListRequest { linearizable: false };
     let members = match connection.cluster().member_list(request).await {

@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use tokio::task::JoinSet;
 
-use crate::cli;
+use crate::cli::ClusterAccess;
 use crate::http::{ServedRun, Token};
 use crate::record::Recorder;
 use crate::up::{self, PageOptions};
@@ -36,12 +36,13 @@ const RECORDING_BYTES: u64 = 256 * 1024 * 1024;
 ///
 /// # Errors
 /// No endpoint answers, the endpoints belong to several clusters, or the page cannot be served.
-pub async fn attach(endpoints: &[String], runs: Option<PathBuf>, page: PageOptions) -> Result<()> {
+pub async fn attach(access: ClusterAccess, runs: Option<PathBuf>, page: PageOptions) -> Result<()> {
     let (interrupted, _signal_task) = up::interrupted()?;
-    let endpoints = cli::endpoints(endpoints)?;
     let listening = up::bind(&page).await?;
     let address = listening.address();
-    let observed = ObservedCluster::start(endpoints).await.context("observe the cluster")?;
+    let observed = ObservedCluster::start(access.endpoints, access.credentials)
+        .await
+        .context("observe the cluster")?;
     let handle = observed.handle().clone();
     let run = handle.journal().with_state(|state| state.run.clone());
     let recorder = match runs {

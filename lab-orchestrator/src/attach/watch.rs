@@ -23,7 +23,7 @@ use crate::journal::{self, JournalWriter, RING_BYTES};
 use crate::lab::run_name;
 use crate::observer::{OBSERVATIONS_CAPACITY, Observer};
 use crate::supervisor::MAX_MEMBERS;
-use crate::workload::Dialler;
+use crate::workload::{Credentials, Dialler};
 
 /// Reason for which every command is refused.
 const REFUSAL: &str = "this cluster is only observed: the lab did not start its members and does \
@@ -68,8 +68,8 @@ impl ObservedCluster {
     /// # Errors
     /// No endpoint answers, the endpoints belong to several clusters, or there are more members
     /// than the page can show.
-    pub async fn start(endpoints: Vec<Uri>) -> Result<Self> {
-        let dialler = Dialler::default();
+    pub async fn start(endpoints: Vec<Uri>, credentials: Credentials) -> Result<Self> {
+        let dialler = Dialler::new(credentials);
         let found = find(&dialler, &endpoints).await?;
         anyhow::ensure!(
             found.members.len() <= usize::from(MAX_MEMBERS),

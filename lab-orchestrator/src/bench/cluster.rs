@@ -47,6 +47,8 @@ impl Side {
 pub(super) struct Program {
     pub(super) side: Side,
     pub(super) path: PathBuf,
+    /// The flags for TLS; empty for plaintext.
+    pub(super) tls_flags: Vec<String>,
 }
 
 /// Three running members. Dropping this value kills the members and waits until they have ended.
@@ -70,17 +72,18 @@ impl Program {
         let ports = &reservation.members;
         let (process_events, events) = mpsc::channel(PROCESS_EVENTS_CAPACITY);
         let supervisor = Supervisor::start(process_events).context("start the supervisor")?;
+        let scheme = if self.tls_flags.is_empty() { "http" } else { "https" };
         let peers: Vec<_> = (1..=MEMBERS)
             .zip(ports)
-            .map(|(number, ports)| format!("m{number}=http://127.0.0.1:{}", ports.peer))
+            .map(|(number, ports)| format!("m{number}={scheme}://127.0.0.1:{}", ports.peer))
             .collect();
         let token = data.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
         let mut endpoints = Vec::new();
         let mut outputs = Vec::new();
         for (number, ports) in (1..=MEMBERS).zip(ports) {
-            let client = format!("http://127.0.0.1:{}", ports.client);
-            let peer = format!("http://127.0.0.1:{}", ports.peer);
-            let mut args: Vec<OsString> = Vec::new();
+            let client = format!("{scheme}://127.0.0.1:{}", ports.client);
+            let peer = format!("{scheme}://127.0.0.1:{}", ports.peer);
+            let mut args: Vec<OsString> = self.tls_flags.iter().map(Into::into).collect();
             let mut flag = |name: &str, value: &str| {
                 args.push(name.into());
                 args.push(value.into());

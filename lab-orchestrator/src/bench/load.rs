@@ -13,13 +13,16 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::samples::{Figures, Samples};
-use crate::workload::{Connection, Dialler};
+use crate::workload::{CallError, Connection, Credentials, DialError, Dialler};
 
 /// Duration of the load before each measurement. Requests in this time are not counted.
 const WARM_UP: Duration = Duration::from_millis(500);
 
 /// Time after which a call without an answer counts as an error.
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
+
+/// Time limit for connecting to a member, logging in and getting its status.
+const STATUS_DEADLINE: Duration = Duration::from_secs(3);
 
 /// Time limit for finding a leader.
 const LEADER_DEADLINE: Duration = Duration::from_secs(30);
@@ -50,8 +53,12 @@ pub(super) struct Load {
 /// Measures one load. The connections are distributed evenly over the endpoints.
 ///
 /// Errors: a member cannot be reached, or no call was answered.
-pub(super) async fn measure(load: Load, endpoints: &[Uri]) -> Result<Figures> {
-    let figures = observe(load, endpoints).await?;
+pub(super) async fn measure(
+    load: Load,
+    endpoints: &[Uri],
+    credentials: &Credentials,
+) -> Result<Figures> {
+    let figures = observe(load, endpoints, credentials).await?;
     if figures.answers == 0 {
         bail!("get any answer from the cluster: all {} calls failed", figures.errors);
     }
@@ -59,12 +66,23 @@ pub(super) async fn measure(load: Load, endpoints: &[Uri]) -> Result<Figures> {
 }
 
 /// Like [`measure`], but if no call was answered, the latencies are NaN and there is no error.
-pub(super) async fn observe(load: Load, endpoints: &[Uri]) -> Result<Figures> {
-    let dialler = Dialler::default();
+pub(super) async fn observe(
+    load: Load,
+    endpoints: &[Uri],
+    credentials: &Credentials,
+) -> Result<Figures> {
+    let dialler = Dialler::new(credentials.clone());
     let mut connections = Vec::new();
     for number in 0..load.connections {
         let endpoint = &endpoints[number % endpoints.len()];
-        connections.push(dialler.dial(endpoint).await.context("connect to a member")?);
+        let connect = async {
+            let connection = dialler.dial(endpoint).await?;
+            // A login takes long, so it must end before the measurement begins.
+            connection.log_in().await?;
+            anyhow::Ok(connection)
+        };
+        let connection = tokio::time::timeout(CALL_DEADLINE, connect).await;
+        connections.push(connection.map_err(Into::into).flatten().context("connect to a member")?);
     }
     let measured_from = Instant::now() + WARM_UP;
     let end = measured_from + load.duration;
@@ -135,40 +153,68 @@ async fn client(
 }
 
 /// Asks the members for their status, and returns the leader's endpoint.
-pub(super) async fn find_leader(endpoints: &[Uri]) -> Result<Uri> {
-    let dialler = Dialler::default();
-    let deadline = Instant::now() + LEADER_DEADLINE;
-    loop {
-        for endpoint in endpoints {
-            let leads = async {
-                let connection = dialler.dial(endpoint).await.ok()?;
-                let status = connection.maintenance().status(StatusRequest {}).await.ok()?;
-                let status = status.into_inner();
-                let own = status.header.unwrap_or_default().member_id;
-                Some(own != 0 && own == status.leader)
-            };
-            let leads = tokio::time::timeout(Duration::from_secs(1), leads).await;
-            if matches!(leads, Ok(Some(true))) {
-                dialler.shutdown().await;
-                return Ok(endpoint.clone());
+pub(super) async fn find_leader(endpoints: &[Uri], credentials: &Credentials) -> Result<Uri> {
+    let dialler = Dialler::new(credentials.clone());
+    let search = async {
+        let deadline = Instant::now() + LEADER_DEADLINE;
+        let mut last_error = String::new();
+        while Instant::now() < deadline {
+            for endpoint in endpoints {
+                match tokio::time::timeout(STATUS_DEADLINE, leads(&dialler, endpoint)).await {
+                    Ok(Ok(true)) => return Ok(endpoint.clone()),
+                    Ok(Err(error)) if is_refusal(&error) => return Err(error),
+                    Ok(Err(error)) => last_error = format!("; it failed to {error:#}"),
+                    Ok(Ok(false)) | Err(_) => {}
+                }
             }
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        if Instant::now() > deadline {
-            dialler.shutdown().await;
-            let endpoints: Vec<_> = endpoints.iter().map(ToString::to_string).collect();
-            return Err(anyhow!("find a leader among {}", endpoints.join(", ")));
+        let endpoints: Vec<_> = endpoints.iter().map(ToString::to_string).collect();
+        Err(anyhow!("find a leader among {}{last_error}", endpoints.join(", ")))
+    };
+    let leader = search.await;
+    dialler.shutdown().await;
+    leader
+}
+
+/// Whether the member at this endpoint is the leader.
+async fn leads(dialler: &Dialler, endpoint: &Uri) -> Result<bool> {
+    let connection = dialler.dial(endpoint).await.with_context(|| format!("ask {endpoint}"))?;
+    match connection.maintenance().status(StatusRequest {}).await {
+        Ok(status) => {
+            let status = status.into_inner();
+            let own = status.header.unwrap_or_default().member_id;
+            Ok(own != 0 && own == status.leader)
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        Err(status) => {
+            let error = CallError::of(&status);
+            let text = format!("ask {endpoint}: {}", error.with_advice());
+            Err(if error.needs_user() { UserRefused(text).into() } else { anyhow!(text) })
+        }
     }
+}
+
+/// A member has refused the user.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct UserRefused(String);
+
+/// Whether an error is about the credentials, so that waiting does not help.
+fn is_refusal(error: &anyhow::Error) -> bool {
+    error.is::<UserRefused>() || matches!(error.downcast_ref(), Some(DialError::Tls { .. }))
 }
 
 /// Puts a key through all endpoints at the same time, until the first put is acknowledged.
 ///
 /// Connections and puts that fail are repeated after a few milliseconds, so that the measured time
 /// depends on the cluster and not on the retries of a client.
-pub(super) async fn first_put(endpoints: &[Uri], within: Duration) -> Result<()> {
+pub(super) async fn first_put(
+    endpoints: &[Uri],
+    credentials: &Credentials,
+    within: Duration,
+) -> Result<()> {
     const RETRY_PAUSE: Duration = Duration::from_millis(5);
-    let dialler = Dialler::default();
+    let dialler = Dialler::new(credentials.clone());
     let mut clients = JoinSet::new();
     for endpoint in endpoints {
         let (endpoint, dialler) = (endpoint.clone(), dialler.clone());

@@ -29,6 +29,7 @@ mod load;
 mod run;
 mod samples;
 mod table;
+mod tls;
 
 pub use curves::{CurvesArgs, curves};
 pub use run::{BenchArgs, bench};

@@ -14,7 +14,9 @@ use super::limits::{Cores, fsync_figures};
 use super::load::{Kind, Load, find_leader, first_put, measure};
 use super::samples::Figures;
 use super::table::{Case, Results, figures_line, summary};
-use crate::cli::{self, Signalled, signalled};
+use super::tls::{BenchCertificates, separate_http_flag};
+use crate::cli::{ClusterAccess, CredentialFlags, Signalled, signalled};
+use crate::workload::Credentials;
 
 /// Time limit for a new cluster to acknowledge its first put.
 const START_DEADLINE: Duration = Duration::from_secs(60);
@@ -39,6 +41,9 @@ pub struct BenchArgs {
     /// Measure this program, too, and print the ratios. The two programs are measured in turns.
     #[arg(long)]
     against: Option<Comparison>,
+    /// Start the members with TLS and client certificates, for clients and for peers.
+    #[arg(long, conflicts_with = "endpoints")]
+    tls: bool,
     /// Number of measurements of each case.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
@@ -67,12 +72,15 @@ pub struct BenchArgs {
     /// Print all results as JSON.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    credentials: CredentialFlags,
 }
 
 /// Measures and prints the results. Ends all processes that it has started, also after a signal.
 pub async fn bench(args: BenchArgs) -> Result<ExitCode> {
+    let access = (!args.endpoints.is_empty()).then(|| args.credentials.access(&args.endpoints));
     let results = tokio::select! {
-        results = measure_all(&args) => results?,
+        results = measure_all(&args, access.transpose()?) => results?,
         // Dropping the supervisors here ends the members.
         () = signalled() => return Err(Signalled.into()),
     };
@@ -96,7 +104,7 @@ struct RunningSide {
     cluster: Option<Cluster>,
 }
 
-async fn measure_all(args: &BenchArgs) -> Result<Results> {
+async fn measure_all(args: &BenchArgs, access: Option<ClusterAccess>) -> Result<Results> {
     let root = match &args.dir {
         Some(dir) => tempfile::tempdir_in(dir),
         None => tempfile::tempdir(),
@@ -105,37 +113,42 @@ async fn measure_all(args: &BenchArgs) -> Result<Results> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut results = Results {
         cores,
+        tls: args.tls,
         fsync: Vec::new(),
         value_bytes: args.value_bytes as usize,
         cases: Vec::new(),
         first_put_millis: BTreeMap::new(),
     };
-    if !args.endpoints.is_empty() {
-        let endpoints = cli::endpoints(&args.endpoints)?;
-        let leader = find_leader(&endpoints).await?;
+    if let Some(ClusterAccess { endpoints, credentials }) = access {
+        results.tls = endpoints.iter().all(|endpoint| endpoint.scheme_str() == Some("https"));
+        let leader = find_leader(&endpoints, &credentials).await?;
         let side = Side::Endpoints;
         let running = RunningSide { side, endpoints, leader, pids: Vec::new(), cluster: None };
-        (results.cases, _) = measure_rounds(args, &[running], None).await?;
+        (results.cases, _) = measure_rounds(args, &[running], &credentials, None).await?;
         return Ok(results);
     }
-    let programs = programs(args)?;
+    let certificates = args.tls.then(|| BenchCertificates::create(root.path()));
+    let certificates = certificates.transpose().context("make certificates")?;
+    let credentials = certificates.as_ref().map(BenchCertificates::credentials).unwrap_or_default();
+    let programs = programs(args, certificates.as_ref())?;
     let mut sides = Vec::new();
     for program in &programs {
-        sides.push(start_side(program, root.path()).await?);
+        sides.push(start_side(program, &credentials, root.path()).await?);
     }
-    let cases = measure_rounds(args, &sides, Some(root.path())).await;
+    let cases = measure_rounds(args, &sides, &credentials, Some(root.path())).await;
     for side in sides {
         if let Some(cluster) = side.cluster {
             cluster.end().await;
         }
     }
     (results.cases, results.fsync) = cases?;
-    results.first_put_millis = measure_first_puts(args, &programs, root.path()).await?;
+    results.first_put_millis =
+        measure_first_puts(args, &programs, &credentials, root.path()).await?;
     Ok(results)
 }
 
 /// Finds the programs to measure.
-fn programs(args: &BenchArgs) -> Result<Vec<Program>> {
+fn programs(args: &BenchArgs, certificates: Option<&BenchCertificates>) -> Result<Vec<Program>> {
     let ours = match &args.node {
         Some(path) => path.clone(),
         None => std::env::current_exe().context("find this program")?.with_file_name("raft-node"),
@@ -146,24 +159,33 @@ fn programs(args: &BenchArgs) -> Result<Vec<Program>> {
             ours.display()
         );
     }
-    let mut programs = vec![Program { side: Side::Ours, path: ours }];
+    let mut tls_flags = certificates.map(BenchCertificates::member_flags).unwrap_or_default();
+    let mut programs = vec![Program { side: Side::Ours, path: ours, tls_flags: tls_flags.clone() }];
     if args.against == Some(Comparison::Etcd) {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let found = std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|p| p.is_file());
         let Some(path) = found else {
             bail!("find `etcd` in PATH; install it (Debian: etcd-server) or leave --against away");
         };
-        programs.push(Program { side: Side::Etcd, path });
+        if let Some(flag) = certificates.and_then(|_| separate_http_flag(&path)) {
+            eprintln!("etcd gets {flag}, so that its port for gRPC serves nothing else");
+            tls_flags.push(flag);
+        }
+        programs.push(Program { side: Side::Etcd, path, tls_flags });
     }
     Ok(programs)
 }
 
 /// Starts three members of a program, and waits until they have a leader.
-async fn start_side(program: &Program, root: &Path) -> Result<RunningSide> {
+async fn start_side(
+    program: &Program,
+    credentials: &Credentials,
+    root: &Path,
+) -> Result<RunningSide> {
     let mut cluster = program.start(root).await?;
     let pids = cluster.pids().await?;
     let endpoints = cluster.endpoints.clone();
-    let leader = find_leader(&endpoints)
+    let leader = find_leader(&endpoints, credentials)
         .await
         .with_context(|| format!("start {}:\n{}", program.side.word(), cluster.last_lines()))?;
     Ok(RunningSide { side: program.side, endpoints, leader, pids, cluster: Some(cluster) })
@@ -174,6 +196,7 @@ async fn start_side(program: &Program, root: &Path) -> Result<RunningSide> {
 async fn measure_rounds(
     args: &BenchArgs,
     sides: &[RunningSide],
+    credentials: &Credentials,
     disk: Option<&Path>,
 ) -> Result<(Vec<Case>, Vec<Figures>)> {
     let mut fsync = Vec::new();
@@ -201,7 +224,7 @@ async fn measure_rounds(
                 let leader = std::slice::from_ref(&side.leader);
                 let endpoints = if *to_leader { leader } else { &side.endpoints[..] };
                 let cores = Cores::start(&side.pids);
-                let measured = measure(*load, endpoints).await;
+                let measured = measure(*load, endpoints, credentials).await;
                 let mut figures =
                     measured.with_context(|| format!("measure {}: {name}", side.side.word()))?;
                 cores.finish(&mut figures);
@@ -237,6 +260,7 @@ fn loads(args: &BenchArgs) -> Vec<(String, Load, bool)> {
 async fn measure_first_puts(
     args: &BenchArgs,
     programs: &[Program],
+    credentials: &Credentials,
     root: &Path,
 ) -> Result<BTreeMap<Side, Vec<f64>>> {
     let mut millis: BTreeMap<Side, Vec<f64>> = BTreeMap::new();
@@ -250,7 +274,7 @@ async fn measure_first_puts(
         for program in order {
             let began = Instant::now();
             let cluster = program.start(root).await?;
-            let answered = first_put(&cluster.endpoints, START_DEADLINE).await;
+            let answered = first_put(&cluster.endpoints, credentials, START_DEADLINE).await;
             let took = began.elapsed().as_secs_f64() * 1000.0;
             let last_lines = cluster.last_lines();
             cluster.end().await;

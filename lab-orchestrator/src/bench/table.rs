@@ -12,6 +12,8 @@ use super::samples::{Figures, median};
 pub(super) struct Results {
     /// Cores of this machine.
     pub(super) cores: usize,
+    /// Whether the clients used TLS.
+    pub(super) tls: bool,
     /// Times of a small durable append on this disk, measured before each round.
     pub(super) fsync: Vec<Figures>,
     /// Size of a value, bytes.
@@ -59,7 +61,7 @@ fn median_of(rounds: &[Figures], figure: impl Fn(&Figures) -> f64) -> f64 {
 /// Formats the medians over the rounds, the ratios of our figures to those of etcd, and the
 /// hardware limits.
 pub(super) fn summary(results: &Results) -> String {
-    let mut text = String::from("medians\n");
+    let mut text = String::from(if results.tls { "medians, with TLS\n" } else { "medians\n" });
     for case in &results.cases {
         text.push_str(&format!("  {}\n", case.name));
         for (side, rounds) in &case.rounds {

@@ -2,6 +2,7 @@
 //!
 //! Errors of commands are printed after `failed to`, so their texts begin with a verb.
 
+mod credentials;
 mod endpoints;
 mod options;
 mod outcome;
@@ -9,7 +10,7 @@ mod progress;
 mod signals;
 mod verdict;
 
-pub use endpoints::endpoints;
+pub use credentials::{ClusterAccess, CredentialFlags};
 pub use options::{NodeChoice, draw_seed};
 pub use outcome::Outcome;
 pub use progress::ProgressLine;

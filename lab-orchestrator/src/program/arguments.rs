@@ -183,6 +183,8 @@ pub(super) struct Attach {
     pub(super) runs: Option<PathBuf>,
     #[command(flatten)]
     pub(super) page: Page,
+    #[command(flatten)]
+    pub(super) credentials: crate::cli::CredentialFlags,
 }
 
 #[derive(Debug, Args)]

@@ -63,7 +63,14 @@ const TOPICS: [Topic; 4] = [
                 ],
             ),
             ("env", PLAIN_CODES, &["eval \"$(raft-lab env)\""]),
-            ("attach", PLAIN_CODES, &["raft-lab attach --endpoints http://127.0.0.1:2379"]),
+            (
+                "attach",
+                PLAIN_CODES,
+                &[
+                    "raft-lab attach --endpoints http://127.0.0.1:2379",
+                    "raft-lab attach --endpoints https://10.0.0.1:2379 --cacert ca.crt --user root",
+                ],
+            ),
             ("replay", PLAIN_CODES, &["raft-lab replay", "raft-lab replay runs/NAME"]),
         ],
     },
@@ -112,7 +119,11 @@ const TOPICS: [Topic; 4] = [
         heading: "Measure",
         commands: &[
             ("doctor", DOCTOR_CODES, &["raft-lab doctor /var/lib/raft-node"]),
-            ("bench", PLAIN_CODES, &["raft-lab bench --against etcd"]),
+            (
+                "bench",
+                PLAIN_CODES,
+                &["raft-lab bench --against etcd", "raft-lab bench --against etcd --tls"],
+            ),
             ("curves", PLAIN_CODES, &["raft-lab curves sync --svg pictures"]),
         ],
     },

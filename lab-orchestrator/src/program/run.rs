@@ -48,8 +48,8 @@ fn run(command: Command) -> Result<ExitCode> {
 async fn perform(command: Command) -> Result<ExitCode> {
     match command {
         Command::Up(args) => up(*args).await?,
-        Command::Attach(Attach { endpoints, runs, page }) => {
-            attach::attach(&endpoints, runs, page.into()).await?;
+        Command::Attach(Attach { endpoints, runs, page, credentials }) => {
+            attach::attach(credentials.access(&endpoints)?, runs, page.into()).await?;
         }
         Command::Env(Env { dir, json }) => env::env(dir.as_deref(), json)?,
         Command::Replay(Replay { run, page }) => {

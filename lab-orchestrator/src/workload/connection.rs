@@ -32,7 +32,7 @@ use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{Answer, Call, Outcome};
-use node_tls::{ConnectError, Credentials, TlsOptions, UserConnection};
+use node_tls::{ConnectError, Credentials, UserConnection};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
@@ -117,6 +117,29 @@ impl CallError {
         classify(status)
     }
 
+    /// Whether the member requires another user or a correct password.
+    pub fn needs_user(&self) -> bool {
+        let Self::Refused { code, message } = self else { return false };
+        matches!(code, Code::Unauthenticated | Code::PermissionDenied)
+            || ["user name is empty", "authentication failed", "permission denied"]
+                .iter()
+                .any(|text| message.contains(text))
+    }
+
+    /// Returns the error's text with advice, for the first call to a cluster of the user.
+    pub fn with_advice(&self) -> String {
+        match self {
+            _ if self.needs_user() => format!(
+                "{self}; give a user with the role root and its password with --user, or its \
+                 certificate with --cert and --key"
+            ),
+            Self::NotSent(_) | Self::Lost(_) => format!(
+                "{self}; the port must be for clients, and with TLS it needs https:// and --cacert"
+            ),
+            Self::Refused { .. } => self.to_string(),
+        }
+    }
+
     /// Whether it is certain that the call has no effect, now or later.
     ///
     /// After the errors unavailable, deadline exceeded, unknown, cancelled and internal this is not
@@ -176,9 +199,9 @@ impl Dialler {
         Self { credentials: self.credentials.clone(), ..Self::default() }
     }
 
-    /// The certificate options for `https://` addresses.
-    pub fn tls(&self) -> &TlsOptions {
-        &self.credentials.tls
+    /// The credentials of its connections.
+    pub fn credentials(&self) -> &Credentials {
+        &self.credentials
     }
 
     /// Connects to `http://host:port` or `https://host:port`.
@@ -212,7 +235,7 @@ impl Dialler {
             let at = origin.authority().map(ToString::to_string).unwrap_or_default();
             DialError::Tls { at, source }
         };
-        let handshake = Box::pin(node_tls::start_tls(carrier, origin, self.tls()));
+        let handshake = Box::pin(node_tls::start_tls(carrier, origin, &self.credentials.tls));
         let (stream, first_bytes) = handshake.await.map_err(tls_error)?;
         let connection = self.start_http2(origin, stream).await;
         first_bytes.wait().await.map_err(tls_error)?;

@@ -14,6 +14,7 @@ use crate::bench::load::{self, Kind, Load};
 use crate::bench::samples::Figures;
 use crate::lab::{Lab, LabPlan};
 use crate::session::Session;
+use crate::workload::Credentials;
 
 /// Number of members of each cluster.
 const MEMBERS: u8 = 3;
@@ -125,7 +126,7 @@ impl LoadedCluster {
             value_bytes: VALUE_BYTES,
             duration,
         };
-        let figures = load::observe(load, &self.endpoints).await?;
+        let figures = load::observe(load, &self.endpoints, &Credentials::default()).await?;
         let minutes = began.elapsed().as_secs_f64() / 60.0;
         let elections_per_minute = (self.term() - term) as f64 / minutes;
         Ok(LoadResults { figures, elections_per_minute })

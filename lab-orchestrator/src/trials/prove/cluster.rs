@@ -12,6 +12,7 @@ use super::common::CommonOptions;
 use super::contact::Contact;
 use super::existing::{self, ExistingCluster};
 use super::written::Written;
+use crate::cli::ClusterAccess;
 use crate::lab::{Lab, LabPlan};
 use crate::session::Session;
 use crate::workload::Dialler;
@@ -44,20 +45,21 @@ pub(super) struct RunningLab {
 }
 
 impl ProofCluster {
-    /// With `--endpoints`, connects to the cluster at these endpoints. `growth` is the number of
-    /// bytes that the proof may add to the database of each member. Without `--endpoints`, starts
+    /// With `access`, connects to the cluster at its endpoints. `growth` is the number of
+    /// bytes that the proof may add to the database of each member. Without `access`, starts
     /// members and waits until they follow one leader. The members get `flags` in addition to those
     /// of the command line.
     pub(super) async fn start(
         common: &CommonOptions,
+        access: Option<ClusterAccess>,
         seed: u64,
         flags: &[&str],
         growth: u64,
     ) -> Result<Self> {
-        let dialler = Dialler::default();
-        if !common.endpoints.is_empty() {
+        if let Some(ClusterAccess { endpoints, credentials }) = access {
+            let dialler = Dialler::new(credentials);
             let prefix = common.prefix.as_deref();
-            let cluster = existing::connect(&dialler, &common.endpoints, prefix, growth).await?;
+            let cluster = existing::connect(&dialler, endpoints, prefix, growth).await?;
             let members = (1..).map(MemberNo).zip(cluster.members.iter().cloned()).collect();
             let owner = Owner::User(cluster);
             return Ok(Self { dialler, members, owner, written: Written::default() });
@@ -75,6 +77,7 @@ impl ProofCluster {
             state.members.keys().map(|no| Ok((*no, origin(no)?))).collect()
         });
         let owner = Owner::Lab(Box::new(RunningLab { lab, session }));
+        let dialler = Dialler::default();
         Ok(Self { dialler, members: members?, owner, written: Written::default() })
     }
 
@@ -91,7 +94,7 @@ impl ProofCluster {
                 lab.shutdown().await;
                 Ok(())
             }
-            Owner::User(cluster) => cluster.remove(&self.written).await,
+            Owner::User(cluster) => cluster.remove(self.dialler.sibling(), &self.written).await,
         }
     }
 

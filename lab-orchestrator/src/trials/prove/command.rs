@@ -15,7 +15,8 @@ use super::leases::{self, LeasesArgs};
 use super::rule::Rule;
 use super::watchers::{self, WatchersArgs};
 use crate::cli::{
-    Outcome, ProgressLine, Signalled, draw_seed, print_verdict, signalled, wants_json,
+    ClusterAccess, Outcome, ProgressLine, Signalled, draw_seed, print_verdict, signalled,
+    wants_json,
 };
 
 /// Test one guarantee by a long run of one kind of load.
@@ -52,7 +53,7 @@ impl Proof {
     }
 
     /// Starts or connects to the cluster.
-    async fn start(&self, seed: u64) -> Result<ProofCluster> {
+    async fn start(&self, access: Option<ClusterAccess>, seed: u64) -> Result<ProofCluster> {
         let flags: &[&str] = match self {
             Self::Kubernetes(_) => &kubernetes::FLAGS,
             Self::Leases(_) => &[],
@@ -67,7 +68,7 @@ impl Proof {
             Self::Leases(args) => args.growth(),
             Self::Watchers(args) => args.growth_on_existing(),
         };
-        ProofCluster::start(self.common(), seed, flags, growth).await
+        ProofCluster::start(self.common(), access, seed, flags, growth).await
     }
 
     /// Runs the proof on the cluster, and returns the rules with their results.
@@ -110,11 +111,13 @@ struct LeftOut {
 pub async fn prove(args: ProveArgs) -> Result<Outcome> {
     let ProveArgs { proof } = args;
     let seed = proof.common().seed.unwrap_or_else(draw_seed);
+    let CommonOptions { endpoints, credentials, .. } = proof.common();
+    let access = (!endpoints.is_empty()).then(|| credentials.access(endpoints)).transpose()?;
     let began = Instant::now();
     let progress = ProgressLine::new();
     // Dropping the lab kills its processes.
     let cluster = tokio::select! {
-        cluster = proof.start(seed) => cluster?,
+        cluster = proof.start(access, seed) => cluster?,
         () = signalled() => return Err(Signalled.into()),
     };
     if let Some(existing) = cluster.existing() {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::cli::NodeChoice;
+use crate::cli::{CredentialFlags, NodeChoice};
 
 /// Options that all proofs share.
 #[derive(Clone, Debug, Args)]
@@ -32,4 +32,6 @@ pub struct CommonOptions {
     /// Print the verdict as JSON (also when the output is not a terminal).
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub credentials: CredentialFlags,
 }

@@ -50,13 +50,6 @@ pub(super) fn is_certain_refusal(error: &CallError) -> bool {
     matches!(error, CallError::Refused { .. }) && error.is_certain_failure()
 }
 
-/// Whether the cluster requires a user name and refused this client, which has none.
-pub(super) fn needs_user(error: &CallError) -> bool {
-    let CallError::Refused { code, message } = error else { return false };
-    matches!(code, Code::Unauthenticated | Code::PermissionDenied)
-        || message.contains("user name is empty")
-}
-
 /// Whether a write was refused because the cluster's quota is reached.
 pub(super) fn is_full(error: &CallError) -> bool {
     matches!(error, CallError::Refused { message, .. } if message.contains("space exceeded"))

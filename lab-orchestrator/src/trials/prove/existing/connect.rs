@@ -10,17 +10,14 @@ use futures_util::future::join_all;
 use http::Uri;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::contact::{Contact, is_unsupported, needs_user};
+use super::super::contact::{Contact, is_unsupported};
 use super::super::written::Written;
 use super::quota::ensure_room;
-use crate::cli::{draw_seed, endpoints};
+use crate::cli::draw_seed;
 use crate::workload::{CallError, Dialler};
 
 /// Time limit for the answer of an endpoint.
 const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// End of the error message for a cluster that requires a user name.
-const NO_USERS: &str = "raft-lab sends no user names and passwords; use a cluster without users";
 
 /// The user's cluster, as its endpoints report it.
 pub(in crate::trials::prove) struct ExistingCluster {
@@ -46,14 +43,10 @@ pub(in crate::trials::prove) struct ExistingCluster {
 /// are keys below the prefix, or the quota could be reached.
 pub(in crate::trials::prove) async fn connect(
     dialler: &Dialler,
-    endpoint_texts: &[String],
+    members: Vec<Uri>,
     chosen_prefix: Option<&str>,
     growth: u64,
 ) -> Result<ExistingCluster> {
-    let members = endpoints(endpoint_texts)?;
-    let has_user =
-        |origin: &Uri| origin.authority().is_some_and(|authority| authority.as_str().contains('@'));
-    ensure!(!members.iter().any(has_user), "log in to the cluster: {NO_USERS}");
     let prefix = prefix(chosen_prefix)?;
     let answers = statuses_with_leader(dialler, &members).await;
     let unreachable: Vec<_> = members
@@ -63,17 +56,14 @@ pub(in crate::trials::prove) async fn connect(
         .collect();
     if let Some((origin, why)) = unreachable.first() {
         if unreachable.len() == members.len() {
-            bail!(
-                "reach the cluster at {origin}: {why}; check --endpoints. The port must be for clients \
-                 and without TLS"
-            );
+            bail!("reach the cluster at {origin}: {why}; check --endpoints");
         }
         bail!("reach the member at {origin}: {why}; start it, or leave it out of --endpoints");
     }
     let statuses: Vec<StatusResponse> = answers.into_iter().flatten().collect();
     let leader = find_leader(&members, &statuses)?;
     let revision = ensure_no_keys(dialler, &members, &prefix).await?;
-    ensure_room(&members, &statuses, growth).await?;
+    ensure_room(dialler, &members, &statuses, growth).await?;
     let versions = statuses.into_iter().map(|status| status.version);
     let version = versions.min_by_key(|version| version_numbers(version)).unwrap_or_default();
     // The lowest 20 bits are 0. They are for the numbers of the leases in this run. Bit 62 is set,
@@ -141,10 +131,9 @@ async fn status(dialler: &Dialler, origin: &Uri) -> Result<StatusResponse> {
             Ok(answer) => Ok(answer.into_inner()),
             Err(status) => match CallError::of(&status) {
                 // Ignore this refusal here. `ensure_no_keys` gets it, too, and explains it.
-                error if is_unsupported(&error) || needs_user(&error) => {
-                    Ok(StatusResponse::default())
-                }
-                error => Err(anyhow!(error)),
+                error if is_unsupported(&error) => Ok(StatusResponse::default()),
+                // Without the status, the proof could fill the database up to its quota.
+                error => Err(anyhow!(error.with_advice())),
             },
         }
     };
@@ -190,7 +179,9 @@ async fn ensure_no_keys(dialler: &Dialler, members: &[Uri], prefix: &str) -> Res
     });
     let counted = match counted.await {
         Ok(counted) => counted,
-        Err(error) if needs_user(&error) => bail!("read the cluster's keys ({error}): {NO_USERS}"),
+        Err(error) if error.needs_user() => {
+            bail!("read the keys below {prefix}: {}", error.with_advice())
+        }
         Err(error) if is_unsupported(&error) => {
             bail!("read keys at {}: it is not etcd's API ({error}); check --endpoints", members[0])
         }

@@ -10,8 +10,7 @@
 //! - After the proof, also after an error or a signal, its keys and leases are removed, and nothing
 //!   else.
 //!
-//! Clusters with TLS or with users and passwords are not supported. The proof refuses them and says
-//! why. It also refuses a cluster whose quota it could reach.
+//! The proof refuses a cluster whose quota it could reach.
 
 mod connect;
 mod quota;

@@ -3,15 +3,21 @@
 //! The cluster would then raise the alarm `NOSPACE` and refuse the writes of all clients, until its
 //! owner has compacted and defragmented it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use etcd_api::etcdserverpb::StatusResponse;
 use futures_util::future::join_all;
 use http::Uri;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use node_tls::TlsOptions;
+use node_tls::rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::workload::Dialler;
 
 /// Time limit for a member to send its metrics.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,11 +31,13 @@ const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes ";
 /// Makes sure that the database of each member can grow by `growth` bytes. A member that does not
 /// report its quota is not checked.
 pub(super) async fn ensure_room(
+    dialler: &Dialler,
     members: &[Uri],
     statuses: &[StatusResponse],
     growth: u64,
 ) -> Result<()> {
-    let quotas = join_all(members.iter().map(quota)).await;
+    let quotas =
+        join_all(members.iter().map(|origin| quota(origin, &dialler.credentials().tls))).await;
     let megabytes = |bytes: f64| bytes / 1e6;
     for ((origin, status), quota) in members.iter().zip(statuses).zip(quotas) {
         let Some(quota) = quota else { continue };
@@ -47,19 +55,33 @@ pub(super) async fn ensure_room(
 }
 
 /// Reads the quota of a member in bytes; `None` if the member has no quota or does not report it.
-async fn quota(origin: &Uri) -> Option<f64> {
-    let address = format!("{}:{}", origin.host()?, origin.port_u16()?);
+async fn quota(origin: &Uri, tls: &TlsOptions) -> Option<f64> {
+    let host = origin.host()?;
+    let address = format!("{host}:{}", origin.port_u16()?);
     let read = async {
-        let mut socket = TcpStream::connect(&address).await?;
-        // With HTTP/1.0 the answer is not chunked, and the connection closes after it.
-        let request = format!("GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n");
-        socket.write_all(request.as_bytes()).await?;
-        let mut answer = Vec::new();
-        socket.take(MAX_METRICS_BYTES).read_to_end(&mut answer).await?;
-        Ok::<_, std::io::Error>(answer)
+        let socket = TcpStream::connect(&address).await.ok()?;
+        if origin.scheme_str() != Some("https") {
+            return read_metrics(socket, &address).await;
+        }
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?;
+        let connector = TlsConnector::from(Arc::new(tls.client_config().ok()?));
+        read_metrics(connector.connect(name, socket).await.ok()?, &address).await
     };
-    let answer = timeout(METRICS_TIMEOUT, read).await.ok()?.ok()?;
-    quota_in(&String::from_utf8_lossy(&answer))
+    quota_in(&timeout(METRICS_TIMEOUT, Box::pin(read)).await.ok()??)
+}
+
+async fn read_metrics(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    address: &str,
+) -> Option<String> {
+    // With HTTP/1.0 the answer is not chunked, and the connection closes after it.
+    let request = format!("GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.ok()?;
+    stream.flush().await.ok()?;
+    let mut answer = Vec::new();
+    // A server may close the connection without ending TLS. Its answer is complete anyway.
+    stream.take(MAX_METRICS_BYTES).read_to_end(&mut answer).await.ok();
+    Some(String::from_utf8_lossy(&answer).into_owned())
 }
 
 /// Finds the quota in the text of the metrics.

@@ -45,8 +45,11 @@ impl ExistingCluster {
     /// # Errors
     /// Keys or leases may remain; [`manual_removal`](Self::manual_removal) says how to remove the
     /// keys.
-    pub(in crate::trials::prove) async fn remove(&self, written: &Written) -> Result<()> {
-        let dialler = Dialler::default();
+    pub(in crate::trials::prove) async fn remove(
+        &self,
+        dialler: Dialler,
+        written: &Written,
+    ) -> Result<()> {
         let contact = Contact::new(dialler.clone(), self.members.clone(), 0, Written::default());
         let mut remover = Remover { cluster: self, written, contact, deletes_many_keys: true };
         let removed = tokio::time::timeout(REMOVAL_TIMEOUT, remover.remove()).await;
@@ -58,7 +61,10 @@ impl ExistingCluster {
 
     /// Returns a text for the user that says how to remove the remaining keys.
     pub(in crate::trials::prove) fn manual_removal(&self) -> String {
-        let endpoints = self.members.iter().filter_map(|origin| Some(origin.authority()?.as_str()));
+        let endpoints = self.members.iter().filter_map(|origin| {
+            let scheme = if origin.scheme_str() == Some("https") { "https://" } else { "" };
+            Some(format!("{scheme}{}", origin.authority()?))
+        });
         let endpoints: Vec<_> = endpoints.collect();
         format!(
             "keys may remain; remove them with: etcdctl --endpoints={} del --prefix {}",
