@@ -95,20 +95,21 @@ fn peer_requests() -> [Vec<u8>; 2] {
     [frame, b"GET /members HTTP/1.0\r\n\r\n".to_vec()]
 }
 
-/// Writes certificates with a name that has all rights, and one defect each.
-fn write_bad_certificates(dir: &Path, name: &str) {
+/// Writes certificates with a name that has all rights. All but the last have one defect each.
+fn write_certificates(dir: &Path, name: &str) {
     let ca = CertificateAuthority::read(&dir.join("pki/ca.crt"), &dir.join("pki/ca.key")).unwrap();
     let foreign = CertificateAuthority::new("another CA").unwrap();
     let good = CertificateSpec::member(name, &["127.0.0.1"]);
     let expired = CertificateSpec { validity: Validity::expired(), ..good.clone() };
     let elsewhere = CertificateSpec::member(name, &["127.0.0.99"]);
-    for (defect, issued) in [
+    for (kind, issued) in [
         ("foreign", foreign.issue(&good)),
         ("expired", ca.issue(&expired)),
         ("revoked", ca.issue(&good)),
         ("elsewhere", ca.issue(&elsewhere)),
+        ("resolved", ca.issue(&CertificateSpec::member(name, &["localhost"]))),
     ] {
-        let path = |ending| dir.join(format!("pki/{defect}-{name}.{ending}"));
+        let path = |ending| dir.join(format!("pki/{kind}-{name}.{ending}"));
         issued.unwrap().write(&path("crt"), &path("key")).unwrap();
     }
 }
@@ -121,8 +122,8 @@ async fn only_the_right_certificates_get_an_answer() {
     let (pki, log, url) = (dir.join("pki"), dir.join("m1.log"), cluster.client_url(1));
     let holder = |name: Option<&str>| client(&pki, "ca.crt", name);
     let (root, shop) = (holder(Some("root")), holder(Some("shop")));
-    write_bad_certificates(dir, "root");
-    write_bad_certificates(dir, "m2");
+    write_certificates(dir, "root");
+    write_certificates(dir, "m2");
     for member in 1..=3 {
         eventually(async || put(&cluster.client_url(member), &shop, "shop/a").await).await;
     }
@@ -157,7 +158,9 @@ async fn only_the_right_certificates_get_an_answer() {
     }
 
     for request in peer_requests() {
-        assert!(cluster.peer_port_answers(Some(&holder(Some("m2"))), &request).await);
+        for name in ["m2", "resolved-m2"] {
+            assert!(cluster.peer_port_answers(Some(&holder(Some(name))), &request).await, "{name}");
+        }
         assert!(!cluster.peer_port_answers(None, &request).await);
         for (name, cause) in [
             (None, "presented no certificate"),
