@@ -1,9 +1,11 @@
 //! A client: one connection at a time, and the members to which it may reconnect.
 
+use std::fmt;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::Uri;
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{Call, ClientNo, Event, MemberNo, Outcome};
@@ -11,7 +13,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::{CallError, Connection, Dialler};
+use super::{CallError, Connection, DialError, Dialler};
 
 /// Pause before a client connects to another member. If several members fail together, the client
 /// does not connect to one that is about to fail, and the cluster is not overloaded by new
@@ -46,6 +48,20 @@ struct CurrentConnection {
     /// that connection. If `generation` is higher, another operation has already opened a new
     /// connection.
     generation: u64,
+    /// The dial in progress. If its operation reaches the deadline, the next one continues it.
+    dial: Option<Dial>,
+}
+
+/// An attempt to connect to the member at `position`.
+struct Dial {
+    position: usize,
+    result: BoxFuture<'static, Result<Connection, DialError>>,
+}
+
+impl fmt::Debug for Dial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dial").field("position", &self.position).finish_non_exhaustive()
+    }
 }
 
 /// The connection that an operation uses.
@@ -177,9 +193,16 @@ impl Client {
         // After a lost connection, the client tries the other members first.
         let first = if had_connection { from + 1 } else { from };
         let mut why = String::new();
-        for position in (first..first + count).map(|position| position % count) {
+        let unfinished = current.dial.as_ref().map(|dial| dial.position);
+        for position in unfinished.into_iter().chain((first..first + count).map(|at| at % count)) {
             let (member, origin) = &self.members[position];
-            match self.dialler.dial(origin).await {
+            let dial = current.dial.get_or_insert_with(|| {
+                let (dialler, origin) = (self.dialler.clone(), origin.clone());
+                Dial { position, result: Box::pin(async move { dialler.dial(&origin).await }) }
+            });
+            let result = dial.result.as_mut().await;
+            current.dial = None;
+            match result {
                 Ok(connection) => {
                     self.position.store(position, Ordering::Relaxed);
                     current.generation += 1;
@@ -210,4 +233,34 @@ fn unanswered(call: &Call, error: String) -> Outcome {
 /// Runs a future until the deadline. Returns `None` if it has not ended by then.
 async fn until<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     tokio::time::timeout_at(deadline, future).await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::security::{APP, Certificates};
+
+    /// Regression: each operation began the TLS handshake again. The oldest one dials, and it has
+    /// little time left. So after an outage a busy client never connected again.
+    #[tokio::test]
+    async fn a_handshake_outlives_the_operation_that_began_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let certificates = Certificates::create(dir.path().to_owned()).expect("a CA");
+        let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let origin = format!("https://{}", silent.local_addr().expect("an address"));
+        let members = vec![(MemberNo(1), origin.parse().expect("a URL"))];
+        let dialler = Dialler::new(certificates.of_user(APP).credentials());
+        let client = Client::new(ClientNo(1), members, dialler, mpsc::channel(1).0);
+        let call = Call::Get { key: "k".into(), serializable: false };
+        for _ in 0..3 {
+            let (outcome, _) =
+                client.perform(&call, Instant::now() + Duration::from_millis(20)).await;
+            assert!(matches!(outcome, Outcome::Fail { .. }), "{outcome:?}");
+        }
+        let _first = silent.accept().await.expect("a connection");
+        assert!(silent.accept().now_or_never().is_none(), "the client has dialled again");
+    }
 }
