@@ -30,6 +30,8 @@ fn plan(engine: EngineName, dir: &Path, members: u8, security: Security) -> LabP
         dir: Some(dir.to_owned()),
         engine,
         security,
+        // The default cost takes seconds in a debug build.
+        node_args: vec!["--bcrypt-cost=4".into()],
         clients: Some(workload::make_clients()),
         ..LabPlan::of(program, 1)
     }

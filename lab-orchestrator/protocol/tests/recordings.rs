@@ -91,6 +91,8 @@ fn events() -> Vec<Event> {
     events.extend(calls().map(|call| Event::Invoked { op: OpId(1), client, member: M1, call }));
     events.extend(outcomes().map(|outcome| Event::Returned { op: OpId(1), outcome }));
     events.extend(events_after_0_1());
+    let states = [Authentication::Off, Authentication::Planned, Authentication::On];
+    events.extend(states.map(Event::Authentication));
     events
 }
 
@@ -474,9 +476,6 @@ fn lessons() -> Vec<Event> {
             }),
             experiment: Some("e".into()),
         }))),
-        Event::Authentication(lab_protocol::Authentication::Off),
-        Event::Authentication(lab_protocol::Authentication::Planned),
-        Event::Authentication(lab_protocol::Authentication::On),
     ]
 }
 
