@@ -1,0 +1,42 @@
+//! Fuzzes the gateway's paths and JSON requests. An input is a path, a space and a body.
+//!
+//! A request that is accepted must stay the same through protobuf and through JSON.
+
+#![no_main]
+
+use node::api::gateway::{Route, read_message, write_message};
+use prost::Message;
+use prost_reflect::DynamicMessage;
+
+/// The calls that the tests compare with etcd.
+const CALLS: [&str; 5] = [
+    include_str!("../../../tests/gateway/calls/cluster.txt"),
+    include_str!("../../../tests/gateway/calls/keys.txt"),
+    include_str!("../../../tests/gateway/calls/locks.txt"),
+    include_str!("../../../tests/gateway/calls/streams.txt"),
+    include_str!("../../../tests/gateway/calls/users.txt"),
+];
+
+libfuzzer_sys::fuzz_target!(init: node_fuzz::seed(seeds()), |input: &[u8]| check(input));
+
+fn seeds() -> impl Iterator<Item = String> {
+    let calls = CALLS.into_iter().flat_map(str::lines).filter(|line| line.contains(" {"));
+    calls.map(|line| {
+        let words: Vec<_> = line.split(' ').filter(|word| !word.starts_with('+')).collect();
+        format!("/v3/{}", words.join(" ")).replace('<', "\"AA").replace('>', "\"")
+    })
+}
+
+fn check(input: &[u8]) {
+    let mut parts = input.splitn(2, |byte| *byte == b' ');
+    let path = String::from_utf8_lossy(parts.next().unwrap_or_default());
+    let Some(route) = Route::of(&path) else { return };
+    let kind = route.method.input();
+    let Ok(request) = read_message(&kind, parts.next().unwrap_or_default()) else { return };
+    let encoded = request.encode_to_vec();
+    let decoded = DynamicMessage::decode(kind.clone(), &*encoded).expect("its own encoding");
+    let mut json = Vec::new();
+    write_message(&decoded, &mut json);
+    assert!(!json.contains(&b'\n'), "an answer must be one line");
+    assert_eq!(read_message(&kind, &json).expect("its own JSON").encode_to_vec(), encoded);
+}
