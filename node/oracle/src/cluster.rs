@@ -86,6 +86,10 @@ impl<'a> Cluster<'a> {
         for member in 1..=FIRST_MEMBERS {
             cluster.await_started(member);
         }
+        // After a linearizable read, each member knows the client URLs of all.
+        for member in 1..=FIRST_MEMBERS {
+            cluster.call(&[member], &["get", "first"], "");
+        }
         cluster
     }
 
@@ -281,8 +285,10 @@ impl<'a> Cluster<'a> {
             let list = self.call(&[], &["member", "list"], "");
             let found = list.lines().find_map(|line| {
                 let columns: Vec<_> = line.split(", ").collect();
-                let [id, "started", name, ..] = columns[..] else { return None };
-                (name == format!("m{member}")).then(|| u64::from_str_radix(id, 16).ok())?
+                let [id, "started", name, _, client_url, ..] = columns[..] else { return None };
+                // The first members have their names before they have published their URLs.
+                (name == format!("m{member}") && !client_url.is_empty())
+                    .then(|| u64::from_str_radix(id, 16).ok())?
             });
             if let Some(id) = found {
                 return id;
