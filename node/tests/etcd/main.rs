@@ -5,51 +5,97 @@
 //! cluster of each kind, with the same ports and the same token, so that even the ids are equal.
 //! Only values that can differ between two runs (times, terms, sizes, the responding member) are
 //! replaced before the texts are compared. The package `node-oracle` finds the etcd programs.
+//!
+//! `raw` and `matrix` compare calls by gRPC. `migration` moves a cluster with users by snapshot.
 
+mod grpc;
+mod matrix;
+mod migration;
 mod normalizer;
 mod play;
 mod raw;
 mod script;
+mod users;
 
 use std::fmt::Write as _;
 use std::path::Path;
-use std::sync::Mutex;
+use std::process::Command;
+use std::sync::{LazyLock, Mutex};
 
-use node_oracle::{Cluster, Kind, MAX_MEMBERS, Programs};
-use script::Script;
-
-/// The program under test: the `raft-node` of this build.
-const OURS: Kind<'_> = Kind::RaftNode(env!("CARGO_BIN_EXE_raft-node"));
+use node_oracle::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
+use script::{Script, Tls};
 
 /// Number of transcripts that run in parallel. With more, members hear from their leader too late
 /// and start elections.
 const PARALLEL_TRANSCRIPTS: usize = 3;
 
 /// Minimum number of `etcdctl` calls that must be compared in total.
-const MIN_CALLS: usize = 200;
+const MIN_CALLS: usize = 450;
+
+/// Returns the program under test: `RAFTLAB_NODE`, or the `raft-node` of this build.
+fn ours() -> Kind<'static> {
+    static PATH: LazyLock<String> = LazyLock::new(node_oracle::raft_node);
+    Kind::RaftNode(&PATH)
+}
+
+/// Generates the keys for JSON Web Tokens: `RS256.pem` and `ES256.pem`, each with a public key such
+/// as `RS256.pub`. Uses the commands that an operator would use.
+fn generate_token_keys(files: &Certificates) {
+    for arguments in [
+        "genrsa -out RS256.pem 2048",
+        "rsa -in RS256.pem -pubout -out RS256.pub",
+        "ecparam -name prime256v1 -genkey -noout -out ES256.pem",
+        "ec -in ES256.pem -pubout -out ES256.pub",
+    ] {
+        let mut command = Command::new("openssl");
+        let output = command.args(arguments.split(' ')).current_dir(files.folder()).output();
+        let output = output.expect("openssl is installed");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+}
 
 /// Runs a transcript on both kinds of cluster. Returns the number of compared calls and the
 /// differences.
-fn compare(programs: &Programs, path: &Path) -> (usize, String) {
+fn compare(programs: &Programs, files: &Certificates, path: &Path) -> (usize, String) {
     let name = path.file_stem().expect("a file").to_string_lossy().into_owned();
     let text = std::fs::read_to_string(path).expect("a transcript is text");
     let script = Script::parse(&text).unwrap_or_else(|error| panic!("{name}.txt, {error}"));
     let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
-    let outputs = [Kind::Etcd, OURS].map(|kind| {
-        let cluster = Cluster::start(programs, kind, &ports, &script.flags);
-        play::run_script(&script, cluster)
+    let folder = files.folder().display().to_string();
+    let flags: Vec<_> = script.flags.iter().map(|flag| flag.replace("$files", &folder)).collect();
+    let transport = match script.tls {
+        None => Transport::Plaintext,
+        Some(Tls::MembersOnly) => Transport::Tls(files),
+        Some(Tls::Mutual) => Transport::MutualTls(files),
+    };
+    let outputs = [Kind::Etcd, ours()].map(|kind| {
+        let cluster = Cluster::start_with(programs, kind, &ports, &flags, transport);
+        play::run_script(&script, cluster, &folder)
     });
     let [theirs, ours] = &outputs;
     assert_eq!(ours.len(), theirs.len(), "both clusters got the same calls");
     let mut differing = String::new();
-    for (ours, theirs) in ours.iter().zip(theirs).filter(|(ours, theirs)| ours != theirs) {
-        let (line, command) = (ours.line, &ours.command);
-        let (theirs, ours) = (&theirs.text, &ours.text);
-        writeln!(
-            differing,
-            "{name}.txt, line {line}: {command}\n--- etcd\n{theirs}\n--- raft-node\n{ours}\n"
-        )
-        .expect("writing to a string cannot fail");
+    for (ours, theirs) in ours.iter().zip(theirs) {
+        let (line, command, text) = (ours.line, &ours.command, &ours.text);
+        if std::env::var_os("RAFTLAB_TRANSCRIPT").is_some() {
+            println!("{line}: {command}\n{text}");
+        }
+        let mut check = |source: &str, expected: &str| {
+            if text != expected {
+                let answers = format!("--- {source}\n{expected}\n--- raft-node\n{text}");
+                writeln!(differing, "{name}.txt, line {line}: {command}\n{answers}\n")
+                    .expect("writing to a string cannot fail");
+            }
+        };
+        let difference = ours.difference.as_ref();
+        if difference.is_none_or(|difference| {
+            difference.equal_in.as_ref().is_some_and(|version| programs.is_since(version))
+        }) {
+            check("etcd", &theirs.text);
+        }
+        if let Some(difference) = difference {
+            check("the transcript", &difference.output);
+        }
     }
     (ours.len(), differing)
 }
@@ -57,7 +103,7 @@ fn compare(programs: &Programs, path: &Path) -> (usize, String) {
 #[test]
 fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
     let Some(programs) = Programs::find() else { return };
-    // `RAFTLAB_TRANSCRIPT=txn` runs a single transcript.
+    // `RAFTLAB_TRANSCRIPT=txn` runs a single transcript, and prints its outputs.
     let only = std::env::var("RAFTLAB_TRANSCRIPT").ok();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd/transcripts");
     let mut paths: Vec<_> = std::fs::read_dir(folder)
@@ -66,6 +112,8 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
         .filter(|path| only.as_ref().is_none_or(|only| path.file_stem() == Some(only.as_ref())))
         .collect();
     paths.sort();
+    let files = Certificates::generate();
+    generate_token_keys(&files);
     // Most of the time is spent waiting for members, so several transcripts run in parallel.
     let paths = Mutex::new(paths);
     let next = || paths.lock().expect("no thread panics while it holds the lock").pop();
@@ -73,7 +121,7 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
         let run_transcripts = || {
             let (mut calls, mut differing) = (0, String::new());
             while let Some(path) = next() {
-                let (more, text) = compare(&programs, &path);
+                let (more, text) = compare(&programs, &files, &path);
                 calls += more;
                 differing.push_str(&text);
             }
@@ -88,7 +136,7 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
     });
     assert!(differing.is_empty(), "of {calls} answers some differ:\n{differing}");
     assert!(only.is_some() || calls >= MIN_CALLS, "only {calls} answers were compared");
-    println!("{calls} answers are equal to those of etcd {}", programs.version);
+    println!("{calls} answers of etcdctl were compared with those of etcd {}", programs.version);
 }
 
 #[test]
@@ -97,7 +145,7 @@ fn raw_grpc_calls_get_the_same_responses_as_from_etcd() {
     let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
     // Without this flag, etcd refuses all membership changes in its first five seconds.
     let flags = ["--strict-reconfig-check=false".to_owned()];
-    let [theirs, ours] = [Kind::Etcd, OURS]
+    let [theirs, ours] = [Kind::Etcd, ours()]
         .map(|kind| raw::send_all(&Cluster::start(&programs, kind, &ports, &flags)));
     let mut differing = String::new();
     for (ours, theirs) in ours.iter().zip(&theirs).filter(|(ours, theirs)| ours != theirs) {

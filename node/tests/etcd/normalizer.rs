@@ -129,7 +129,9 @@ pub(crate) fn without_member_names(text: &str) -> String {
 
 /// Returns the columns of `endpoint status -w table` that are equal on both clusters, sorted.
 pub(crate) fn comparable_status(table: &str) -> String {
+    // Some builds of `etcdctl` draw tables with line characters.
     let mut rows: Vec<_> = table
+        .replace('│', "|")
         .lines()
         .filter(|line| line.starts_with('|'))
         .map(|line| {
@@ -139,6 +141,7 @@ pub(crate) fn comparable_status(table: &str) -> String {
             [&cells[1..3], &cells[5..7], &cells[10..11]].concat().join(" | ")
         })
         .collect();
+    assert!(!rows.is_empty(), "no table in: {table}");
     rows.sort();
     // Any member can be the leader, but the number of leaders must be equal.
     let leaders = rows.iter().filter(|row| row.contains("true | false")).count();

@@ -9,17 +9,18 @@ use node_oracle::{Cluster, FIRST_MEMBERS, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::normalizer::{Names, comparable_status, first_id, without_member_names};
-use crate::script::{Action, Call, Script, Step};
+use crate::script::{Action, Call, Difference, Script, Step};
 
 /// Maximum number of attempts for a call that is repeated until it prints a text.
 const MAX_ATTEMPTS: usize = 4_000;
 
 /// Output of a call, without values that can differ.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct CallOutput {
     pub(crate) line: usize,
     pub(crate) command: String,
     pub(crate) text: String,
+    pub(crate) difference: Option<Difference>,
 }
 
 /// A call that runs in the background.
@@ -38,23 +39,27 @@ impl Drop for Watch {
 }
 
 struct Play<'a> {
+    /// Dropped before the cluster, because a call may need the members in order to end.
+    watches: BTreeMap<String, Watch>,
     cluster: Cluster<'a>,
     names: Names,
     /// Values of the variables in the transcript, such as `$m1`.
     variables: BTreeMap<String, String>,
-    watches: BTreeMap<String, Watch>,
     outputs: Vec<CallOutput>,
 }
 
-/// Runs all steps. Returns the output of every call.
-pub(crate) fn run_script(script: &Script, cluster: Cluster<'_>) -> Vec<CallOutput> {
-    let mut variables = BTreeMap::new();
+/// Runs all steps. Returns the output of every call. `files` is the value of `$files`.
+pub(crate) fn run_script(script: &Script, cluster: Cluster<'_>, files: &str) -> Vec<CallOutput> {
+    let mut variables = BTreeMap::from([("files".to_owned(), files.to_owned())]);
     let mut names = Names::default();
     for member in 1..=MAX_MEMBERS {
         for (kind, urls) in [("client", &cluster.client_urls), ("peer", &cluster.peer_urls)] {
             let url = &urls[member - 1];
             names.add_text(url, format!("<{kind} {member}>"));
-            names.add_text(url.trim_start_matches("http://"), format!("<{kind} {member}>"));
+            let (_, address) = url.split_once("://").expect("a URL");
+            names.add_text(address, format!("<{kind} {member}>"));
+            let (_, port) = address.split_once(':').expect("an address");
+            variables.insert(format!("{kind}port{member}"), port.to_owned());
             variables.insert(format!("{kind}{member}"), url.clone());
         }
     }
@@ -92,6 +97,9 @@ impl Play<'_> {
                 self.watches.insert(name.clone(), Watch { process, command });
             }
             Action::ReadOutput { name, lines } => self.record(*line, name, *lines),
+            Action::Stop(name) => {
+                drop(self.watches.remove(name).expect("the transcript opened it"))
+            }
             Action::Crash(member) => self.cluster.crash(*member),
             Action::Start(member) => self.cluster.run(*member),
             Action::Pause(member) => self.cluster.signal(*member, Signal::STOP),
@@ -164,7 +172,8 @@ impl Play<'_> {
             }
             text = lines.join("\n");
         }
-        self.outputs.push(CallOutput { line, command: call.text.clone(), text });
+        let (command, difference) = (call.text.clone(), call.difference.clone());
+        self.outputs.push(CallOutput { line, command, text, difference });
     }
 
     /// Reads the next `lines` lines of a background call, and adds them to the outputs.
@@ -184,6 +193,6 @@ impl Play<'_> {
         assert_eq!(count, lines, "line {line}, in {TIMEOUT:?}: {output}");
         let command = format!("{} ({lines} lines)", watch.command);
         let text = self.names.replace_in(&output);
-        self.outputs.push(CallOutput { line, command, text });
+        self.outputs.push(CallOutput { line, command, text, difference: None });
     }
 }

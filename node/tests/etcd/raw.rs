@@ -30,6 +30,8 @@ use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status, Streaming};
 
+use crate::grpc::{block_on, error_text};
+
 /// Time without a new message after which a stream is considered complete.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -102,10 +104,6 @@ impl RawClient {
     }
 }
 
-fn error_text(status: &Status) -> String {
-    format!("{:?}: {}", status.code(), status.message())
-}
-
 fn bytes(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
@@ -124,10 +122,8 @@ fn op(request: OpRequest) -> RequestOp {
 
 /// Sends all requests to the first member. Returns the responses in order.
 pub(crate) fn send_all(cluster: &Cluster<'_>) -> Vec<CallOutput> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.expect("a runtime");
     let endpoint = Endpoint::from_shared(cluster.client_urls[0].clone()).expect("a URL");
-    runtime.block_on(async {
+    block_on(async {
         let channel = endpoint.timeout(TIMEOUT).connect().await.expect("it listens");
         make_first_member_leader(cluster).await;
         let since_3_5 = cluster.programs.is_since("3.5");

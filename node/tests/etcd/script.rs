@@ -12,9 +12,15 @@
 //!  [retry unhealthy] member add    repeat while the output contains `unhealthy`
 //!  [3.5] member list               only if the tested etcd has at least this version
 //!  lease grant 60 => $lease        sets the variable `$lease` to the first id in the output
+//!  ! 3.5.30 a reason               etcd before this version answers the call above differently
+//!  ! always a reason               all tested versions of etcd answer it differently
+//!  > first line of its output      the output that raft-node must give for such a call
+//!  .tls  .mtls                     TLS, without or with client certificates; must come first
 //!  .flags --quota-backend-bytes=1  flags for all members; must come first
+//!  .use m1                         the following calls go to this member, unless they name others
 //!  .watch w watch foo              a background call, named w
 //!  .heard w 3                      compare the next three lines of the output of w
+//!  .stop w                         end w with SIGTERM, and wait for it
 //!  .crash m3  .start m3            kill or start a member; m4 and m5 join the cluster
 //!  .pause m3  .resume m3           SIGSTOP and SIGCONT
 //!  .await leader                   wait until a read succeeds
@@ -22,8 +28,10 @@
 //!  .sleep 6s                       for rules of etcd that depend on time
 //! ```
 //!
-//! `$m1` is the id of a member, `$client1` and `$peer1` are its URLs, `{n}` is the number of the
-//! attempt, and `{64k}` a text of this length.
+//! `$m1` is the id of a member, `$client1` and `$peer1` are its URLs, `$clientport1` is its port,
+//! `{n}` is the number of the
+//! attempt, and `{64k}` a text of this length. `$files` is the directory with the
+//! [`node_oracle::Certificates`] and the keys for tokens.
 
 use std::time::Duration;
 
@@ -32,7 +40,26 @@ use std::time::Duration;
 pub(crate) struct Script {
     /// Flags for all members.
     pub(crate) flags: Vec<String>,
+    pub(crate) tls: Option<Tls>,
     pub(crate) steps: Vec<Step>,
+    /// Member of the last `.use`.
+    used_member: Option<usize>,
+}
+
+/// The sides of a connection that have a certificate.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Tls {
+    MembersOnly,
+    Mutual,
+}
+
+/// A known difference from etcd.
+#[derive(Clone, Debug)]
+pub(crate) struct Difference {
+    /// A version of etcd that is known to answer as `raft-node` does, if there is one.
+    pub(crate) equal_in: Option<String>,
+    /// Expected output with `raft-node`.
+    pub(crate) output: String,
 }
 
 #[derive(Debug)]
@@ -47,6 +74,7 @@ pub(crate) enum Action {
     Call(Call),
     Watch { name: String, call: Call },
     ReadOutput { name: String, lines: usize },
+    Stop(String),
     Crash(usize),
     Start(usize),
     Pause(usize),
@@ -79,6 +107,7 @@ pub(crate) struct Call {
     pub(crate) id_variable: Option<String>,
     /// Minimum version of etcd for this call.
     pub(crate) since: Option<String>,
+    pub(crate) difference: Option<Difference>,
 }
 
 impl Script {
@@ -95,17 +124,15 @@ impl Script {
         if text.is_empty() || text.starts_with('#') {
             return Ok(());
         }
-        if let Some(input) = text.strip_prefix('<') {
+        if text.starts_with(['<', '!', '>']) {
             let Some(Step { action: Action::Call(call) | Action::Watch { call, .. }, .. }) =
                 self.steps.last_mut()
             else {
-                return Err("input without a call".into());
+                return Err("this line needs a call above it".into());
             };
-            call.input.push_str(input.strip_prefix(' ').unwrap_or(input));
-            call.input.push('\n');
-            return Ok(());
+            return call.add_line(text);
         }
-        let action = match text.strip_prefix('.') {
+        let mut action = match text.strip_prefix('.') {
             None => Action::Call(Call::parse(text)?),
             Some(verb) => {
                 let (verb, rest) = verb.split_once(' ').unwrap_or((verb, ""));
@@ -114,6 +141,15 @@ impl Script {
                         self.flags.extend(flags.split(' ').map(str::to_owned));
                         return Ok(());
                     }
+                    ("tls" | "mtls", "") if self.steps.is_empty() => {
+                        self.tls = Some(if verb == "tls" { Tls::MembersOnly } else { Tls::Mutual });
+                        return Ok(());
+                    }
+                    ("use", member) => {
+                        self.used_member = Some(member_number(member)?);
+                        return Ok(());
+                    }
+                    ("stop", name) => Action::Stop(name.into()),
                     ("watch", rest) => {
                         let (name, call) =
                             rest.split_once(' ').ok_or("`.watch` needs a name and a call")?;
@@ -145,12 +181,40 @@ impl Script {
                 }
             }
         };
+        if let Action::Call(call) | Action::Watch { call, .. } = &mut action
+            && call.members.is_empty()
+        {
+            call.members.extend(self.used_member);
+        }
         self.steps.push(Step { line, action });
         Ok(())
     }
 }
 
 impl Call {
+    /// Adds a line that begins with `<`, `!` or `>`.
+    fn add_line(&mut self, line: &str) -> Result<(), String> {
+        let (mark, text) = line.split_at(1);
+        let text = text.strip_prefix(' ').unwrap_or(text);
+        let lines = match mark {
+            "<" => &mut self.input,
+            ">" => {
+                &mut self.difference.as_mut().ok_or("`>` needs a line with `!` above it")?.output
+            }
+            _ => {
+                let (version, _reason) =
+                    text.split_once(' ').ok_or("`!` needs a version and a reason")?;
+                self.difference = Some(Difference {
+                    equal_in: (version != "always").then(|| version.to_owned()),
+                    output: String::new(),
+                });
+                return Ok(());
+            }
+        };
+        lines.extend([text, "\n"]);
+        Ok(())
+    }
+
     fn parse(text: &str) -> Result<Self, String> {
         let mut call = Self { text: text.to_owned(), ..Self::default() };
         let mut rest = text;
