@@ -1,10 +1,10 @@
-"""Calls every method of the public client aetcd for keys, watches, leases, members and
-maintenance, and records the responses.
+"""Calls every method of the public client aetcd for keys, watches, leases, members,
+maintenance, locks and users, and records the responses.
 
     record.py CLIENT-URL x 5  PEER-URL x 5
 
 The first three members must be running. If the client has no method for a call, the program uses
-the client's gRPC stub. For the format of the recording and for what is left out, see
+the client's gRPC stub. For the format of the recording, see
 `../src/main.rs`, the program for the Rust client.
 """
 
@@ -17,6 +17,7 @@ from aetcd import rpc
 from aetcd.rtypes import EventKind
 
 from recording import TIMEOUT, Recorder, about, ask, events, line, until
+from users import users
 
 # Error of a member that has been connected to the others for only a few seconds.
 UNHEALTHY = "unhealthy cluster"
@@ -450,6 +451,8 @@ async def main():
     await leases(m1, m2, m3)
     await compaction(m1, m2)
     await maintenance(m1, m2, m3, ids)
+    await users(m1, client_urls)
+    await wait_applied(m1, m2, m3)
     await members(m1, m2, m3, ids, client_urls, peer_urls)
     for one in clients:
         await one.client.close()

@@ -117,12 +117,13 @@ class Recorder:
         self.watched = asyncio.Queue()
 
     @classmethod
-    async def connect(cls, name, url):
+    async def connect(cls, name, url, **user):
         host, port = url.removeprefix("http://").rsplit(":", 1)
-        client = aetcd.Client(host=host, port=int(port), timeout=TIMEOUT)
+        client = aetcd.Client(host=host, port=int(port), timeout=TIMEOUT, **user)
         await client.connect()
+        client.auth_stub = aetcd.rpc.AuthStub(client.channel)
         self = cls(name, client)
-        stubs = [client.kvstub, client.leasestub, client.clusterstub, client.maintenancestub]
+        stubs = [client.kvstub, client.leasestub, client.clusterstub, client.maintenancestub, client.auth_stub]
         for stub in stubs:
             for method in vars(stub):
                 setattr(stub, method, self.recorded_method(getattr(stub, method), self.responses.append))

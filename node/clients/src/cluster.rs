@@ -44,6 +44,16 @@ impl Cluster {
         self.connect(member, ConnectOptions::new().with_require_leader(true)).await
     }
 
+    /// Returns a client of a member that has a token of this user.
+    pub(crate) async fn client_of_user(
+        &self,
+        member: usize,
+        name: &str,
+        password: &str,
+    ) -> Result<Box<Client>> {
+        self.connect(member, ConnectOptions::new().with_user(name, password)).await
+    }
+
     async fn connect(&self, member: usize, options: ConnectOptions) -> Result<Box<Client>> {
         let url = &self.client_urls[member - 1];
         let client = Client::connect([url], Some(options)).await;

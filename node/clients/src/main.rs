@@ -1,5 +1,5 @@
-//! Calls every method of the public `etcd-client` crate for keys, watches, leases, members and
-//! maintenance, and records the responses.
+//! Calls every method of the public `etcd-client` crate for keys, watches, leases, members,
+//! maintenance, locks, elections and users, and records the responses.
 //!
 //! ```text
 //!  record-etcd-client CLIENT-URL × 5  PEER-URL × 5
@@ -9,8 +9,6 @@
 //! the call as written in this program, and the response as JSON. A line that begins with `!` is a
 //! request to the test, which answers `done` on standard input. The program does not know whether
 //! the members are etcd or `raft-node`.
-//!
-//! Users, locks and elections are not called, because `raft-node` does not implement them.
 
 mod cluster;
 mod parts;
@@ -28,5 +26,9 @@ async fn main() -> Result<()> {
     parts::leases::run(&cluster).await?;
     parts::compaction::run(&cluster).await?;
     parts::maintenance::run(&cluster).await?;
+    parts::locks::run(&cluster).await?;
+    parts::elections::run(&cluster).await?;
+    parts::users::run(&cluster).await?;
+    cluster.wait_applied().await?;
     parts::members::run(&cluster).await
 }

@@ -90,7 +90,7 @@ macro_rules! plain {
     };
 }
 
-plain!(bool, i64, u64, u32, str, String);
+plain!(bool, i32, i64, u64, u32, str, String);
 
 responses! {
     GetResponse { header, kvs, more, count };
@@ -122,6 +122,31 @@ responses! {
     HashResponse { header, hash };
     HashKvResponse { header, hash, compact_version };
     MoveLeaderResponse { header };
+    LockResponse { header, key };
+    UnlockResponse { header };
+    LeaderKey { name, key, rev, lease };
+    CampaignResponse { header, leader };
+    ProclaimResponse { header };
+    LeaderResponse { header, kv };
+    ResignResponse { header };
+    AuthEnableResponse { header };
+    AuthDisableResponse { header };
+    // The token is random.
+    AuthenticateResponse { header };
+    UserAddResponse { header };
+    UserGetResponse { header, roles };
+    UserListResponse { header, users };
+    UserDeleteResponse { header };
+    UserChangePasswordResponse { header };
+    UserGrantRoleResponse { header };
+    UserRevokeRoleResponse { header };
+    Permission { get_type, key, range_end };
+    RoleAddResponse { header };
+    RoleGetResponse { header, permissions };
+    RoleListResponse { header, roles };
+    RoleDeleteResponse { header };
+    RoleGrantPermissionResponse { header };
+    RoleRevokePermissionResponse { header };
 }
 
 impl ToJson for Vec<etcd::TxnOpResponse> {
@@ -149,6 +174,12 @@ impl ToJson for etcd::Event {
 impl ToJson for etcd::AlarmMember {
     fn json(&self) -> Value {
         json!({"member_id": self.member_id(), "alarm": self.alarm().as_str_name()})
+    }
+}
+
+impl ToJson for [u8] {
+    fn json(&self) -> Value {
+        text(self).into()
     }
 }
 

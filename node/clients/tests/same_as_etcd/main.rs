@@ -7,36 +7,40 @@
 //!
 //! ```text
 //!  RAFTLAB_NODE     path of raft-node; default: beside this test's program
-//!  RAFTLAB_PYTHON   a Python that has the client of python/requirements.txt
+//!  RAFTLAB_PYTHON   a Python that has the clients of python/requirements.txt
+//!  RAFTLAB_NPM      a directory node_modules that has the client of javascript/package.json
+//!  RAFTLAB_PRINT    if set, the recordings are printed
 //!  RAFTLAB_ETCD     directory of etcd and etcdctl; default: the PATH is searched
 //! ```
 //!
-//! `cargo lab-test clients` sets up the first two.
+//! `cargo lab-test clients` sets up the first three.
 
 mod normalizer;
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use node_oracle::{Cluster, Kind, MAX_MEMBERS, Programs};
+use node_oracle::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
 use normalizer::{Normalizer, Recorded};
 
 /// Flags of all members. An idle watch gets a progress notification every second.
-const FLAGS: [&str; 1] = ["--experimental-watch-progress-notify-interval=1s"];
+const FLAGS: [&str; 2] = ["--experimental-watch-progress-notify-interval=1s", "--bcrypt-cost=4"];
 
 /// Time limit of a program in seconds; one that hangs is killed.
 const TIMEOUT_SECONDS: &str = "240";
 
 /// Runs a program on a cluster; returns the recorded calls, without values that differ between
 /// runs.
-fn record(program: &[&Path], cluster: &mut Cluster<'_>) -> Vec<Recorded> {
+fn record(program: &[&Path], files: &Certificates, cluster: &mut Cluster<'_>) -> Vec<Recorded> {
     let mut process = Command::new("timeout")
         .arg(TIMEOUT_SECONDS)
         .args(program)
         .args(&cluster.client_urls)
         .args(&cluster.peer_urls)
+        .env("RAFTLAB_CERTIFICATES", files.folder())
+        .envs(std::env::var_os("RAFTLAB_NPM").map(|modules| ("NODE_PATH", modules)))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -47,6 +51,9 @@ fn record(program: &[&Path], cluster: &mut Cluster<'_>) -> Vec<Recorded> {
     let mut recorded = Vec::new();
     for line in output.lines() {
         let line = line.expect("a recording is text");
+        if std::env::var_os("RAFTLAB_PRINT").is_some() {
+            println!("{line}");
+        }
         if let Some(request) = line.strip_prefix("! ") {
             match request.split(' ').collect::<Vec<_>>()[..] {
                 ["start", member] => cluster.run(member.parse().expect("a number")),
@@ -64,16 +71,17 @@ fn record(program: &[&Path], cluster: &mut Cluster<'_>) -> Vec<Recorded> {
     recorded
 }
 
-/// Runs a program on both kinds of cluster and compares the recordings; returns the number of
-/// calls.
-fn compare(program: &[&Path]) -> Option<usize> {
-    let programs = Programs::find()?;
+/// Runs a program on both kinds of cluster and compares the recordings. They must have at least
+/// `min_calls` calls.
+fn compare(program: &[&Path], transport: fn(&Certificates) -> Transport<'_>, min_calls: usize) {
+    let Some(programs) = Programs::find() else { return };
+    let files = Certificates::generate();
     let raft_node = node_oracle::raft_node();
     let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
     let flags = FLAGS.map(str::to_owned);
     let [expected, found] = [Kind::Etcd, Kind::RaftNode(&raft_node)].map(|kind| {
-        let mut cluster = Cluster::start(&programs, kind, &ports, &flags);
-        record(program, &mut cluster)
+        let mut cluster = Cluster::start_with(&programs, kind, &ports, &flags, transport(&files));
+        record(program, &files, &mut cluster)
     });
     let mut differing = String::new();
     for (found, expected) in
@@ -92,28 +100,48 @@ fn compare(program: &[&Path]) -> Option<usize> {
     let calls = expected.len();
     assert!(differing.is_empty(), "some of {calls} responses differ:\n{differing}");
     assert_eq!(found.len(), calls, "both recordings are complete");
+    assert!(calls >= min_calls, "only {calls} responses were compared");
     println!("{calls} responses are equal to those of etcd {}", programs.version);
-    Some(calls)
+}
+
+/// Returns the path in a variable that `cargo lab-test clients` sets after it has installed a client.
+fn installed(variable: &str) -> Option<PathBuf> {
+    let path = std::env::var_os(variable);
+    if path.is_none() {
+        assert!(std::env::var_os("CI").is_none(), "CI must have the client: {variable}");
+        eprintln!("NOT RUN: `cargo lab-test clients` installs the client, and sets {variable}");
+    }
+    path.map(PathBuf::from)
+}
+
+fn source(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(file)
 }
 
 #[test]
 fn the_rust_client_gets_the_same_responses_as_from_etcd() {
-    let program = Path::new(env!("CARGO_BIN_EXE_record-etcd-client"));
-    if let Some(calls) = compare(&[program]) {
-        assert!(calls >= 400, "only {calls} responses were compared");
-    }
+    compare(&[Path::new(env!("CARGO_BIN_EXE_record-etcd-client"))], |_| Transport::Plaintext, 600);
 }
 
 #[test]
 fn the_python_client_gets_the_same_responses_as_from_etcd() {
-    let Some(python) = std::env::var_os("RAFTLAB_PYTHON") else {
-        assert!(std::env::var_os("CI").is_none(), "CI must have the client: RAFTLAB_PYTHON");
-        eprintln!("NOT RUN: `cargo lab-test clients` installs the Python client first");
-        return;
-    };
-    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/record.py");
+    let Some(python) = installed("RAFTLAB_PYTHON") else { return };
     // `-B`: do not write byte code files into the source directory.
-    if let Some(calls) = compare(&[Path::new(&python), Path::new("-B"), &program]) {
-        assert!(calls >= 200, "only {calls} responses were compared");
+    let program = [&python, Path::new("-B"), &source("python/record.py")];
+    compare(&program, |_| Transport::Plaintext, 400);
+}
+
+#[test]
+fn the_python_client_of_the_gateway_gets_the_same_responses_as_from_etcd() {
+    let Some(python) = installed("RAFTLAB_PYTHON") else { return };
+    let program = [&python, Path::new("-B"), &source("python/record_gateway.py")];
+    compare(&program, |files| Transport::MutualTls(files), 60);
+}
+
+#[test]
+fn the_node_js_client_gets_the_same_responses_as_from_etcd() {
+    if installed("RAFTLAB_NPM").is_some() {
+        let program = [Path::new("node"), &source("javascript/record.mjs")];
+        compare(&program, |files| Transport::MutualTls(files), 55);
     }
 }

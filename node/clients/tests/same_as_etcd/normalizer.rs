@@ -128,7 +128,13 @@ impl Normalizer {
                     *value = name.as_str().into();
                 }
             }
-            Value::String(_) | Value::Bool(_) | Value::Null => {}
+            // The gateway sends large numbers as text.
+            Value::String(text) => {
+                if let Some(name) = self.names.get(text) {
+                    text.clone_from(name);
+                }
+            }
+            Value::Bool(_) | Value::Null => {}
         }
     }
 }
