@@ -20,19 +20,23 @@ const FLAGS: [&str; 5] = [
     "--election-timeout=3000",
 ];
 
+/// Flag for simple tokens that outlast a test, even on a busy machine.
+const LONG_LIFETIME: &str = "--auth-token-ttl=3600";
+
 type Answers = Vec<(Cell, String)>;
 
 #[test]
 fn every_role_gets_the_same_answers_for_every_range() {
     let Some(programs) = Programs::find() else { return };
-    let answers = on_both(&programs, None, &[(Token::Valid, USERS)], Targets::All);
+    let answers =
+        on_both(&programs, LONG_LIFETIME.to_owned(), &[(Token::Valid, USERS)], Targets::All);
     check(&programs, "ranges.txt", &answers);
 }
 
 #[test]
 fn simple_tokens_get_the_same_answers_in_every_state() {
     let short_lived = format!("--auth-token-ttl={SHORT_LIFETIME_SECONDS}");
-    check_token_states("simple.txt", "--auth-token=simple".to_owned(), short_lived);
+    check_token_states("simple.txt", LONG_LIFETIME.to_owned(), short_lived);
 }
 
 #[test]
@@ -50,7 +54,7 @@ fn check_token_states(file: &str, long_lived: String, short_lived: String) {
     let Some(programs) = Programs::find() else { return };
     let run = |flag, tokens: &[Token]| {
         let groups: Vec<_> = tokens.iter().map(|token| (*token, token.users())).collect();
-        on_both(&programs, Some(flag), &groups, Targets::First)
+        on_both(&programs, flag, &groups, Targets::First)
     };
     let mut answers = run(long_lived, Token::LONG_LIVED);
     for (answers, expired) in answers.iter_mut().zip(run(short_lived, &[Token::Expired])) {
@@ -62,11 +66,11 @@ fn check_token_states(file: &str, long_lived: String, short_lived: String) {
 /// Returns the answers of etcd and those of `raft-node`.
 fn on_both(
     programs: &Programs,
-    flag: Option<String>,
+    flag: String,
     groups: &[(Token, &'static [User])],
     targets: Targets,
 ) -> [Answers; 2] {
-    let flags: Vec<_> = FLAGS.map(str::to_owned).into_iter().chain(flag).collect();
+    let flags: Vec<_> = FLAGS.map(str::to_owned).into_iter().chain([flag]).collect();
     let run = |kind| {
         let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
         let mut cluster = Cluster::start(programs, kind, &ports, &flags);
