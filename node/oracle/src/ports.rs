@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 const FIRST: u16 = 14_000;
 const COUNT: u16 = 18_000;
 
+/// Distance between the first ports of two processes with consecutive ids.
+const SPACING: u32 = 6_877;
+
 /// Returns free ports. A process gets each port only once. The ports are outside the ephemeral port
 /// range, from which outgoing connections get their ports. So a port stays free while its member is
 /// down.
@@ -23,10 +26,10 @@ pub fn free_ports(count: usize) -> Vec<u16> {
 }
 
 /// Returns the port that a process tries after `step` others; `None` after all ports. Processes
-/// that run at the same time begin at different ports.
+/// that run at the same time begin at ports that are far apart, even if their ids are close.
 fn candidate(process: u32, step: u32) -> Option<u16> {
     let count = u32::from(COUNT);
-    let offset = (process % count + step) % count;
+    let offset = (process % count * SPACING + step) % count;
     (step < count).then(|| FIRST + u16::try_from(offset).expect("it is below `COUNT`"))
 }
 
