@@ -29,7 +29,7 @@ pub(crate) fn crash_command() -> PlainCommand {
 }
 
 fn every_failpoint() -> Result<Count> {
-    run_crashes(&["--crashes", "0", "--power-losses", POWER_LOSSES])
+    run_crashes(&["--crashes", "0", "--power-losses", POWER_LOSSES, "--users"])
 }
 
 fn run_crashes(arguments: &[&str]) -> Result<Count> {

@@ -15,25 +15,28 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio_util::sync::CancellationToken;
 
+use super::accounts::AccountClient;
 use super::ledger::Ledger;
 use super::life::{Life, MIN_PUTS};
 use super::points::points_of;
 use crate::cli::{Outcome, ProgressLine, Signalled, draw_seed, signalled};
 use crate::lab::{Lab, LabPlan};
 use crate::record::Recorder;
+use crate::security::{ROOT, Security, credentials};
 use crate::session::{ActionError, Session};
-use crate::workload;
+use crate::workload::{self, Dialler};
 
 /// Maximum size of a cluster's recording, bytes.
 const RECORDING_BYTES: u64 = 512 * 1024 * 1024;
 
 /// Flags of every member: small segments and a short log, so that events that are rare in
 /// production happen all the time.
-const MEMBER_FLAGS: [&str; 6] = [
+const MEMBER_FLAGS: [&str; 7] = [
     "--wal-segment-bytes",
     "32768",
     "--election-timeout=200",
     "--heartbeat-interval=40",
+    "--bcrypt-cost=4",
     "--snapshot-count=40",
     "--experimental-snapshot-catchup-entries=10",
 ];
@@ -52,6 +55,10 @@ pub struct CrashArgs {
     /// proposal and the write to disk.
     #[arg(long, default_value_t = 0, conflicts_with_all = ["crashes", "power_losses"])]
     pub changes: u32,
+    /// Use TLS and users. A client gives and takes rights meanwhile, and checks tokens and
+    /// passwords on all members.
+    #[arg(long, conflicts_with = "changes")]
+    pub users: bool,
     /// Number of clusters in parallel; by default one more than there are cores, as members mostly
     /// wait.
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=16))]
@@ -82,6 +89,7 @@ struct Shared {
     program: PathBuf,
     node_args: Vec<OsString>,
     members: u8,
+    users: bool,
     rate: u32,
     seed: u64,
     folder: PathBuf,
@@ -130,6 +138,7 @@ pub async fn crash(args: CrashArgs) -> Result<Outcome> {
         program,
         node_args: args.node_args,
         members: args.members,
+        users: args.users,
         rate: args.rate,
         seed,
         folder,
@@ -186,6 +195,10 @@ pub async fn crash(args: CrashArgs) -> Result<Outcome> {
         );
         return Ok(Outcome::Invalid);
     }
+    if shared.users && ledger.allowed_to_users.min(ledger.refused_to_users) == 0 {
+        println!("too few calls of users were answered, so they are not tested; seed {seed}");
+        return Ok(Outcome::Unknown);
+    }
     println!(
         "valid: no acknowledged write lost, all members equal, every member started again; seed \
          {seed}"
@@ -239,6 +252,7 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
         dir: Some(dir.to_owned()),
         node_args,
         hold_back: if changes_members { [].into() } else { [held_back].into() },
+        security: if shared.users { Security::Users } else { Security::Plain },
         power: true,
         clients: Some(workload::make_clients()),
         ..LabPlan::of(shared.program.clone(), seed)
@@ -255,6 +269,7 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
         Box::new(WatchGuarantees::new(MIN_PUTS)),
         Box::new(MembersEqual::default()),
     ];
+    let root = Dialler::new(credentials(lab.certificates(), ROOT));
     let result = {
         let mut life = Life {
             lab: &lab,
@@ -267,11 +282,21 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
             being_removed: [].into(),
             counted: (0, 0),
         };
+        life.session.catch_up().context("read the journal")?;
+        let members = life.session.known_state().members.values();
+        let accounts = AccountClient {
+            dialler: &root,
+            members: members.filter_map(|member| member.plan.client_url.parse().ok()).collect(),
+            draws: ChaCha8Rng::seed_from_u64(!seed),
+            ledger: &shared.ledger,
+        };
         tokio::select! {
             result = life.run() => Ok(result),
+            why = Box::pin(accounts.run()), if shared.users => Ok(Err(ActionError::Violated(why))),
             () = shared.stop.cancelled() => Err(Signalled.into()),
         }
     };
+    root.shutdown().await;
     lab.shutdown().await;
     recorder.finish().await.context("record the run")?;
     result

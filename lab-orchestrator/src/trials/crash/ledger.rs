@@ -78,6 +78,10 @@ pub(super) struct Ledger {
     pub(super) acked: u64,
     /// Number of writes with an unknown outcome.
     pub(super) unknown: u64,
+    /// Number of writes of users that were allowed.
+    pub(super) allowed_to_users: u64,
+    /// Number of writes and logins of users that were refused.
+    pub(super) refused_to_users: u64,
     /// Number of times that a cluster was judged.
     pub(super) judged: u32,
     /// Number of clusters that ran to their end.
@@ -99,6 +103,8 @@ impl Ledger {
             draws: ChaCha8Rng::seed_from_u64(seed),
             acked: 0,
             unknown: 0,
+            allowed_to_users: 0,
+            refused_to_users: 0,
             judged: 0,
             lives: 0,
         }
@@ -382,6 +388,10 @@ impl Ledger {
                 )
                 .ok();
             }
+        }
+        let (allowed, refused) = (self.allowed_to_users, self.refused_to_users);
+        if allowed + refused > 0 {
+            writeln!(text, "{allowed} calls of users allowed, {refused} refused").ok();
         }
         let Self { acked, unknown, judged, lives, .. } = self;
         write!(

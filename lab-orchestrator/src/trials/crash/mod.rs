@@ -19,6 +19,8 @@
 //! With `--changes` the trial makes membership changes instead. During each, one member ends
 //! between the proposal and the write to disk.
 //!
+//! With `--users` the clusters have TLS and users, and rights are given and taken meanwhile.
+//!
 //! The trial fails if a process does not end at the ordered point and in the ordered way, if it
 //! does not start again, or if a check is not valid. The directory and recording of a failed
 //! cluster are kept. Each cluster starts without data.
@@ -26,6 +28,7 @@
 //! The same seed gives the same random choices, but not the same run, because the processes are
 //! real.
 
+mod accounts;
 mod change;
 mod changes;
 mod gate;
