@@ -78,6 +78,11 @@ const GATES: &[Gate] = &[
         run: restore,
     },
     Gate {
+        name: "migration",
+        shows: "an etcd with users, leases and 100,000 keys moves to raft-node by snapshot, and back",
+        run: migration,
+    },
+    Gate {
         name: "crash-all",
         shows: "kill -9 of all members under load, 50 rounds: no acknowledged write is lost",
         run: |arguments| raft_lab("crash-all", &[], arguments),
@@ -91,6 +96,16 @@ const GATES: &[Gate] = &[
         name: "membership",
         shows: "200 membership changes, each with a crash: all members get the same configuration",
         run: membership,
+    },
+    Gate {
+        name: "crash-users",
+        shows: "the same crashes with TLS, while rights are given and taken: none is lost or returns",
+        run: |arguments| crash(&[&["--users".to_owned()], arguments].concat()),
+    },
+    Gate {
+        name: "fuzz",
+        shows: "each parser of outside bytes survives ten minutes of generated input (needs g++)",
+        run: fuzz,
     },
     Gate {
         name: "soak",
@@ -178,6 +193,13 @@ const GATES: &[Gate] = &[
         run: |arguments| raft_lab("bench", &["--against", "etcd"], arguments),
     },
     Gate {
+        name: "bench-tls",
+        shows: "puts with TLS for clients and peers, compared with real etcd",
+        run: |arguments| {
+            raft_lab("bench", &["--against", "etcd", "--tls", "--starts", "0"], arguments)
+        },
+    },
+    Gate {
         name: "first-put",
         shows: "the first put after a start with empty members, compared with real etcd",
         run: |arguments| {
@@ -259,6 +281,13 @@ fn membership(arguments: &[String]) -> Result<()> {
     crashes::crash_command().with(rounds).with(arguments.iter().cloned()).run()
 }
 
+/// Runs the fuzz targets. Arguments are the seconds for each target, and then names of targets.
+fn fuzz(arguments: &[String]) -> Result<()> {
+    let script = places::root().join("node/fuzz/run.sh").display().to_string();
+    let usual = arguments.is_empty().then_some("600");
+    PlainCommand::new(script, usual).with(arguments.iter().cloned()).run()
+}
+
 /// Runs every drill in every way. Arguments name drills, such as `DR-02`.
 fn every_drill(arguments: &[String]) -> Result<()> {
     lab::build_programs()?;
@@ -318,6 +347,16 @@ fn restore(arguments: &[String]) -> Result<()> {
     let example =
         PlainCommand::cargo("run --release --package node-restore --example million_keys --");
     example.with(programs).with(arguments.iter().cloned()).run()
+}
+
+/// Runs the test of a migration with many keys. `RAFTLAB_ETCD` names the folder of another etcd.
+fn migration(_: &[String]) -> Result<()> {
+    lab::build_programs()?;
+    PlainCommand::cargo("build --workspace --bin raft-ctl").run()?;
+    PlainCommand::cargo("test --workspace --test etcd migration -- --nocapture")
+        .env("RAFTLAB_NODE", &places::release("raft-node").display().to_string())
+        .env("RAFTLAB_MIGRATION_KEYS", "100000")
+        .run()
 }
 
 /// Performs a scenario on members with a planted bug. At least one check must fail.
