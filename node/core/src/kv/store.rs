@@ -107,6 +107,7 @@ impl ApplyResult {
 
 /// Result of executing a command.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "nearly all commands are applied")]
 pub enum Executed {
     /// Applied or refused now.
     Applied(ApplyResult),

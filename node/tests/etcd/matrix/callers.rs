@@ -70,9 +70,9 @@ pub(super) enum Token {
     /// Authentication was turned off and on again.
     EnabledAgain,
     /// Authentication is off. The token was valid before.
-    OffWithToken,
+    SentWhileOff,
     /// Authentication is off.
-    OffWithoutToken,
+    NoneWhileOff,
 }
 
 impl Token {
@@ -91,13 +91,13 @@ impl Token {
         Self::RolesRevoked,
         Self::OtherRoleAdded,
         Self::EnabledAgain,
-        Self::OffWithToken,
-        Self::OffWithoutToken,
+        Self::SentWhileOff,
+        Self::NoneWhileOff,
     ];
 
     /// Returns the users that are tested with this state: one, if the call names no user.
     pub(super) fn users(self) -> &'static [User] {
-        if matches!(self, Self::Missing | Self::Malformed | Self::OffWithoutToken) {
+        if matches!(self, Self::Missing | Self::Malformed | Self::NoneWhileOff) {
             &[NO_ROLE]
         } else {
             &[NO_ROLE, ALL_KEYS, ADMINISTRATOR]
@@ -105,6 +105,6 @@ impl Token {
     }
 
     pub(super) fn is_authentication_on(self) -> bool {
-        !matches!(self, Self::OffWithToken | Self::OffWithoutToken)
+        !matches!(self, Self::SentWhileOff | Self::NoneWhileOff)
     }
 }

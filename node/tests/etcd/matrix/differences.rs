@@ -88,7 +88,7 @@ const DIFFERENCES: &[Difference] = &[
         equal_in: "3.5.30",
         reason: "etcd checks a token where none is needed",
         explains: |cell, etcd| {
-            let needs_none = cell.token == Token::OffWithToken || cell.rpc == "authenticate";
+            let needs_none = cell.token == Token::SentWhileOff || cell.rpc == "authenticate";
             let refusals = ["invalid auth token", "auth store is old", "ends without a response"];
             needs_none && refusals.iter().any(|refusal| etcd.contains(refusal))
         },

@@ -190,7 +190,7 @@ impl Run {
 
 /// Returns the token that a client sends instead of the one that it received.
 fn sent_token(state: Token, issued: String) -> Option<String> {
-    if matches!(state, Token::Missing | Token::OffWithoutToken) {
+    if matches!(state, Token::Missing | Token::NoneWhileOff) {
         return None;
     }
     if state == Token::Malformed {
