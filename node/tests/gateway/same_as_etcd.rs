@@ -60,6 +60,10 @@ async fn compare(calls: &str) {
     let ours = play(Path::new(RAFT_NODE), &ports, &lines).await;
     let differences: Vec<_> = (lines.iter().zip(theirs).zip(ours))
         .filter(|((_, theirs), ours)| theirs != ours)
+        // In etcd the timers of gateway and server race, so its status is 504 or 500.
+        .filter(|((line, theirs), ours)| {
+            !(line.contains("+timeout=") && *theirs == 500 && *ours == 504)
+        })
         .map(|((line, theirs), ours)| format!("{line}\n  etcd: {theirs}\n  ours: {ours}\n"))
         .collect();
     assert!(differences.is_empty(), "etcd {}:\n{}", programs.version, differences.concat());
