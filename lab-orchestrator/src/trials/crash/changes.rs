@@ -17,8 +17,8 @@ use super::change::{Change, possible_changes};
 use super::ledger::EndKind;
 use super::life::{JUDGE_EVERY, Life, RECOVERY_TIMEOUT, is_down};
 use crate::engine::control::Order;
-use crate::engine::peer_url;
 use crate::handle::SubmitError;
+use crate::security::{ROOT, credentials};
 use crate::session::{ActionError, LabFailure};
 use crate::workload::{Connection, Dialler};
 
@@ -137,12 +137,10 @@ impl Life<'_> {
     /// same, but the log entry passes all steps of a membership change. The request goes to
     /// `through`.
     pub(super) async fn update_member(&self, member: MemberNo, through: MemberNo) -> bool {
-        let Some((id, _)) =
-            self.session.known_state().members.get(&member).and_then(|member| member.id)
-        else {
-            return false;
-        };
-        let request = MemberUpdateRequest { id: id.0, peer_urls: vec![peer_url(member)] };
+        let Some(known) = self.session.known_state().members.get(&member) else { return false };
+        let Some((id, _)) = known.id else { return false };
+        let request =
+            MemberUpdateRequest { id: id.0, peer_urls: vec![known.plan.peer_url.clone()] };
         let call = |connection: Connection| async move {
             connection.cluster().member_update(request).await.is_ok()
         };
@@ -158,7 +156,7 @@ impl Life<'_> {
     ) -> Option<T> {
         let plan = &self.session.known_state().members.get(&member)?.plan;
         let origin = plan.client_url.parse().ok()?;
-        let dialler = Dialler::default();
+        let dialler = Dialler::new(credentials(self.lab.certificates(), ROOT));
         let answer = async { Some(call(dialler.dial(&origin).await.ok()?).await) };
         let answer = timeout(REQUEST_TIMEOUT, answer).await.ok().flatten();
         dialler.shutdown().await;
