@@ -32,8 +32,8 @@ use crate::failpoint::{Failpoint, hit};
 use crate::flush::FlushItem;
 use crate::inbox::Refusal;
 use crate::kv::{
-    Admission, Change, Command, CommandError, Op, RevisionEvents, RowsError, Store, TokenChange,
-    op_cost,
+    Actor, Admission, Change, Command, CommandError, CommandId, Op, RevisionEvents, RowsError,
+    Store, TokenChange, op_cost,
 };
 use crate::notices::Notice;
 use crate::shared::Shared;
@@ -129,7 +129,7 @@ pub struct Apply {
     /// Events of the revisions that are not published to watches yet.
     revision_events: Vec<Arc<RevisionEvents>>,
     /// Answers to this member's clients that are not sent yet.
-    answers: Vec<(crate::kv::CommandId, Answer)>,
+    answers: Vec<(CommandId, Answer)>,
     /// Number of applied puts, counted only for a planted bug; always 0 in `raft-node`.
     planted_puts: u64,
 }
@@ -139,7 +139,7 @@ struct PendingChange {
     index: Index,
     term: Term,
     /// Answer to the client that requested the change, if it is a client of this member.
-    answer: Option<(crate::kv::CommandId, Answer)>,
+    answer: Option<(CommandId, Answer)>,
 }
 
 impl Apply {
@@ -311,11 +311,17 @@ impl Apply {
             if store.admit(id, oldest_pending) == Admission::Skipped {
                 return Ok(false);
             }
-            let result = self.change_members(&op);
-            let changes_configuration = matches!(result, Ok((_, true)));
+            let (actor, op) = op.split();
+            let actor =
+                if id.origin == CommandId::NO_MEMBER { Some(&Actor::Member) } else { actor };
+            let result = store.authorize(actor, op).map(|()| self.change_members(op));
+            let changes_configuration = matches!(result, Ok(Ok((_, true))));
             raft_change = raft_change.filter(|_| changes_configuration);
-            let result = result.map(|(members, _)| members);
-            answer = self.shared.pending.is_mine(id).then_some((id, Answer::Members(result)));
+            let result = match result {
+                Ok(changed) => Answer::Members(changed.map(|(members, _)| members)),
+                Err(refused) => Answer::Kv(Err(refused.into())),
+            };
+            answer = self.shared.pending.is_mine(id).then_some((id, result));
         }
         self.shared.notify(Notice::Configure { index, change: raft_change });
         self.pending_change = Some(PendingChange { index, term, answer });

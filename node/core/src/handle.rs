@@ -17,7 +17,7 @@ use crate::clock::timeout;
 use crate::cluster::{Member, MemberChange};
 use crate::consensus::pending::{Answer, Outcome};
 use crate::inbox::Input;
-use crate::kv::{Op, Response, Store};
+use crate::kv::{Op, Response, Store, User};
 use crate::settings::MemberSettings;
 use crate::shared::Shared;
 use crate::status::SharedStatus;
@@ -97,11 +97,26 @@ impl Handle {
         }
     }
 
-    /// Changes the configuration. Returns the members after the change.
+    /// Changes the configuration with the rights of this member. Returns the members after the
+    /// change.
     pub async fn change_members(&self, change: &MemberChange) -> Result<Vec<Member>, Refusal> {
-        match self.replicate(Op::ChangeMembers(change.encode().into())).await? {
+        self.replicate_change(self.shared.own(Op::ChangeMembers(change.encode().into()))).await
+    }
+
+    /// Changes the configuration in the name of a client. Returns the members after the change.
+    pub async fn change_members_as(
+        &self,
+        user: Option<User>,
+        change: &MemberChange,
+    ) -> Result<Vec<Member>, Refusal> {
+        self.replicate_change(Op::ChangeMembers(change.encode().into()).by(user)).await
+    }
+
+    async fn replicate_change(&self, op: Op) -> Result<Vec<Member>, Refusal> {
+        match self.replicate(op).await? {
             Answer::Members(result) => Ok(result?),
-            Answer::Kv(_) => unreachable!("a membership change is answered with members"),
+            Answer::Kv(Err(refused)) => Err(refused.into()),
+            Answer::Kv(Ok(_)) => unreachable!("a membership change is answered with members"),
         }
     }
 

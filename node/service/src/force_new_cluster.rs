@@ -37,10 +37,6 @@ use node_core::storage::wal::{Batch, WalError};
 /// Name of the file with the removed members, in the directory `member`.
 const REMOVED_MEMBERS_FILE: &str = "cut-off";
 
-/// The `origin` in the ids of the commands that this module writes. No member has this id, so the
-/// command ids are unique.
-const NO_MEMBER: MemberId = MemberId(0);
-
 /// Why a member cannot continue alone.
 #[derive(Debug, thiserror::Error)]
 pub enum ForceNewClusterError {
@@ -138,8 +134,8 @@ pub fn members(opened: &OpenedFiles) -> Result<Membership, ForceNewClusterError>
             continue;
         };
         let Command { op, .. } = Command::decode(&context).map_err(|_| damaged())?;
-        let Op::ChangeMembers(change) = op else { return Err(damaged()) };
-        let change = MemberChange::decode(&change).map_err(|_| damaged())?;
+        let (_, Op::ChangeMembers(change)) = op.split() else { return Err(damaged()) };
+        let change = MemberChange::decode(change).map_err(|_| damaged())?;
         // A change that the state machine refuses is in the log, but has no effect.
         if members.check(&change).is_ok() {
             members.apply(&change);
@@ -186,7 +182,7 @@ pub fn remove_other_members(
     let entries: Vec<Entry> = changes
         .zip(1..)
         .map(|(change, seq)| {
-            let id = CommandId { origin: NO_MEMBER, boot: opened.metadata.boot, seq };
+            let id = CommandId { origin: CommandId::NO_MEMBER, boot: opened.metadata.boot, seq };
             let op = Op::ChangeMembers(change.encode().into());
             let mut raft_change = to_conf_change(&change);
             raft_change.set_context(Command { id, oldest_pending: 1, op }.encode());

@@ -545,6 +545,16 @@ impl Cluster {
         PendingRequest { member, request }
     }
 
+    /// Makes any request through the handle of a member, and waits for its result.
+    pub fn ask<T, F: Future<Output = Result<T, Refusal>> + 'static>(
+        &mut self,
+        member: usize,
+        call: impl FnOnce(Handle) -> F,
+    ) -> Result<T, Refusal> {
+        let waiting = self.begin(member, call);
+        self.await_result("an answer", waiting)
+    }
+
     /// Waits for the result of a request.
     fn await_result<T>(
         &mut self,

@@ -20,7 +20,7 @@ use etcd_api::etcdserverpb::{
 use node_protocol::MemberId;
 use prost::Message;
 
-use super::auth::{Actor, AuthChange};
+use super::auth::{Actor, AuthChange, User};
 
 /// Version of the encoding. Other versions are rejected.
 const COMMAND_VERSION: u8 = 1;
@@ -40,6 +40,11 @@ pub struct CommandId {
     pub boot: u64,
     /// Sequence number within that boot, from 1.
     pub seq: u64,
+}
+
+impl CommandId {
+    /// Origin of the commands that `--force-new-cluster` writes into the log. No member has this id.
+    pub const NO_MEMBER: MemberId = MemberId(0);
 }
 
 /// One request to the state machine.
@@ -100,6 +105,14 @@ pub enum Op {
 }
 
 impl Op {
+    /// Adds the user who has sent the operation, if there is one.
+    pub fn by(self, user: Option<User>) -> Self {
+        match user {
+            Some(user) => Self::As(Actor::User(user), Box::new(self)),
+            None => self,
+        }
+    }
+
     /// Returns the sender, if there is one, and the operation without it.
     pub fn split(&self) -> (Option<&Actor>, &Self) {
         match self {
@@ -167,8 +180,11 @@ impl Command {
     /// Returns the membership change inside an encoded command, or `None` if it is another
     /// operation.
     pub fn member_change(bytes: &Bytes) -> Option<Bytes> {
-        (bytes.get(HEADER_BYTES - 1) == Some(&tag::CHANGE_MEMBERS))
-            .then(|| bytes.slice(HEADER_BYTES..))
+        let mut op = bytes.get(HEADER_BYTES - 1..)?;
+        if let [tag::AS, rest @ ..] = op {
+            op = postcard::take_from_bytes::<Actor>(rest).ok()?.1;
+        }
+        op.strip_prefix(&[tag::CHANGE_MEMBERS]).map(|change| bytes.slice_ref(change))
     }
 
     /// Decodes the output of [`encode`](Self::encode). Keys and values are slices of `bytes`, not

@@ -9,7 +9,30 @@ mod known_bugs;
 use node_cluster::Cluster;
 use node_core::cluster::{ChangeError, Member, MemberChange};
 use node_core::handle::{LeaseResponse, Refusal};
+use node_core::kv::{AuthChange, AuthError, KvError, Op};
 use node_protocol::MemberId;
+
+/// A member that is behind does not know that authentication is on, and proposes such a change.
+#[test]
+fn a_change_of_members_without_a_user_is_refused_when_it_is_applied() {
+    let mut cluster = Cluster::new(1, 3);
+    let leader = cluster.await_leader();
+    for change in [
+        AuthChange::AddUser { user: "root".into(), hash: None },
+        AuthChange::GrantRole { user: "root".into(), role: "root".into() },
+        AuthChange::Enable,
+    ] {
+        let applied = cluster.ask(leader, async |handle| handle.propose(Op::Auth(change)).await);
+        applied.expect("authentication is off until the last change");
+    }
+    let follower = (leader + 1) % 3;
+    let change = MemberChange::Remove(cluster.id(follower));
+    let removed =
+        cluster.ask(leader, async move |handle| handle.change_members_as(None, &change).await);
+    assert_eq!(removed, Err(Refusal::Kv(KvError::Auth(AuthError::UserEmpty))));
+    assert_eq!(cluster.voter_count(leader), 3);
+    assert_eq!(cluster.remove(leader, follower), 2, "the member's own change is allowed");
+}
 
 #[test]
 fn a_leader_is_elected_and_every_member_accepts_writes() {

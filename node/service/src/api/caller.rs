@@ -14,7 +14,7 @@ use super::error::ClientError;
 use super::state::ApiState;
 use node_core::handle::Refusal;
 use node_core::kv::{
-    Access, Actor, AuthError, KvError, Op, ReadError, Response, Store, TokenDigest, User,
+    Access, AuthError, KvError, Op, ReadError, Response, Store, TokenDigest, User,
 };
 
 /// Extension of a request: the common name in the verified certificate of its connection.
@@ -167,11 +167,7 @@ impl ApiState {
             return self.propose(op).await;
         }
         loop {
-            let command = match user.clone() {
-                Some(user) => Op::As(Actor::User(user), Box::new(op.clone())),
-                None => op.clone(),
-            };
-            match self.propose(command).await {
+            match self.propose(op.clone().by(user.clone())).await {
                 // The command had no effect. This member now has the state that refused it.
                 Err(ClientError::Refused(Refusal::Kv(KvError::Auth(
                     error @ (AuthError::UserEmpty | AuthError::OldRevision),
@@ -188,7 +184,7 @@ impl ApiState {
     }
 
     /// Returns the sender, if it passes the check now or after this member has caught up.
-    async fn allowed(
+    pub(super) async fn allowed(
         &self,
         from: &Credentials,
         check: impl Fn(Access<'_>) -> Result<(), AuthError>,

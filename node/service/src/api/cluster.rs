@@ -93,10 +93,8 @@ impl ApiState {
         from: &Credentials,
         change: MemberChange,
     ) -> Result<Vec<WireMember>, ClientError> {
-        // The right is not checked again when the change is applied, so the state must be current.
-        self.catch_up().await?;
-        self.authorize(from, |access| access.root()).await?;
-        let members = self.handle.change_members(&change).await?;
+        let user = self.allowed(from, |access| access.root()).await?;
+        let members = self.handle.change_members_as(user, &change).await?;
         Ok(members.iter().map(WireMember::from).collect())
     }
 }

@@ -77,7 +77,7 @@ impl Store {
     }
 
     /// Checks whether the sender of a command may still do it when it is applied.
-    pub(in crate::kv) fn authorize(&self, actor: Option<&Actor>, op: &Op) -> Result<(), AuthError> {
+    pub fn authorize(&self, actor: Option<&Actor>, op: &Op) -> Result<(), AuthError> {
         match actor {
             Some(Actor::Member) => Ok(()),
             None if !self.auth.checks_commands => Ok(()),
@@ -199,11 +199,9 @@ impl Access<'_> {
             Op::LeaseGrant { .. } => self.any_user(),
             Op::LeaseRevoke { id } => self.lease(Right::Write, *id),
             Op::Alarm(request) if request.action == i32::from(AlarmAction::Get) => self.any_user(),
-            // The member has checked the password, or the right to change members.
-            Op::Auth(AuthChange::LogIn { .. }) | Op::Publish { .. } | Op::ChangeMembers(_) => {
-                Ok(())
-            }
-            Op::Compact(_) | Op::Alarm(_) | Op::Auth(_) => self.root(),
+            // For a login, the member has checked the password.
+            Op::Auth(AuthChange::LogIn { .. }) | Op::Publish { .. } => Ok(()),
+            Op::Compact(_) | Op::Alarm(_) | Op::Auth(_) | Op::ChangeMembers(_) => self.root(),
             Op::As(..) => Err(AuthError::Denied),
         }
     }
