@@ -46,8 +46,3 @@ impl Addresses {
         format!("{}://{address}", if self.has_tls { "https" } else { "http" })
     }
 }
-
-/// Peer URL of a member that runs our own node without TLS.
-pub fn peer_url(member: MemberNo) -> String {
-    Addresses { has_peer_ips: false, has_tls: false }.peer_url(member)
-}

@@ -22,7 +22,7 @@ mod restored;
 mod start_settings;
 pub mod strace;
 
-pub use addresses::{Addresses, peer_url};
+pub use addresses::Addresses;
 pub use etcd::Etcd;
 pub use lab_terminal::MemberFiles;
 pub use raft_node::RaftNode;
