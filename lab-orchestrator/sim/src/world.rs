@@ -195,6 +195,8 @@ pub(crate) struct World {
     clients: Clients,
     /// The clients with users, if the plan has them.
     users: Option<Box<dyn UserClients>>,
+    /// Whether a snapshot was sent. Its receiver drops its tokens before it has installed it.
+    has_sent_snapshot: bool,
     /// Maximum random delay before committed changes are flushed to disk.
     flush_late_micros: u64,
     /// Requests of a `SimulatedLab`.
@@ -362,6 +364,7 @@ impl World {
             repeat_per_mille: 0,
             clients,
             users: None,
+            has_sent_snapshot: false,
             flush_late_micros: settings.flush_late_micros,
             requests: requests::Requests::default(),
             ended_timers: Vec::new(),
@@ -504,6 +507,7 @@ impl World {
             ScheduledEvent::Connect { from, peer } => self.connect(from, peer),
             ScheduledEvent::Launch { member, config } => self.launch(member, config),
             ScheduledEvent::Snapshot { from, message, content } => {
+                self.has_sent_snapshot = true;
                 self.transfer_snapshot(from, *message, content)?
             }
             ScheduledEvent::SendRequest { client } => self.send_request(client),

@@ -203,9 +203,9 @@ impl Users {
             Call::End { .. } => {}
             Call::LogIn { number } | Call::Probe { number, .. } => {
                 let account = &mut self.accounts[*number];
-                account.judge(open.expected, &answer, world.tally.snapshots > 0).map_err(
-                    |why| format!("users: {} {why}: {:?}", member_no(open.member), open.call),
-                )?;
+                account.judge(open.expected, &answer, world.has_sent_snapshot).map_err(|why| {
+                    format!("users: {} {why}: {:?}", member_no(open.member), open.call)
+                })?;
                 match (&open.call, answer) {
                     (Call::LogIn { .. }, Ok(text)) => {
                         account.token = Some(Token { text, lives: open.lives.clone() });
