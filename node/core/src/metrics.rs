@@ -172,11 +172,14 @@ struct MethodCounters {
 /// All metrics of one member.
 pub struct Metrics {
     registry: Registry,
+    member: MemberId,
+    /// Bytes written to the log.
+    pub wal_write_bytes: IntCounter,
     /// Duration of each fsync of the log, in seconds.
     pub wal_fsync_seconds: Histogram,
     /// Duration of each commit of the state, in seconds.
     pub backend_commit_seconds: Histogram,
-    /// Duration of building a snapshot for a peer, in seconds. Not recorded yet.
+    /// Duration of reading the whole state for a snapshot, in seconds.
     pub snapshot_seconds: Histogram,
     /// Proposals without a response in time, or refused before they were replicated.
     pub proposals_failed: IntCounter,
@@ -199,7 +202,10 @@ pub struct Metrics {
     peer_sent_bytes: IntCounterVec,
     peer_received_bytes: IntCounterVec,
     peer_sent_failures: IntCounterVec,
+    peer_received_failures: IntCounterVec,
     peer_round_trip_seconds: HistogramVec,
+    active_peers: IntGaugeVec,
+    disconnected_peers: IntCounterVec,
     grpc_handled: IntCounterVec,
     methods: Vec<MethodCounters>,
     gauges: Gauges,
@@ -337,6 +343,9 @@ impl Metrics {
             })
             .collect();
         Self {
+            member,
+            wal_write_bytes: factory
+                .counter("etcd_disk_wal_write_bytes_total", "Bytes written to the log."),
             wal_fsync_seconds: factory.seconds(
                 "etcd_disk_wal_fsync_duration_seconds",
                 "Seconds an fsync of the log took.",
@@ -402,6 +411,20 @@ impl Metrics {
                 "Messages to a peer that could not be sent.",
                 &["To"],
             ),
+            peer_received_failures: factory.counters(
+                "etcd_network_peer_received_failures_total",
+                "Connections from a peer that ended with an error.",
+                &["From"],
+            ),
+            active_peers: factory.add(IntGaugeVec::new(
+                Opts::new("etcd_network_active_peers", "Whether a peer is connected. 1 is yes."),
+                &["Local", "Remote"],
+            )),
+            disconnected_peers: factory.counters(
+                "etcd_network_disconnected_peers_total",
+                "Lost connections to a peer.",
+                &["Local", "Remote"],
+            ),
             peer_round_trip_seconds: {
                 let buckets =
                     exponential_buckets(0.0001, 2.0, 16).expect("a positive first bucket");
@@ -437,7 +460,22 @@ impl Metrics {
         self.peer_sent_failures.with_label_values(&[to.to_string()])
     }
 
-    /// Round-trip times to a peer, in seconds. Not recorded yet.
+    /// Counter of connections from a peer that ended with an error.
+    pub fn peer_received_failures(&self, from: MemberId) -> IntCounter {
+        self.peer_received_failures.with_label_values(&[from.to_string()])
+    }
+
+    /// Gauge that is 1 while this member is connected to a peer, and else 0.
+    pub fn active_peer(&self, peer: MemberId) -> IntGauge {
+        self.active_peers.with_label_values(&[self.member.to_string(), peer.to_string()])
+    }
+
+    /// Counter of lost connections to a peer.
+    pub fn peer_disconnects(&self, peer: MemberId) -> IntCounter {
+        self.disconnected_peers.with_label_values(&[self.member.to_string(), peer.to_string()])
+    }
+
+    /// Round-trip times to a peer, in seconds. The caller should store the histogram.
     pub fn peer_round_trip_seconds(&self, to: MemberId) -> Histogram {
         self.peer_round_trip_seconds.with_label_values(&[to.to_string()])
     }
