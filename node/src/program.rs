@@ -1,6 +1,7 @@
 //! The program `raft-node`: arguments, log output, signals, and exit codes.
 
-use std::io::{self, IsTerminal};
+use std::ffi::OsString;
+use std::io::{self, Write};
 use std::num::NonZero;
 use std::path::Path;
 use std::process::ExitCode;
@@ -8,10 +9,11 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tracing_subscriber::EnvFilter;
 
+use crate::config_file;
 use crate::disk::FaultDisk;
 use crate::host::Host;
+use crate::logging::Logging;
 use crate::offline::{self, Defragmented};
 use crate::server::Server;
 use node_core::causes::with_causes;
@@ -29,14 +31,22 @@ fn runtime_threads() -> usize {
 /// Does what the arguments request: usually, runs a member until it stops. Returns the exit code.
 /// `planted` is a deliberate bug for tests of the lab; the program `raft-node` never has one.
 pub fn run(
-    arguments: impl IntoIterator<Item = String>,
+    arguments: impl IntoIterator<Item = OsString>,
     planted: ActiveBug,
     mut host: Host,
 ) -> ExitCode {
-    let config = match Config::read(arguments, std::env::vars()) {
+    let config = match Config::read(arguments, std::env::vars_os()) {
         Ok(Invocation::Run(config)) => *config,
+        Ok(Invocation::ReadFile { path, warnings }) => match config_file::read(&path, warnings) {
+            Ok(config) => config,
+            Err(error) => {
+                eprintln!("raft-node: --config-file {}: {error}", path.display());
+                return ExitCode::FAILURE;
+            }
+        },
         Ok(Invocation::Print(text)) => {
-            print!("{text}");
+            // The reader may have closed the pipe, as `raft-node --version | head -1` does.
+            io::stdout().write_all(text.as_bytes()).ok();
             return ExitCode::SUCCESS;
         }
         Ok(Invocation::Defragment(data_dir)) => return defragment(&host, &data_dir),
@@ -53,7 +63,7 @@ pub fn run(
         }
         host.disk = FaultDisk::shared(host.disk, host.controls.disk.clone());
     }
-    start_tracing(&config.log_level);
+    let logging = Logging::start(&config.log);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
@@ -64,7 +74,7 @@ pub fn run(
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("raft-node: cannot start its threads: {error}");
+            logging.fatal(&format!("cannot start its threads: {error}"));
             return ExitCode::FAILURE;
         }
     };
@@ -79,7 +89,7 @@ pub fn run(
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("raft-node: {}", with_causes(&error));
+            logging.fatal(&with_causes(&error));
             ExitCode::FAILURE
         }
     }
@@ -99,16 +109,6 @@ fn defragment(host: &Host, data_dir: &Path) -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-fn start_tracing(level: &str) {
-    let filter = EnvFilter::try_from_env("RAFT_NODE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new(format!("{level},h2=warn,hyper=warn")));
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal())
-        .init();
 }
 
 /// Returns when the process should stop: on one of the signals, or at the end of `input`.

@@ -23,6 +23,8 @@ fn no_import_goes_upward() {
             ("auth", 1),
             ("disk", 1),
             ("clocks", 1),
+            ("config_file", 1),
+            ("logging", 1),
         ],
     );
 }

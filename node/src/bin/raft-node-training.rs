@@ -13,6 +13,7 @@
 //! The socket of `--lab-control` has additional commands: crash at a failpoint, or simulate a power
 //! loss.
 
+use std::ffi::OsString;
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -32,7 +33,7 @@ const MIN_SEGMENT_BYTES: u64 = 4096;
 
 fn main() -> ExitCode {
     crash::enable_failpoints();
-    let mut arguments = std::env::args().skip(1).peekable();
+    let mut arguments = std::env::args_os().skip(1).peekable();
     match parse_flags(&mut arguments) {
         Ok(Parsed::Run(planted, host)) => node::program::run(arguments, planted, host),
         Ok(Parsed::Listed) => ExitCode::SUCCESS,
@@ -51,14 +52,14 @@ enum Parsed {
 }
 
 /// Parses the training program's own flags, and leaves those of `raft-node` in `arguments`.
-fn parse_flags(arguments: &mut Peekable<impl Iterator<Item = String>>) -> Result<Parsed, String> {
+fn parse_flags(arguments: &mut Peekable<impl Iterator<Item = OsString>>) -> Result<Parsed, String> {
     let mut planted = ActiveBug::default();
     let mut host = Host::default();
     host.controls = host.controls.extend(control::execute_command);
     loop {
         let Some(flag) = arguments.next_if(|argument| {
             let flags = ["--break", "--power-loss", "--wal-segment-bytes", "--failpoints"];
-            flags.contains(&argument.as_str())
+            flags.iter().any(|flag| argument == *flag)
         }) else {
             return Ok(Parsed::Run(planted, host));
         };
@@ -69,10 +70,10 @@ fn parse_flags(arguments: &mut Peekable<impl Iterator<Item = String>>) -> Result
             return Ok(Parsed::Listed);
         }
         let value = arguments.next().unwrap_or_default();
-        match flag.as_str() {
-            "--break" => planted = ActiveBug::new(Some(parse_bug(&value)?)),
-            "--power-loss" => host.disk = power_loss_disk(&PathBuf::from(value))?.shared(),
-            _ => host.options = small_segments(&value)?,
+        match flag.to_str() {
+            Some("--break") => planted = ActiveBug::new(Some(parse_bug(&value.to_string_lossy())?)),
+            Some("--power-loss") => host.disk = power_loss_disk(&PathBuf::from(value))?.shared(),
+            _ => host.options = small_segments(&value.to_string_lossy())?,
         }
     }
 }

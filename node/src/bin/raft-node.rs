@@ -6,5 +6,5 @@ use node::host::Host;
 use node_core::training::ActiveBug;
 
 fn main() -> ExitCode {
-    node::program::run(std::env::args().skip(1), ActiveBug::default(), Host::default())
+    node::program::run(std::env::args_os().skip(1), ActiveBug::default(), Host::default())
 }

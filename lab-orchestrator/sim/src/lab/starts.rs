@@ -71,6 +71,7 @@ impl SimulatedLab {
                 self.world.launch(index_of(member), config);
             }
             Ok(Invocation::Print(text)) => self.world.exit_at_start(index_of(member), 0, &text),
+            Ok(Invocation::ReadFile { .. }) => return Err(not_simulated("--config-file")),
             Ok(Invocation::Defragment(_)) => return Err(not_simulated("`raft-node defrag`")),
             Err(error) => {
                 let text = format!("raft-node: {error}");

@@ -1,12 +1,22 @@
 //! Validates the flags and converts them to the configuration of a member.
 
-use std::{fmt, path::PathBuf, time::Duration};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use super::{OwnCertificate, PortSecurity, TlsSettings, arguments, flags, flags::Flags};
-use node_core::cluster::{InitialCluster, InitialClusterError, Member};
+use super::addresses::Addresses;
+use super::arguments::{self, Parsed};
+use super::flags::{self, Flags, ServedFlags};
+use super::selection::{self, Setting};
+use super::values::{
+    parse_bool, parse_count, parse_duration, parse_interval, parse_list, parse_number, parse_path,
+    parse_time,
+};
+use super::{ConfigError, LogSettings, OwnCertificate, PortSecurity, TlsSettings, environment};
 use node_core::settings::MemberSettings;
 use node_core::version::{ETCD_VERSION, OWN_VERSION};
-use node_identity::urls::{Url, join};
+use node_identity::urls::Url;
 
 /// Maximum election timeout, in milliseconds. Same as in etcd.
 const MAX_ELECTION_MILLIS: u64 = 50_000;
@@ -56,6 +66,8 @@ pub struct Config {
     pub name: String,
     /// Data directory.
     pub data_dir: PathBuf,
+    /// Directory of the Raft log; `None` if it is the default, `member/wal` in `data_dir`.
+    pub wal_dir: Option<PathBuf>,
     /// URLs on which clients are served.
     pub listen_client_urls: Vec<Url>,
     /// URLs for HTTP requests of clients. If there are any, `listen_client_urls` serve only gRPC.
@@ -85,6 +97,8 @@ pub struct Config {
     pub election_ticks: u32,
     /// Election timeout, as configured.
     pub election_timeout: Duration,
+    /// Whether to shorten the wait for the first election after a start.
+    pub initial_election_tick_advance: bool,
     /// Whether to use pre-vote (Raft thesis §9.6).
     pub pre_vote: bool,
     /// Interval of progress notifications for watches that request them.
@@ -107,6 +121,20 @@ pub struct Config {
     pub strict_reconfig_check: bool,
     /// Whether to compare all keys with the running members before serving clients.
     pub initial_corrupt_check: bool,
+    /// Interval at which the leader compares all keys with the other members; `None` if disabled.
+    pub corrupt_check_interval: Option<Duration>,
+    /// Interval at which the leader compares the hashes of compactions; `None` if disabled.
+    pub compact_hash_check_interval: Option<Duration>,
+    /// Whether the metrics include the duration of gRPC calls.
+    pub extensive_metrics: bool,
+    /// Idle time after which a client is pinged; zero if disabled.
+    pub grpc_keepalive_interval: Duration,
+    /// Time without a response to a ping after which the connection is closed; zero if disabled.
+    pub grpc_keepalive_timeout: Duration,
+    /// Minimum time between two pings of a client; zero if disabled.
+    pub grpc_keepalive_min_time: Duration,
+    /// Maximum number of open calls on one connection, at least 1; `u32::MAX` means no limit.
+    pub max_concurrent_streams: u32,
     /// Settings for passwords and tokens.
     pub auth: AuthConfig,
     /// Certificates, and the rules for those of clients and peers.
@@ -123,8 +151,8 @@ pub struct Config {
     pub lab_control: Option<PathBuf>,
     /// Whether to shut down when standard input is closed.
     pub exit_on_stdin_eof: bool,
-    /// Log level: `debug`, `info`, `warn` or `error`.
-    pub log_level: String,
+    /// Level, format and destinations of the program's log output.
+    pub log: LogSettings,
     /// Warnings to log at start.
     pub warnings: Vec<String>,
 }
@@ -143,159 +171,84 @@ pub enum Retention {
 pub enum Invocation {
     /// Run a member.
     Run(Box<Config>),
+    /// Read a configuration file, pass its entries to [`Config::from_file`], and run a member.
+    ReadFile {
+        /// Path of the file.
+        path: PathBuf,
+        /// Warnings about the command line and the environment.
+        warnings: Vec<String>,
+    },
     /// Defragment the state in this data directory and exit.
     Defragment(PathBuf),
     /// Print this text and exit successfully.
     Print(String),
 }
 
-/// The command line is invalid.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct ConfigError {
-    /// Error message for standard error, with a hint what to do.
-    pub message: String,
-    /// Exit code: 2 for an unknown flag, a missing value or a value that cannot be parsed; 1 for
-    /// all other errors.
-    pub exit_code: u8,
-}
-
-impl ConfigError {
-    /// Returns the error for an unknown flag, a missing value, or a value that cannot be parsed.
-    pub(super) fn usage(message: impl fmt::Display) -> Self {
-        Self { message: format!("{message}\nrun raft-node --help for all flags"), exit_code: 2 }
-    }
-
-    /// Returns the error for a value that cannot be parsed, with the reason.
-    pub(super) fn value(flag: &str, value: &str, why: impl fmt::Display) -> Self {
-        Self::usage(format_args!("invalid value \"{value}\" for flag -{flag}: {why}"))
-    }
-
-    /// Returns the error for any other invalid command line.
-    pub(super) fn invalid(message: impl fmt::Display) -> Self {
-        Self { message: message.to_string(), exit_code: 1 }
-    }
-}
-
 impl Config {
     /// Parses arguments (without the program name) and environment variables. A flag has priority
     /// over its variable.
-    pub fn read<K, V>(
-        arguments: impl IntoIterator<Item = String>,
-        environment: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Invocation, ConfigError>
-    where
-        K: Into<String>,
-        V: Into<String>,
-    {
+    pub fn read(
+        arguments: impl IntoIterator<Item = impl Into<OsString>>,
+        environment: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>,
+    ) -> Result<Invocation, ConfigError> {
+        let text = |name: OsString| name.to_string_lossy().into_owned();
         let environment =
-            environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        match arguments::parse(arguments, environment)? {
-            arguments::Parsed::Help => Ok(Invocation::Print(flags::help())),
-            arguments::Parsed::Version => Ok(Invocation::Print(version_lines())),
-            arguments::Parsed::DefragHelp => Ok(Invocation::Print(flags::DEFRAG_HELP.to_owned())),
-            arguments::Parsed::Defrag(data_dir) => Ok(Invocation::Defragment(data_dir)),
-            arguments::Parsed::Flags(flags, warnings) => {
-                Ok(Invocation::Run(Box::new(Self::from_flags(*flags, warnings)?)))
-            }
-        }
+            environment.into_iter().map(|(name, value)| (text(name.into()), value.into()));
+        invocation(arguments.into_iter().map(Into::into).collect(), environment.collect())
     }
 
     /// Validates the flags, individually and in combination.
-    fn from_flags(flags: Flags, mut warnings: Vec<String>) -> Result<Self, ConfigError> {
-        let listen_explicit = flags.listen_client_urls.is_some();
-        if listen_explicit && flags.advertise_client_urls.is_none() {
-            return Err(ConfigError::invalid(
-                "--advertise-client-urls is required when --listen-client-urls is set explicitly",
-            ));
-        }
-        let default_client_url = "http://localhost:2379";
-        let default_peer_url = "http://localhost:2380";
-        let listen_client_urls = listen_urls(
-            "listen-client-urls",
-            flags.listen_client_urls.as_deref(),
-            default_client_url,
-        )?;
-        let advertise_client_urls = advertised_urls(
-            "advertise-client-urls",
-            flags.advertise_client_urls.as_deref(),
-            default_client_url,
-        )?;
-        let listen_peer_urls =
-            listen_urls("listen-peer-urls", flags.listen_peer_urls.as_deref(), default_peer_url)?;
-        let initial_advertise_peer_urls = advertised_urls(
-            "initial-advertise-peer-urls",
-            flags.initial_advertise_peer_urls.as_deref(),
-            default_peer_url,
-        )?;
-        let listen_metrics_urls =
-            listen_urls("listen-metrics-urls", flags.listen_metrics_urls.as_deref(), "")?;
-        let listen_telemetry_urls = telemetry_urls(flags.listen_telemetry_urls.as_deref())?;
-        let listen_client_http_urls =
-            client_http_urls(flags.listen_client_http_urls.as_deref(), &listen_client_urls)?;
-        let for_clients = [&listen_client_urls, &listen_client_http_urls, &listen_metrics_urls];
-        let for_clients: Vec<&Url> = for_clients.into_iter().flatten().collect();
-        let for_peers: Vec<&Url> = listen_peer_urls.iter().collect();
+    pub(super) fn from_flags(flags: Flags, mut warnings: Vec<String>) -> Result<Self, ConfigError> {
+        let addresses = Addresses::from_flags(&flags)?;
+        let for_clients = addresses.for_clients();
+        let for_peers: Vec<&Url> = addresses.listen_peer_urls.iter().collect();
         let tls = TlsSettings::from_flags(&flags.tls, &for_clients, &for_peers, &mut warnings)?;
-        let enable_gateway =
-            gateway_is_enabled(flags.enable_grpc_gateway.as_deref(), &mut warnings);
-
         let (tick, heartbeat_ticks, election_timeout, election_ticks) =
             parse_timers(&flags.heartbeat_interval, &flags.election_timeout)?;
-        let auth = auth_config(&flags, &mut warnings)?;
-        let name = flags.name;
-        let initial_cluster = flags.initial_cluster.unwrap_or_else(|| {
-            let urls = initial_advertise_peer_urls.iter();
-            urls.map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
-        });
-        let initial_cluster_state = match flags.initial_cluster_state.as_str() {
-            "new" => InitialState::New,
-            "existing" => InitialState::Existing,
-            other => {
-                let why = "expected \"new\" or \"existing\"";
-                return Err(ConfigError::value("initial-cluster-state", other, why));
-            }
-        };
-        let quota_backend_bytes = parse_quota(&flags.quota_backend_bytes)?;
-        let parse_usize = |flag, text: &str| {
-            let number = parse_number(flag, text, 1)?;
+        let data_dir = flags.data_dir.clone().filter(|dir| !dir.is_empty());
+        let data_dir = PathBuf::from(data_dir.unwrap_or(format!("{}.etcd", flags.name).into()));
+        let exit_on_stdin_eof = parse_bool("exit-on-stdin-eof", &flags.exit_on_stdin_eof)?;
+        let parse_usize = |flag, text: &str, default| {
+            let number = parse_count(flag, text, default)?;
             usize::try_from(number).map_err(|_| ConfigError::value(flag, text, "too large"))
         };
         Ok(Self {
-            data_dir: flags.data_dir.map_or_else(|| format!("{name}.etcd").into(), PathBuf::from),
-            name,
-            listen_client_urls,
-            listen_client_http_urls,
-            advertise_client_urls,
-            listen_peer_urls,
-            initial_advertise_peer_urls,
-            listen_telemetry_urls,
-            listen_metrics_urls,
-            initial_cluster,
-            initial_cluster_state,
-            initial_cluster_token: flags.initial_cluster_token,
+            wal_dir: parse_path(flags.wal_dir.as_deref())
+                .filter(|dir| !is_same_path(dir, &data_dir.join("member/wal"))),
+            data_dir,
+            listen_client_urls: addresses.listen_client_urls,
+            listen_client_http_urls: addresses.listen_client_http_urls,
+            advertise_client_urls: addresses.advertise_client_urls,
+            listen_peer_urls: addresses.listen_peer_urls,
+            initial_advertise_peer_urls: addresses.initial_advertise_peer_urls,
+            listen_telemetry_urls: addresses.listen_telemetry_urls,
+            listen_metrics_urls: addresses.listen_metrics_urls,
+            initial_cluster: addresses.initial_cluster,
+            initial_cluster_state: parse_initial_state(&flags.initial_cluster_state)?,
             tick,
             heartbeat_ticks,
             election_ticks,
             election_timeout,
-            watch_progress_interval: parse_time(
-                "experimental-watch-progress-notify-interval",
-                &flags.watch_progress_interval,
+            initial_election_tick_advance: parse_bool(
+                "initial-election-tick-advance",
+                &flags.initial_election_tick_advance,
             )?,
+            watch_progress_interval: parse_progress_interval(&flags.watch_progress_interval)?,
             pre_vote: parse_bool("pre-vote", &flags.pre_vote)?,
-            snapshot_count: parse_number("snapshot-count", &flags.snapshot_count, 1)?,
-            snapshot_catchup_entries: parse_number(
+            snapshot_count: parse_count("snapshot-count", &flags.snapshot_count, 100_000)?,
+            snapshot_catchup_entries: parse_count(
                 "experimental-snapshot-catchup-entries",
                 &flags.snapshot_catchup_entries,
-                0,
+                5_000,
             )?,
-            auto_compaction: parse_retention(
-                &flags.auto_compaction_mode,
-                &flags.auto_compaction_retention,
+            auto_compaction: parse_retention(&flags, &mut warnings)?,
+            quota_backend_bytes: parse_quota(&flags.quota_backend_bytes)?,
+            max_request_bytes: parse_usize(
+                "max-request-bytes",
+                &flags.max_request_bytes,
+                1_572_864,
             )?,
-            quota_backend_bytes,
-            max_request_bytes: parse_usize("max-request-bytes", &flags.max_request_bytes)?,
-            max_txn_ops: parse_usize("max-txn-ops", &flags.max_txn_ops)?,
+            max_txn_ops: parse_usize("max-txn-ops", &flags.max_txn_ops, 128)?,
             force_new_cluster: parse_bool("force-new-cluster", &flags.force_new_cluster)?,
             strict_reconfig_check: parse_bool(
                 "strict-reconfig-check",
@@ -305,25 +258,38 @@ impl Config {
                 "experimental-initial-corrupt-check",
                 &flags.initial_corrupt_check,
             )?,
-            auth,
+            corrupt_check_interval: parse_interval(
+                "experimental-corrupt-check-time",
+                &flags.corrupt_check_time,
+            )?,
+            compact_hash_check_interval: compact_hash_check_interval(&flags)?,
+            extensive_metrics: parse_metrics(&flags.metrics)?,
+            grpc_keepalive_interval: parse_duration(
+                "grpc-keepalive-interval",
+                &flags.grpc_keepalive_interval,
+            )?,
+            grpc_keepalive_timeout: parse_duration(
+                "grpc-keepalive-timeout",
+                &flags.grpc_keepalive_timeout,
+            )?,
+            grpc_keepalive_min_time: parse_duration(
+                "grpc-keepalive-min-time",
+                &flags.grpc_keepalive_min_time,
+            )?,
+            max_concurrent_streams: parse_max_streams(&flags.max_concurrent_streams)?,
+            auth: auth_config(&flags, &mut warnings)?,
             tls,
-            enable_gateway,
+            enable_gateway: parse_bool("enable-grpc-gateway", &flags.enable_grpc_gateway)?,
             cors: parse_list(flags.cors.as_deref()),
             host_whitelist: parse_list(flags.host_whitelist.as_deref()),
             peer_proxy: flags.peer_proxy.as_deref().map(parse_peer_proxy).transpose()?,
+            exit_on_stdin_eof,
+            log: LogSettings::from_flags(&flags, exit_on_stdin_eof)?,
+            name: flags.name,
+            initial_cluster_token: flags.initial_cluster_token,
             lab_control: flags.lab_control,
-            exit_on_stdin_eof: parse_bool("exit-on-stdin-eof", &flags.exit_on_stdin_eof)?,
-            log_level: parse_log_level(&flags.log_level)?,
             warnings,
         })
-    }
-
-    /// Returns the initial members of a new cluster, ordered by id. This member must be among them
-    /// with the URLs that it advertises.
-    pub fn initial_members(&self) -> Result<Vec<Member>, InitialClusterError> {
-        let cluster = InitialCluster::parse(&self.initial_cluster)?;
-        cluster.check_local(&self.name, &self.initial_advertise_peer_urls)?;
-        Ok(cluster.members(&self.initial_cluster_token).into_iter().map(Member::from).collect())
     }
 
     /// Returns a flag that turns TLS on, or `None` if this member uses only plaintext.
@@ -376,20 +342,48 @@ impl Config {
     pub fn min_lease_ttl_seconds(&self) -> i64 {
         node_core::lease::min_ttl_seconds(self.election_timeout)
     }
+}
 
-    /// URLs published for clients, as strings.
-    pub fn client_urls(&self) -> Vec<String> {
-        self.advertise_client_urls.iter().map(|url| url.as_str().to_owned()).collect()
+/// Decides what the arguments and the environment request.
+fn invocation(
+    arguments: Vec<OsString>,
+    environment: BTreeMap<String, OsString>,
+) -> Result<Invocation, ConfigError> {
+    let (served, mut warnings) = (ServedFlags::new(), Vec::new());
+    let flags = match arguments::parse(arguments, &environment, &served, &mut warnings)? {
+        Parsed::Help => return Ok(Invocation::Print(flags::help())),
+        Parsed::Version => return Ok(Invocation::Print(version_lines())),
+        Parsed::DefragHelp => return Ok(Invocation::Print(flags::DEFRAG_HELP.to_owned())),
+        Parsed::Defrag(data_dir) => return Ok(Invocation::Defragment(data_dir)),
+        Parsed::Flags(flags) => flags,
+    };
+    let mut settings = environment::settings(environment, &served, &mut warnings);
+    settings.extend(flags);
+    let names_file = |setting: &&Setting| setting.name == "config-file";
+    let mut files = settings.iter().rev().filter(names_file);
+    let Some(path) = files.find_map(|file| parse_path(Some(&file.value))) else {
+        let config = selection::configuration(settings, &served, warnings)?;
+        return Ok(Invocation::Run(Box::new(config)));
+    };
+    let ignored = settings.iter().filter(|setting| !names_file(setting) || setting.value != path);
+    let ignored: Vec<&str> = ignored.map(|setting| setting.label.as_str()).collect();
+    if !ignored.is_empty() {
+        warnings.push(format!(
+            "ignored, because only {} is read: {}",
+            path.display(),
+            ignored.join(", ")
+        ));
     }
+    Ok(Invocation::ReadFile { path, warnings })
 }
 
 /// Reads the flags for passwords and tokens. As in etcd, a value out of range means the default.
 fn auth_config(flags: &Flags, warnings: &mut Vec<String>) -> Result<AuthConfig, ConfigError> {
     let mut auth = AuthConfig { token: flags.auth_token.clone(), ..AuthConfig::default() };
-    if let seconds @ 1.. = parse_number("auth-token-ttl", &flags.auth_token_ttl, 0)? {
+    if let seconds @ 1.. = parse_number("auth-token-ttl", &flags.auth_token_ttl)? {
         auth.token_ttl = Duration::from_secs(seconds);
     }
-    match u32::try_from(parse_number("bcrypt-cost", &flags.bcrypt_cost, 0)?) {
+    match u32::try_from(parse_number("bcrypt-cost", &flags.bcrypt_cost)?) {
         Ok(cost @ 4..=31) => auth.bcrypt_cost = cost,
         _ => warnings.push(format!(
             "--bcrypt-cost {} is not between 4 and 31; {} is used",
@@ -413,8 +407,8 @@ fn parse_timers(
     heartbeat: &str,
     election: &str,
 ) -> Result<(Duration, u32, Duration, u32), ConfigError> {
-    let heartbeat_millis = parse_number("heartbeat-interval", heartbeat, 0)?;
-    let election_millis = parse_number("election-timeout", election, 0)?;
+    let heartbeat_millis = parse_number("heartbeat-interval", heartbeat)?;
+    let election_millis = parse_number("election-timeout", election)?;
     for (flag, millis) in
         [("heartbeat-interval", heartbeat_millis), ("election-timeout", election_millis)]
     {
@@ -443,30 +437,53 @@ fn parse_timers(
     Ok((tick, ticks(heartbeat).max(1), election, ticks(election)))
 }
 
-fn parse_number(flag: &str, text: &str, min: u64) -> Result<u64, ConfigError> {
-    text.parse().ok().filter(|number| *number >= min).ok_or_else(|| {
-        ConfigError::value(flag, text, format_args!("expected a whole number from {min} on"))
-    })
+fn parse_initial_state(text: &str) -> Result<InitialState, ConfigError> {
+    match text {
+        "new" => Ok(InitialState::New),
+        "existing" => Ok(InitialState::Existing),
+        _ => {
+            let why = "expected \"new\" or \"existing\"";
+            Err(ConfigError::value("initial-cluster-state", text, why))
+        }
+    }
+}
+
+/// Whether two paths are equal after both are made absolute. Links are not followed.
+fn is_same_path(one: &Path, other: &Path) -> bool {
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    absolute(one) == absolute(other)
 }
 
 /// Parses `--auto-compaction-retention`. A plain number means hours or revisions, depending on the
 /// mode.
-fn parse_retention(mode: &str, text: &str) -> Result<Option<Retention>, ConfigError> {
+fn parse_retention(
+    flags: &Flags,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Retention>, ConfigError> {
     let flag = "auto-compaction-retention";
-    match (mode, text.parse::<u32>()) {
-        ("periodic" | "revision", Ok(0)) => Ok(None),
-        ("periodic", Ok(hours)) => Ok(Some(Retention::Period(hours * Duration::from_secs(3600)))),
-        // A zero with a unit, such as `0s`.
-        ("periodic", Err(_)) if text.trim_end_matches(|c: char| c.is_ascii_lowercase()) == "0" => {
-            Ok(None)
+    let text = flags.auto_compaction_retention.as_str();
+    // Earlier versions accepted a zero with any unit, such as `0d`.
+    let is_zero = text.is_empty() || text.trim_end_matches(|c: char| c.is_ascii_lowercase()) == "0";
+    let text = if is_zero { "0" } else { text };
+    match (flags.auto_compaction_mode.as_str(), text.parse::<i64>()) {
+        ("" | "periodic", Ok(1..)) => {
+            // More hours than Go can count mean that nothing is ever compacted.
+            Ok(parse_time(flag, &format!("{text}h")).ok().map(Retention::Period))
         }
-        ("periodic", Err(_)) => Ok(Some(Retention::Period(parse_time(flag, text)?))),
-        ("revision", Ok(count)) => Ok(Some(Retention::Revisions(i64::from(count)))),
-        ("revision", Err(_)) => {
-            let why = "expected a number of revisions, because --auto-compaction-mode is revision";
-            Err(ConfigError::value(flag, text, why))
+        ("" | "periodic", _) => Ok(parse_interval(flag, text)?.map(Retention::Period)),
+        ("revision", Ok(count @ 1..)) => Ok(Some(Retention::Revisions(count))),
+        ("revision", _) => {
+            // etcd keeps as many revisions as the time has nanoseconds.
+            let count = i64::try_from(parse_duration(flag, text)?.as_nanos()).unwrap_or(i64::MAX);
+            if count > 0 {
+                warnings.push(format!(
+                    "--{flag}={text} keeps {count} revisions, as in etcd: give a number, or use \
+                     --auto-compaction-mode=periodic"
+                ));
+            }
+            Ok((count > 0).then_some(Retention::Revisions(count)))
         }
-        _ => {
+        (mode, _) => {
             let why = "expected \"periodic\" or \"revision\"";
             Err(ConfigError::value("auto-compaction-mode", mode, why))
         }
@@ -475,128 +492,39 @@ fn parse_retention(mode: &str, text: &str) -> Result<Option<Retention>, ConfigEr
 
 /// Parses `--quota-backend-bytes`. 0 means the default, a negative number no limit.
 fn parse_quota(text: &str) -> Result<u64, ConfigError> {
-    match text.parse::<i64>() {
+    let (flag, magnitude) = ("quota-backend-bytes", text.strip_prefix('-'));
+    match parse_number(flag, magnitude.unwrap_or(text)) {
         Ok(0) => Ok(DEFAULT_QUOTA_BYTES),
-        Ok(bytes) => Ok(u64::try_from(bytes).unwrap_or(u64::MAX)),
-        Err(_) => Err(ConfigError::value("quota-backend-bytes", text, "expected a whole number")),
+        Ok(bytes) => Ok(if magnitude.is_some() { u64::MAX } else { bytes }),
+        Err(_) => Err(ConfigError::value(flag, text, "expected a whole number")),
     }
 }
 
-/// Parses a duration in Go's syntax: `10m`, `1m30s`, `1.5h`, `250ms`.
-pub fn parse_time(flag: &str, text: &str) -> Result<Duration, ConfigError> {
-    const UNITS: [(&str, f64); 6] =
-        [("ns", 1e-9), ("us", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
-    let wrong = || ConfigError::value(flag, text, "expected a time such as 5s, 1m30s or 250ms");
-    let mut rest = text;
-    let mut seconds = 0.0;
-    while !rest.is_empty() {
-        let number_length =
-            rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(wrong)?;
-        let (number, tail) = rest.split_at(number_length);
-        let unit_length = tail.find(|c: char| !c.is_ascii_lowercase()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit_length);
-        let (_, unit_seconds) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-        seconds += number.parse::<f64>().map_err(|_| wrong())? * unit_seconds;
-        rest = tail;
-    }
-    // A duration of zero would repeat an action without pause.
-    Duration::try_from_secs_f64(seconds)
-        .ok()
-        .filter(|time| *time >= Duration::from_millis(1))
-        .ok_or_else(wrong)
+/// Parses the interval of progress notifications. As in etcd, 0 means 10 minutes, and the minimum
+/// is 100 ms.
+fn parse_progress_interval(text: &str) -> Result<Duration, ConfigError> {
+    let time = parse_duration("experimental-watch-progress-notify-interval", text)?;
+    Ok(if time.is_zero() { Duration::from_secs(600) } else { time.max(Duration::from_millis(100)) })
 }
 
-/// Parses a boolean in all forms that Go accepts.
-pub(super) fn parse_bool(flag: &str, text: &str) -> Result<bool, ConfigError> {
+fn compact_hash_check_interval(flags: &Flags) -> Result<Option<Duration>, ConfigError> {
+    parse_bool("experimental-compact-hash-check-enabled", &flags.compact_hash_check)?
+        .then(|| parse_time("experimental-compact-hash-check-time", &flags.compact_hash_check_time))
+        .transpose()
+}
+
+/// Parses `--metrics`; returns whether they are extensive.
+fn parse_metrics(text: &str) -> Result<bool, ConfigError> {
     match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        _ => Err(ConfigError::value(flag, text, "expected true or false")),
+        "" | "basic" => Ok(false),
+        "extensive" => Ok(true),
+        _ => Err(ConfigError::value("metrics", text, "expected basic or extensive")),
     }
 }
 
-/// Splits a list at its commas. Leaves out spaces around the entries, and empty entries.
-pub(super) fn parse_list(text: Option<&str>) -> Vec<String> {
-    let entries = text.unwrap_or_default().split(',').map(str::trim);
-    entries.filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
-}
-
-/// Parses `--enable-grpc-gateway`. Earlier versions ignored its value, so a wrong one is no error.
-fn gateway_is_enabled(text: Option<&str>, warnings: &mut Vec<String>) -> bool {
-    let text = text.unwrap_or("true");
-    parse_bool("enable-grpc-gateway", text).unwrap_or_else(|_| {
-        warnings.push(format!("--enable-grpc-gateway={text} is not true or false; true is used"));
-        true
-    })
-}
-
-/// Parses `--listen-client-http-urls`. They must not have the address of one of `grpc_urls`.
-fn client_http_urls(given: Option<&str>, grpc_urls: &[Url]) -> Result<Vec<Url>, ConfigError> {
-    let urls = listen_urls("listen-client-http-urls", given, "")?;
-    match urls.iter().find(|url| grpc_urls.iter().any(|other| other.has_address_of(url))) {
-        Some(url) => Err(ConfigError::invalid(format_args!(
-            "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url \
-             {url}"
-        ))),
-        None => Ok(urls),
-    }
-}
-
-fn parse_urls(flag: &str, given: Option<&str>, default: &str) -> Result<Vec<Url>, ConfigError> {
-    match given.unwrap_or(default) {
-        "" => Ok(Vec::new()),
-        text => Url::parse_list(text).map_err(|why| {
-            ConfigError::value(
-                flag,
-                text,
-                format_args!("{why}\nexpected http://host:port or https://host:port, several separated by commas"),
-            )
-        }),
-    }
-}
-
-/// Parses URLs to listen on. Their host must be an IP address of this machine, `localhost`, or
-/// empty for all addresses.
-fn listen_urls(flag: &str, given: Option<&str>, default: &str) -> Result<Vec<Url>, ConfigError> {
-    let urls = parse_urls(flag, given, default)?;
-    for url in &urls {
-        let host = url.host();
-        if !host.is_empty() && host != "localhost" && host.parse::<std::net::IpAddr>().is_err() {
-            return Err(ConfigError::invalid(format_args!(
-                "--{flag}: expected IP in URL for binding ({url})"
-            )));
-        }
-    }
-    Ok(urls)
-}
-
-/// Parses URLs that are published to others. An empty host is invalid, because no client or peer
-/// could connect to it.
-fn advertised_urls(
-    flag: &str,
-    given: Option<&str>,
-    default: &str,
-) -> Result<Vec<Url>, ConfigError> {
-    let urls = parse_urls(flag, given, default)?;
-    match urls.iter().find(|url| url.host().is_empty()) {
-        Some(url) => {
-            Err(ConfigError::invalid(format_args!("--{flag}: unexpected empty host ({url})")))
-        }
-        None => Ok(urls),
-    }
-}
-
-/// Parses `--listen-telemetry-urls`. Only loopback addresses are allowed.
-fn telemetry_urls(given: Option<&str>) -> Result<Vec<Url>, ConfigError> {
-    let urls = listen_urls("listen-telemetry-urls", given, "")?;
-    if urls.iter().all(|url| url.is_loopback() && !url.is_https()) {
-        return Ok(urls);
-    }
-    Err(ConfigError::invalid(format_args!(
-        "--listen-telemetry-urls={} is refused: telemetry exposes all data without \
-         authentication, so it is served on loopback only, without TLS; use http://127.0.0.1:port",
-        join(&urls)
-    )))
+fn parse_max_streams(text: &str) -> Result<u32, ConfigError> {
+    let count = parse_count("max-concurrent-streams", text, u64::MAX)?;
+    Ok(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
 fn parse_peer_proxy(text: &str) -> Result<PeerProxy, ConfigError> {
@@ -606,13 +534,5 @@ fn parse_peer_proxy(text: &str) -> Result<PeerProxy, ConfigError> {
     match parsed {
         Some(url) => Ok(PeerProxy { host: url.host().to_owned(), port: url.port() }),
         None => Err(ConfigError::value("peer-proxy", text, "expected socks5://host:port")),
-    }
-}
-
-fn parse_log_level(text: &str) -> Result<String, ConfigError> {
-    match text {
-        "debug" | "info" | "warn" | "error" => Ok(text.to_owned()),
-        "dpanic" | "panic" | "fatal" => Ok("error".to_owned()),
-        _ => Err(ConfigError::value("log-level", text, "expected debug, info, warn or error")),
     }
 }

@@ -1,9 +1,12 @@
 //! All flags, with their defaults and help texts.
 
+use std::any::TypeId;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
-use clap::{CommandFactory, Parser};
+use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 
+use super::ConfigError;
 use super::tls_flags::TlsFlags;
 
 /// Output of `defrag --help`.
@@ -22,7 +25,7 @@ To defragment a running member, use `etcdctl defrag` or `raft-ctl defrag`.
 
 /// The flags as given on the command line.
 ///
-/// All values are strings here. `Config` parses them, because its error messages must be the same
+/// All values are text or paths here. `Config` parses them, because its error messages must be the same
 /// as etcd's.
 #[derive(Debug, Parser)]
 #[command(
@@ -34,7 +37,10 @@ To defragment a running member, use `etcdctl defrag` or `raft-ctl defrag`.
     long_about = "A member of a Raft cluster that serves etcd's v3 API.\n\n\
         Flags have the same names, defaults and meaning as in etcd. They can be written as -name x, \
         --name x or --name=x. Each flag can also be set by an environment variable, for example \
-        --data-dir by ETCD_DATA_DIR; the flag has priority.",
+        --data-dir by ETCD_DATA_DIR; the flag has priority.\n\n\
+        The names of etcd 3.6 and 3.7 work too, such as --corrupt-check-time without \
+        \"experimental-\". Other flags of etcd are accepted with a warning if they only tune etcd, \
+        and refused if they turn on discovery, the v2 proxy or lease checkpoints.",
     after_help = "Without flags it starts a cluster with one member on localhost, with its data in \
         ./default.etcd.\n\n\
         Three members on one machine, each in its own terminal (this is the first):\n\n  \
@@ -52,7 +58,14 @@ pub(super) struct Flags {
     /// Directory for all data of this member; default ${name}.etcd. Never start two members with
     /// the same directory, and never reuse the directory of a removed member.
     #[arg(long, value_name = "DIR", help_heading = "Member")]
-    pub(super) data_dir: Option<String>,
+    pub(super) data_dir: Option<OsString>,
+    /// Directory for the Raft log; default ${data-dir}/member/wal.
+    #[arg(long, value_name = "DIR", help_heading = "Member")]
+    pub(super) wal_dir: Option<OsString>,
+    /// Read all settings from this YAML or JSON file, whose keys are the names of flags. Other flags
+    /// and all variables are then ignored.
+    #[arg(long, value_name = "FILE", help_heading = "Member")]
+    config_file: Option<OsString>,
     /// Addresses of this machine on which clients are served; default http://localhost:2379.
     #[arg(long, value_name = "URLS", help_heading = "Member")]
     pub(super) listen_client_urls: Option<String>,
@@ -106,8 +119,33 @@ pub(super) struct Flags {
     /// Before serving clients, compare all keys with the running members, and exit if they differ.
     #[arg(long = "experimental-initial-corrupt-check", value_name = "BOOL", default_value = "false",
         num_args = 0..=1, require_equals = true, default_missing_value = "true",
-        help_heading = "Clustering")]
+        help_heading = "Comparing the members' keys")]
     pub(super) initial_corrupt_check: String,
+    /// Interval at which the leader compares all keys with the other members, such as 1h. A
+    /// difference raises the alarm CORRUPT. 0 disables it.
+    #[arg(
+        long = "experimental-corrupt-check-time",
+        value_name = "TIME",
+        default_value = "0",
+        help_heading = "Comparing the members' keys"
+    )]
+    pub(super) corrupt_check_time: String,
+    /// Let the leader compare the hashes that the members compute at compactions.
+    #[arg(long = "experimental-compact-hash-check-enabled", value_name = "BOOL",
+        default_value = "false", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true", help_heading = "Comparing the members' keys")]
+    pub(super) compact_hash_check: String,
+    /// Interval of that comparison.
+    #[arg(
+        long = "experimental-compact-hash-check-time",
+        value_name = "TIME",
+        default_value = "1m",
+        help_heading = "Comparing the members' keys"
+    )]
+    pub(super) compact_hash_check_time: String,
+    /// The switches of etcd 3.6, for example InitialCorruptCheck=true,CompactHashCheck=true.
+    #[arg(long, value_name = "GATE=BOOL,...", help_heading = "Comparing the members' keys")]
+    feature_gates: Option<String>,
 
     /// Interval of the leader's heartbeats; about the round-trip time between members.
     #[arg(long, value_name = "MILLIS", default_value = "100", help_heading = "Timing")]
@@ -116,6 +154,19 @@ pub(super) struct Flags {
     /// intervals, and the same on all members.
     #[arg(long, value_name = "MILLIS", default_value = "1000", help_heading = "Timing")]
     pub(super) election_timeout: String,
+    /// Shorten the wait for the first election after a start.
+    #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true", help_heading = "Timing")]
+    pub(super) initial_election_tick_advance: String,
+    /// Idle time after which the member pings a client. 0 disables it.
+    #[arg(long, value_name = "TIME", default_value = "2h", help_heading = "Timing")]
+    pub(super) grpc_keepalive_interval: String,
+    /// Time without a response to that ping after which the connection is closed.
+    #[arg(long, value_name = "TIME", default_value = "20s", help_heading = "Timing")]
+    pub(super) grpc_keepalive_timeout: String,
+    /// Minimum time between two pings of a client.
+    #[arg(long, value_name = "TIME", default_value = "5s", help_heading = "Timing")]
+    pub(super) grpc_keepalive_min_time: String,
 
     /// Number of applied entries after which the log is compacted.
     #[arg(long, value_name = "COUNT", default_value = "100000", help_heading = "Limits")]
@@ -153,6 +204,9 @@ pub(super) struct Flags {
     /// Maximum number of operations in a transaction.
     #[arg(long, value_name = "COUNT", default_value = "128", help_heading = "Limits")]
     pub(super) max_txn_ops: String,
+    /// Maximum number of open calls on one connection of a client. 0 means no limit.
+    #[arg(long, value_name = "COUNT", default_value = "0", help_heading = "Limits")]
+    pub(super) max_concurrent_streams: String,
 
     /// Interval of progress notifications for watches that request them, such as 5s.
     #[arg(
@@ -163,10 +217,10 @@ pub(super) struct Flags {
     )]
     pub(super) watch_progress_interval: String,
 
-    /// Serve the API also as JSON over HTTP, under /v3; default true.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true,
+    /// Serve the API also as JSON over HTTP, under /v3.
+    #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", help_heading = "JSON gateway")]
-    pub(super) enable_grpc_gateway: Option<String>,
+    pub(super) enable_grpc_gateway: String,
     /// Origins of web pages that may use the JSON gateway, or * for all; default: none.
     #[arg(long, value_name = "ORIGIN,...", help_heading = "JSON gateway")]
     pub(super) cors: Option<String>,
@@ -188,9 +242,33 @@ pub(super) struct Flags {
     #[arg(long, value_name = "COST", default_value = "10", help_heading = "Users")]
     pub(super) bcrypt_cost: String,
 
-    /// Log level on standard error: debug, info, warn or error.
+    /// Lowest level that is logged: debug, info, warn, error or fatal.
     #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Monitoring")]
     pub(super) log_level: String,
+    /// "json" or "console" (text); default: text on a terminal and in the lab, JSON elsewhere.
+    #[arg(long, value_name = "FORMAT", help_heading = "Monitoring")]
+    pub(super) log_format: Option<String>,
+    /// "zap" makes JSON the default format, also on a terminal.
+    #[arg(long, value_name = "NAME", help_heading = "Monitoring")]
+    pub(super) logger: Option<String>,
+    /// Destinations of the log lines: stderr, stdout, systemd/journal, or paths of files.
+    #[arg(long, value_name = "OUTPUT,...", default_value = "stderr", help_heading = "Monitoring")]
+    pub(super) log_outputs: OsString,
+    /// Rename a file of --log-outputs when it is full, and begin a new one.
+    #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true", help_heading = "Monitoring")]
+    pub(super) enable_log_rotation: String,
+    /// Size of a full file in MiB, and which old files are kept: age in days and number; 0 keeps all.
+    #[arg(
+        long,
+        value_name = "JSON",
+        default_value = r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "compress": false}"#,
+        help_heading = "Monitoring"
+    )]
+    pub(super) log_rotation_config_json: String,
+    /// "basic", or "extensive" to add a histogram of the duration of gRPC calls.
+    #[arg(long, value_name = "SET", default_value = "basic", help_heading = "Monitoring")]
+    pub(super) metrics: String,
     /// Addresses for live telemetry of this member, a websocket at /telemetry; loopback only. Not a
     /// flag of etcd.
     #[arg(long, value_name = "URLS", help_heading = "Monitoring")]
@@ -223,16 +301,58 @@ pub(super) fn help() -> String {
     Flags::command().render_long_help().to_string()
 }
 
-/// Returns the names of all flags, and for each whether it can be given without a value.
-pub(super) fn names() -> Vec<(String, bool)> {
-    let mut command = Flags::command();
-    command.build();
-    command
-        .get_arguments()
-        .filter_map(|argument| {
-            let value_is_optional =
-                argument.get_num_args().is_some_and(|range| range.min_values() == 0);
-            argument.get_long().map(|name| (name.to_owned(), value_is_optional))
+/// Kind of a flag's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ValueKind {
+    /// True or false. The flag alone means true.
+    Bool,
+    Number,
+    Time,
+    Other,
+}
+
+/// The definitions of all served flags.
+pub(super) struct ServedFlags(Command);
+
+impl ServedFlags {
+    pub(super) fn new() -> Self {
+        Self(Flags::command())
+    }
+
+    fn find(&self, name: &str) -> Option<&Arg> {
+        self.0.get_arguments().find(|argument| argument.get_long() == Some(name))
+    }
+
+    /// Returns the kind of a flag's value; `None` if the flag is not served.
+    pub(super) fn kind(&self, name: &str) -> Option<ValueKind> {
+        let value_name = self.find(name)?.get_value_names().and_then(<[_]>::first);
+        Some(match value_name.map_or("", |name| name.as_str()) {
+            "BOOL" => ValueKind::Bool,
+            "BYTES" | "COUNT" | "MILLIS" | "SECONDS" => ValueKind::Number,
+            "TIME" => ValueKind::Time,
+            _ => ValueKind::Other,
         })
-        .collect()
+    }
+
+    /// Returns the flags with these values, and defaults for the rest. Paths keep their bytes. In
+    /// other values, bytes that are not UTF-8 are replaced.
+    pub(super) fn parse<'a>(
+        &self,
+        given: impl Iterator<Item = (&'a str, &'a OsStr)>,
+    ) -> Result<Flags, ConfigError> {
+        let words = given.map(|(name, value)| {
+            let is_text = |flag: &Arg| flag.get_value_parser().type_id() == TypeId::of::<String>();
+            let mut word = OsString::from(format!("--{name}="));
+            if self.find(name).is_some_and(is_text) {
+                word.push(&*value.to_string_lossy());
+            } else {
+                word.push(value);
+            }
+            word
+        });
+        let matches = self.0.clone().no_binary_name(true).try_get_matches_from(words);
+        matches
+            .and_then(|mut matches| Flags::from_arg_matches_mut(&mut matches))
+            .map_err(|error| ConfigError::usage(error.to_string().trim_end()))
+    }
 }

@@ -5,19 +5,19 @@ use std::{path::PathBuf, time::Duration};
 use super::*;
 use node_identity::urls::join;
 
-fn read(line: &str, environment: &[(&str, &str)]) -> Result<Invocation, ConfigError> {
+pub(super) fn read(line: &str, environment: &[(&str, &str)]) -> Result<Invocation, ConfigError> {
     let words = line.split_whitespace().map(str::to_owned);
     Config::read(words, environment.iter().copied())
 }
 
-fn parse_config(line: &str, environment: &[(&str, &str)]) -> Config {
+pub(super) fn parse_config(line: &str, environment: &[(&str, &str)]) -> Config {
     match read(line, environment) {
         Ok(Invocation::Run(config)) => *config,
         other => panic!("{line}: {other:?}"),
     }
 }
 
-fn parse_error(line: &str) -> (u8, String) {
+pub(super) fn parse_error(line: &str) -> (u8, String) {
     let error = read(line, &[]).expect_err(line);
     (error.exit_code, error.message.lines().next().unwrap_or_default().to_owned())
 }
@@ -185,11 +185,15 @@ fn times_have_gos_syntax() {
         ("1.5h", 5_400_000),
         ("250ms", 250),
         ("10m0s", 600_000),
+        ("+1s500000\u{b5}s", 1_500),
+        ("0", 600_000),
+        ("-5s", 600_000),
+        ("1ms", 100),
     ] {
         let config = parse_config(&format!("--{flag} {text}"), &[]);
         assert_eq!(config.watch_progress_interval, Duration::from_millis(millis), "{text}");
     }
-    for text in ["5", "s", "5d", "5s5", "0s", "1..5s", "-5s"] {
+    for text in ["", "5", "s", "5d", "5s5", "1..5s", "5S", "9999999h"] {
         let why = "expected a time such as 5s, 1m30s or 250ms";
         let line = format!("--{flag}={text}");
         let expected = format!("invalid value \"{text}\" for flag -{flag}: {why}");
@@ -207,12 +211,15 @@ fn auto_compaction_keeps_a_period_or_a_number_of_revisions() {
         ("periodic", "2", minutes(120)),
         ("periodic", "30m", minutes(30)),
         ("revision", "1000", Some(Retention::Revisions(1000))),
+        ("revision", "1s", Some(Retention::Revisions(1_000_000_000))),
+        ("", "1", minutes(60)),
+        ("periodic", "", None),
     ] {
-        let line = format!("--auto-compaction-mode {mode} --auto-compaction-retention {keep}");
+        let line = format!("--auto-compaction-mode={mode} --auto-compaction-retention={keep}");
         assert_eq!(parse_config(&line, &[]).auto_compaction, expected, "{line}");
     }
     for line in [
-        "--auto-compaction-mode=revision --auto-compaction-retention=5m",
+        "--auto-compaction-mode=revision --auto-compaction-retention=-5",
         "--auto-compaction-mode=never --auto-compaction-retention=5m",
         "--auto-compaction-retention=often",
     ] {
@@ -241,7 +248,7 @@ fn a_negative_quota_means_no_limit() {
 #[test]
 fn other_flags_of_etcd_are_ignored_with_a_warning() {
     let config =
-        parse_config("--enable-v2 --logger zap -metrics=extensive --auto-tls=false --name m1", &[]);
+        parse_config("--enable-v2 --max-wals 5 -raft-read-timeout=5s --debug=false --name m1", &[]);
     assert_eq!(config.name, "m1");
     assert_eq!(config.warnings.len(), 3, "{:?}", config.warnings);
 }

@@ -4,13 +4,14 @@
 //!
 //! Source: etcd-io/etcd `server/embed/config.go`, `client/pkg/transport/listener.go`.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use node_identity::urls::Url;
 
 use super::ConfigError;
-use super::conversion::{parse_bool, parse_list};
 use super::tls_flags::TlsFlags;
+use super::values::{parse_bool, parse_list, parse_path};
 
 /// The cipher suites for TLS 1.2 that this program has, by Go's names, with their IANA numbers.
 const SUITES: [(&str, u16); 8] = [
@@ -182,9 +183,9 @@ fn client_security(
             flags.client_cert_file.as_deref(),
             flags.client_key_file.as_deref(),
         )?,
-        trusted_ca_file: path(flags.trusted_ca_file.as_deref()),
+        trusted_ca_file: parse_path(flags.trusted_ca_file.as_deref()),
         client_cert_auth: is_on("client-cert-auth", flags.client_cert_auth.as_deref())?,
-        crl_file: path(flags.client_crl_file.as_deref()),
+        crl_file: parse_path(flags.client_crl_file.as_deref()),
         allowed_common_names: Vec::new(),
         allowed_hosts: parse_list(flags.client_cert_allowed_hostname.as_deref()),
         checks_caller_address: false,
@@ -210,17 +211,16 @@ fn peer_security(
     let own = pair("peer-", flags.peer_cert_file.as_deref(), flags.peer_key_file.as_deref())?;
     let certificate =
         own_certificate("peer-", own, flags.peer_auto_tls.as_deref(), flags, warnings)?;
-    let skip = (flags.peer_skip_client_san_verification.as_deref())
-        .or(flags.experimental_peer_skip_client_san_verification.as_deref());
+    let skip = flags.peer_skip_client_san_verification.as_deref();
     let security = PortSecurity {
         caller_pair: pair(
             "peer-client-",
             flags.peer_client_cert_file.as_deref(),
             flags.peer_client_key_file.as_deref(),
         )?,
-        trusted_ca_file: path(flags.peer_trusted_ca_file.as_deref()),
+        trusted_ca_file: parse_path(flags.peer_trusted_ca_file.as_deref()),
         client_cert_auth: is_on("peer-client-cert-auth", flags.peer_client_cert_auth.as_deref())?,
-        crl_file: path(flags.peer_crl_file.as_deref()),
+        crl_file: parse_path(flags.peer_crl_file.as_deref()),
         allowed_common_names: parse_list(flags.peer_cert_allowed_cn.as_deref()),
         allowed_hosts: parse_list(flags.peer_cert_allowed_hostname.as_deref()),
         checks_caller_address: certificate.is_some()
@@ -374,21 +374,16 @@ fn parse_protocol(
 /// Returns the files of `--{prefix}cert-file` and `--{prefix}key-file`.
 fn pair(
     prefix: &str,
-    certificate: Option<&str>,
-    key: Option<&str>,
+    certificate: Option<&OsStr>,
+    key: Option<&OsStr>,
 ) -> Result<Option<PairFiles>, ConfigError> {
-    match (path(certificate), path(key)) {
+    match (parse_path(certificate), parse_path(key)) {
         (Some(certificate), Some(key)) => Ok(Some(PairFiles { certificate, key })),
         (None, None) => Ok(None),
         (Some(_), None) | (None, Some(_)) => Err(ConfigError::invalid(format_args!(
             "--{prefix}cert-file and --{prefix}key-file must both be present"
         ))),
     }
-}
-
-/// Returns the path in a flag. Earlier versions accepted `false` and `0` for "no file".
-fn path(text: Option<&str>) -> Option<PathBuf> {
-    text.filter(|text| !matches!(*text, "" | "false" | "0")).map(PathBuf::from)
 }
 
 fn is_on(flag: &str, text: Option<&str>) -> Result<bool, ConfigError> {

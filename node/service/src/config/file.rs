@@ -1,0 +1,109 @@
+//! Translates the keys of a configuration file to flags. The program reads the file itself.
+//!
+//! Most keys are names of flags. The keys for TLS and for sockets are in sections. As in etcd, an
+//! unknown key is no error, a time can be a number of nanoseconds, and truth values are those of
+//! YAML 1.1.
+//!
+//! Source: etcd-io/etcd `server/embed/config.go` (`configYAML`).
+
+use super::flags::{ServedFlags, ValueKind};
+use super::selection::{self, Origin, Setting};
+use super::values::is_off;
+use super::{Config, ConfigError, etcd_flags};
+
+/// Keys of both TLS sections. With the prefix `peer-` they are the flags for peers.
+const TLS_KEYS: [&str; 7] = [
+    "auto-tls",
+    "cert-file",
+    "client-cert-auth",
+    "client-cert-file",
+    "client-key-file",
+    "key-file",
+    "trusted-ca-file",
+];
+
+/// Other keys that differ from their flags.
+const OTHER_KEYS: [(&str, &str); 8] = [
+    ("client-transport-security.allowed-hostname", "client-cert-allowed-hostname"),
+    ("discovery-config.token", "discovery-token"),
+    ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
+    ("peer-transport-security.allowed-cn", "peer-cert-allowed-cn"),
+    ("peer-transport-security.allowed-hostname", "peer-cert-allowed-hostname"),
+    ("peer-transport-security.skip-client-san-verification", "peer-skip-client-san-verification"),
+    ("socket-options.reuse-address", "socket-reuse-address"),
+    ("socket-options.reuse-port", "socket-reuse-port"),
+];
+
+impl Config {
+    /// Builds the configuration from the entries of a configuration file. A key in a section is
+    /// written `section.key`, a list is joined by commas, and an empty value means the default.
+    /// `warnings` are those of [`Invocation::ReadFile`](super::Invocation::ReadFile).
+    pub fn from_file(
+        entries: Vec<(String, String)>,
+        mut warnings: Vec<String>,
+    ) -> Result<Self, ConfigError> {
+        let served = ServedFlags::new();
+        let mut settings = Vec::new();
+        for (key, value) in entries.into_iter().filter(|(_, value)| !value.is_empty()) {
+            let label = format!("{key} in the configuration file");
+            match flag_of_key(&key.to_ascii_lowercase(), &served) {
+                Ok(flag) => {
+                    let value = flag_value(&flag, served.kind(&flag), value);
+                    settings.push(Setting::new(&flag, value.into(), Origin::File, label));
+                }
+                Err(_) if is_off(value.as_ref()) => {}
+                Err(advice) => warnings.push(format!("{label} is ignored, as in etcd: {advice}")),
+            }
+        }
+        selection::configuration(settings, &served, warnings)
+    }
+}
+
+/// Returns the main name of the flag for a key, or advice if the key sets nothing.
+fn flag_of_key(key: &str, served: &ServedFlags) -> Result<String, &'static str> {
+    if let Some((_, flag)) = OTHER_KEYS.iter().find(|(other, _)| *other == key) {
+        return Ok((*flag).to_owned());
+    }
+    match key.split_once('.') {
+        Some(("client-transport-security", key)) if TLS_KEYS.contains(&key) => {
+            return Ok(key.to_owned());
+        }
+        Some(("peer-transport-security", key)) if TLS_KEYS.contains(&key) => {
+            return Ok(format!("peer-{key}"));
+        }
+        _ => {}
+    }
+    let flag = etcd_flags::main_name(key);
+    if flag.ends_with("crl-file") {
+        return Err("a CRL can only be given by a flag or a variable");
+    }
+    let belongs_in_section = TLS_KEYS.contains(&flag.trim_start_matches("peer-"))
+        || OTHER_KEYS.iter().any(|(key, other)| key.contains("-security.") && *other == flag);
+    if belongs_in_section {
+        return Err("it belongs into client-transport-security or peer-transport-security");
+    }
+    let is_flag = served.kind(flag).is_some() || etcd_flags::treatment(flag).is_some();
+    if is_flag && !["config-file", "help", "version"].contains(&flag) {
+        Ok(flag.to_owned())
+    } else {
+        Err("there is no such key")
+    }
+}
+
+/// Rewrites a value of YAML in the syntax of its flag. `kind` is `None` if the flag is not served.
+fn flag_value(flag: &str, kind: Option<ValueKind>, value: String) -> String {
+    // Templates write large numbers with an exponent, such as 8.589934592e+09.
+    let whole_number = Some(&value)
+        .filter(|value| value.contains(['.', 'e', 'E']))
+        .and_then(|value| value.parse::<f64>().ok())
+        .filter(|number| number.fract() == 0.0)
+        .map_or_else(|| value.clone(), |number| format!("{number:.0}"));
+    match (kind, value.to_ascii_lowercase().as_str()) {
+        (None | Some(ValueKind::Bool), "y" | "yes" | "on") => "true".to_owned(),
+        (None | Some(ValueKind::Bool), "n" | "no" | "off") => "false".to_owned(),
+        (Some(ValueKind::Time), _) if whole_number.parse::<i64>().is_ok() => whole_number + "ns",
+        (_, "0") if flag == "self-signed-cert-validity" => "1".to_owned(),
+        (Some(ValueKind::Number), _) => whole_number,
+        _ => value,
+    }
+}

@@ -1,0 +1,167 @@
+//! Chooses one value for each flag from all given settings, and handles the flags that are not
+//! served.
+//!
+//! A flag has priority over a variable. Among flags, the last one counts. Two names of one flag,
+//! and a feature gate with the same effect, count as that flag.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use super::etcd_flags::{self, Treatment};
+use super::flags::ServedFlags;
+use super::values::{is_off, parse_list};
+use super::{Config, ConfigError};
+
+/// Served flags that earlier versions ignored, and that protect nothing. An invalid value gives a
+/// warning and the default, because such command lines must still work.
+pub(super) const ONCE_IGNORED: &[&str] = &[
+    "enable-grpc-gateway",
+    "enable-log-rotation",
+    "grpc-keepalive-interval",
+    "grpc-keepalive-min-time",
+    "grpc-keepalive-timeout",
+    "initial-election-tick-advance",
+    "log-format",
+    "logger",
+    "max-concurrent-streams",
+    "metrics",
+];
+
+/// Where a setting was given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Flag,
+    Variable,
+    File,
+}
+
+/// One given value of a flag.
+#[derive(Clone, Debug)]
+pub(super) struct Setting {
+    /// Main name of the flag.
+    pub(super) name: String,
+    pub(super) value: OsString,
+    pub(super) origin: Origin,
+    /// The setting as the operator wrote it, for messages: `--name`, `ETCD_NAME`.
+    pub(super) label: String,
+}
+
+impl Setting {
+    pub(super) fn new(name: &str, value: OsString, origin: Origin, label: String) -> Self {
+        Self { name: etcd_flags::main_name(name).to_owned(), value, origin, label }
+    }
+}
+
+/// Builds the configuration. In `settings`, variables must come before flags.
+pub(super) fn configuration(
+    settings: Vec<Setting>,
+    served: &ServedFlags,
+    mut warnings: Vec<String>,
+) -> Result<Config, ConfigError> {
+    let mut chosen: BTreeMap<String, Setting> = BTreeMap::new();
+    for setting in expand_gates(settings, &mut warnings)? {
+        if let Some(earlier) = chosen.get(&setting.name)
+            && earlier.origin != setting.origin
+        {
+            warnings.push(format!(
+                "{} is ignored, because {} is given too: remove one of them",
+                earlier.label, setting.label
+            ));
+        }
+        chosen.insert(setting.name.clone(), setting);
+    }
+    let has_peer_tls = chosen.get("peer-cert-file").is_some_and(|file| !is_off(&file.value));
+    for setting in chosen.values().filter(|setting| served.kind(&setting.name).is_none()) {
+        let name = &setting.name;
+        // With TLS, an ignored rule would admit peers that the operator wants to refuse.
+        if has_peer_tls && name.contains("cert-allowed-") {
+            return Err(ConfigError::undefined(name));
+        }
+        let treatment = etcd_flags::treatment(name).or(etcd_flags::treatment_of_unknown(name));
+        check_not_served(setting, treatment.unwrap_or(Treatment::Misspelled), &mut warnings)?;
+    }
+    chosen.retain(|name, _| served.kind(name).is_some());
+    // As in etcd, this rule does not hold in a configuration file.
+    if chosen.get("listen-client-urls").is_some_and(|listen| listen.origin != Origin::File)
+        && !chosen.contains_key("advertise-client-urls")
+    {
+        return Err(ConfigError::invalid(
+            "--advertise-client-urls is required when --listen-client-urls is set explicitly",
+        ));
+    }
+    convert(chosen, served, warnings)
+}
+
+/// Replaces `--feature-gates` by the flags with the same effect, and checks the other gates.
+fn expand_gates(
+    settings: Vec<Setting>,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<Setting>, ConfigError> {
+    let mut expanded = Vec::new();
+    for setting in settings {
+        if setting.name != "feature-gates" {
+            expanded.push(setting);
+            continue;
+        }
+        for entry in parse_list(Some(&setting.value.to_string_lossy())) {
+            let (gate, value) = entry.split_once('=').unwrap_or((&entry, "true"));
+            let (gate, value) = (gate.trim(), value.trim().into());
+            let (flag, label) =
+                (etcd_flags::flag_of_gate(gate), format!("{gate} in {}", setting.label));
+            let given = Setting::new(flag.unwrap_or(gate), value, setting.origin, label);
+            match flag {
+                Some(_) => expanded.push(given),
+                None => check_not_served(&given, etcd_flags::treatment_of_gate(gate), warnings)?,
+            }
+        }
+    }
+    Ok(expanded)
+}
+
+/// Refuses a flag that is not served, or warns about it.
+fn check_not_served(
+    setting: &Setting,
+    treatment: Treatment,
+    warnings: &mut Vec<String>,
+) -> Result<(), ConfigError> {
+    let Setting { name, value, label, .. } = setting;
+    let is_on = if name == "max-learners" { value != "1" } else { !is_off(value) };
+    warnings.push(match treatment {
+        Treatment::Misspelled => {
+            format!("{label} does not exist in etcd or here, and is ignored: check its spelling")
+        }
+        Treatment::Unused => return Ok(()),
+        _ if !is_on => return Ok(()),
+        Treatment::NoEffect => format!("{label} is a setting of etcd without effect here"),
+        Treatment::Missing(consequence) => format!("{label} has no effect: {consequence}"),
+        Treatment::Refused(alternative) => {
+            return Err(ConfigError::invalid(format_args!(
+                "{label} is not supported by this version: {alternative}"
+            )));
+        }
+    });
+    Ok(())
+}
+
+/// Converts the served flags. An error names the setting as the operator wrote it.
+fn convert(
+    mut chosen: BTreeMap<String, Setting>,
+    served: &ServedFlags,
+    mut warnings: Vec<String>,
+) -> Result<Config, ConfigError> {
+    loop {
+        let flags = served.parse(chosen.values().map(|given| (&*given.name, &*given.value)))?;
+        let error = match Config::from_flags(flags, warnings.clone()) {
+            Ok(config) => return Ok(config),
+            Err(error) => error,
+        };
+        let Some((flag, why)) = &error.bad_value else { return Err(error) };
+        let Some(Setting { value, label, .. }) = chosen.remove(flag) else { return Err(error) };
+        let label = label.strip_prefix("--").map_or(label.clone(), |flag| format!("flag -{flag}"));
+        let message = format!("invalid value \"{}\" for {label}: {why}", value.display());
+        if !ONCE_IGNORED.contains(&flag.as_str()) {
+            return Err(ConfigError::usage(message));
+        }
+        warnings.push(format!("{message}; the default is used"));
+    }
+}
