@@ -110,9 +110,16 @@ impl KeyIndex {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     keys: BTreeMap<Bytes, KeyIndex>,
+    /// Number of keys that exist at the newest revision.
+    existing: usize,
 }
 
 impl Index {
+    /// Number of keys that exist at the newest revision.
+    pub(super) fn existing_keys(&self) -> usize {
+        self.existing
+    }
+
     /// Records a put. Returns the new version and the id of the lease that was attached before.
     pub(super) fn put(&mut self, key: &Bytes, row: RowKey, lease: i64) -> (Version, i64) {
         let Some(entry) = self.keys.get_mut(key) else {
@@ -121,6 +128,7 @@ impl Index {
             let first =
                 Generation { created: row.main, version: 1, revisions: vec![row], ended: false };
             self.keys.insert(key, KeyIndex { generations: vec![first], lease });
+            self.existing += 1;
             return (Version { created: row.main, row, version: 1 }, 0);
         };
         let before = std::mem::replace(&mut entry.lease, lease);
@@ -135,6 +143,7 @@ impl Index {
                 let revisions = vec![row];
                 let generation = Generation { created, version: 1, revisions, ended: false };
                 entry.generations.push(generation);
+                self.existing += 1;
                 (Version { created, row, version: 1 }, before)
             }
         }
@@ -147,6 +156,7 @@ impl Index {
         assert!(!generation.ended, "only an existing key is deleted");
         generation.revisions.push(row);
         generation.ended = true;
+        self.existing -= 1;
         std::mem::take(&mut entry.lease)
     }
 
@@ -164,6 +174,7 @@ impl Index {
         }
         let entry = self.keys.get_mut(key).expect("inserted above");
         entry.lease = lease;
+        self.existing += usize::from(entry.generations.last().is_none_or(|last| last.ended));
         match entry.generations.last_mut() {
             Some(generation) if !generation.ended && generation.created == created => {
                 generation.version = version;
@@ -189,6 +200,7 @@ impl Index {
             Some(generation) if !generation.ended => {
                 generation.revisions.push(row);
                 generation.ended = true;
+                self.existing -= 1;
             }
             // The puts of this generation are compacted; only the tombstone is left.
             _ => entry.generations.push(Generation {

@@ -347,6 +347,11 @@ impl Store {
         self.restored
     }
 
+    /// Number of keys at the current revision.
+    pub fn key_count(&self) -> usize {
+        self.index.existing_keys()
+    }
+
     /// Current revision.
     pub fn revision(&self) -> Revision {
         Revision(self.revision)

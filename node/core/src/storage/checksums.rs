@@ -17,7 +17,7 @@ use super::{
 /// Number and checksum of the rows of a table. It does not depend on the order of the rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct TableChecksum {
-    rows: u64,
+    pub(super) rows: u64,
     /// Sum of the hashes of all rows.
     sum: u64,
 }

@@ -11,7 +11,7 @@
 //! Only long reads, such as sending a snapshot, keep a view longer.
 
 use std::{
-    ops::Range,
+    ops::{Bound, Range},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -215,6 +215,35 @@ impl PinnedState {
                 Ok(verifier.finish(path, view.checksums.of(table))?)
             },
         )
+    }
+
+    /// Like [`Self::rows`], for the rows whose key is greater than `after`. Checks each row, but
+    /// cannot notice a missing one.
+    pub fn rows_after<E: From<StateError>>(
+        &self,
+        table: Table,
+        after: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Self { view, path } = self;
+        let read = || {
+            let range = (Bound::Excluded(after), Bound::Unbounded);
+            let rows = view.table(table).range::<&[u8]>(range);
+            for row in rows.map_err(to_state_error("read", path))? {
+                let (key, stored) = row.map_err(to_state_error("read", path))?;
+                let value = verified(key.value(), stored.value())
+                    .ok_or_else(|| damaged_row(path, table, key.value()))?;
+                visit(key.value(), value)?;
+            }
+            Ok(())
+        };
+        catch_panic(|| path.clone(), read)
+    }
+
+    /// Number of rows that [`Self::rows`] visits. Reads nothing from the disk.
+    #[must_use]
+    pub fn row_count(&self, table: Table) -> u64 {
+        self.view.checksums.of(table).rows
     }
 }
 

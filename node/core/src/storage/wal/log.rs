@@ -34,6 +34,8 @@ pub struct Wal {
     synced: u64,
     /// Number of the next frame.
     next_frame: u64,
+    /// Bytes written since the last call of [`take_written_bytes`](Self::take_written_bytes).
+    written_bytes: u64,
     metadata: Metadata,
     hard_state: Option<HardState>,
     compacted: Option<CompactedPoint>,
@@ -87,6 +89,7 @@ impl Wal {
             offset: 0,
             synced: 0,
             next_frame: 1,
+            written_bytes: 0,
             metadata,
             hard_state: None,
             compacted: None,
@@ -127,6 +130,7 @@ impl Wal {
             offset,
             synced: offset,
             next_frame,
+            written_bytes: 0,
             metadata: recovered.metadata,
             hard_state: recovered.hard_state.clone(),
             compacted: recovered.compacted,
@@ -409,6 +413,11 @@ impl Wal {
         }
     }
 
+    /// Returns the size of the frames that were written since the last call, in bytes.
+    pub fn take_written_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.written_bytes)
+    }
+
     /// Writes the frame in the builder. Starts a new segment if it does not fit.
     fn write_frame(&mut self) -> Result<(), WalError> {
         let frame_len = self.builder.frame_len();
@@ -431,6 +440,7 @@ impl Wal {
         hit(Failpoint::LogWritten);
         self.offset += frame_len as u64;
         self.next_frame += 1;
+        self.written_bytes += frame_len as u64;
         Ok(())
     }
 
