@@ -134,12 +134,13 @@ pub fn txn_writes(request: &TxnRequest) -> bool {
 }
 
 /// Whether all ranges of a read-only transaction are serializable. Such a transaction can be
-/// answered from the local store without asking the leader.
+/// answered from the local store without asking the leader. A nested transaction never is: etcd
+/// sends it through the log, so clients expect a current answer.
 pub fn txn_is_serializable(request: &TxnRequest) -> bool {
     request.success.iter().chain(&request.failure).all(|op| match &op.request {
         Some(Request::RequestRange(range)) => range.serializable,
-        Some(Request::RequestTxn(nested)) => txn_is_serializable(nested),
-        Some(Request::RequestPut(_) | Request::RequestDeleteRange(_)) | None => false,
+        Some(Request::RequestTxn(_) | Request::RequestPut(_) | Request::RequestDeleteRange(_))
+        | None => false,
     })
 }
 

@@ -11,6 +11,10 @@ use tokio::sync::Notify;
 
 use crate::kv::{KeyRange, RevisionEvents};
 
+/// A watch is slow if it has an unread event that is more than this number of revisions old. The
+/// apply thread publishes up to 256 revisions at once, so a smaller distance is normal.
+const SLOW_REVISIONS: i64 = 256;
+
 /// Id of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct StreamId(u64);
@@ -31,6 +35,8 @@ struct Stream {
     wake: Arc<Notify>,
     /// Watch id → first revision that affects the watch and that the stream has not read.
     marked: BTreeMap<i64, i64>,
+    /// Watches whose last read has ended before the current revision.
+    behind: BTreeSet<i64>,
 }
 
 /// Keeps all watches and marks those that a revision affects. Shared by the apply thread, which
@@ -114,12 +120,35 @@ impl WatchHub {
         (state.streams.len(), state.all_watches().map(BTreeSet::len).sum())
     }
 
+    /// Number of watches that read old revisions, or whose client does not keep up.
+    pub fn slow_watches(&self) -> usize {
+        let state = self.state.lock();
+        let slow_in = |stream: &Stream| {
+            let late = stream.marked.iter().filter(|(watch, first)| {
+                state.published - **first > SLOW_REVISIONS && !stream.behind.contains(watch)
+            });
+            stream.behind.len() + late.count()
+        };
+        state.streams.values().map(slow_in).sum()
+    }
+
+    /// Records whether the last read of a watch has ended before the current revision.
+    pub(super) fn set_behind(&self, stream: StreamId, watch: i64, behind: bool) {
+        let mut state = self.state.lock();
+        let Some(stream) = state.streams.get_mut(&stream) else { return };
+        if behind {
+            stream.behind.insert(watch);
+        } else {
+            stream.behind.remove(&watch);
+        }
+    }
+
     /// Adds a stream. `wake` is notified when one of its watches has new events.
     pub(super) fn add_stream(&self, wake: Arc<Notify>) -> StreamId {
         let mut state = self.state.lock();
         let id = StreamId(state.next_stream);
         state.next_stream += 1;
-        state.streams.insert(id, Stream { wake, marked: BTreeMap::new() });
+        state.streams.insert(id, Stream { wake, marked: BTreeMap::new(), behind: BTreeSet::new() });
         id
     }
 
@@ -140,6 +169,7 @@ impl WatchHub {
         }
         if let Some(stream) = state.streams.get_mut(&stream) {
             stream.marked.remove(&watch);
+            stream.behind.remove(&watch);
         }
     }
 

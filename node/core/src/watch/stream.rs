@@ -42,6 +42,8 @@ struct Watch {
     next: i64,
     /// Whether the watch is in the stream's queue.
     queued: bool,
+    /// Whether the last read has ended before the current revision.
+    behind: bool,
     /// Whether large responses may be split.
     fragment: bool,
     /// Whether the client wants periodic progress responses.
@@ -211,6 +213,7 @@ impl WatchStream {
             filter,
             next,
             queued: behind,
+            behind: false,
             fragment: create.fragment,
             progress_notify: create.progress_notify,
             quiet: true,
@@ -303,7 +306,11 @@ impl WatchStream {
             }
         };
         watch.next = read.next.0;
-        if read.next <= revision {
+        let behind = read.next <= revision;
+        if std::mem::replace(&mut watch.behind, behind) != behind {
+            self.hub.set_behind(self.id, watch_id, behind);
+        }
+        if behind {
             watch.queued = true;
             self.queue.push_back(watch_id);
         }
