@@ -65,12 +65,20 @@ impl InitialCluster {
     /// Parses `m1=http://h1:2380,m2=http://h2:2380`; a member with several URLs has one entry for
     /// each.
     pub fn parse(text: &str) -> Result<Self, InitialClusterError> {
+        match text.split(',').map(str::trim).find(|entry| entry.starts_with('=')) {
+            Some(unnamed) => Err(InitialClusterError::Entry(unnamed.to_owned())),
+            None => Self::parse_with_unnamed(text),
+        }
+    }
+
+    /// Like [`Self::parse`], but also accepts entries without a name. `member add` prints them for
+    /// members that have not started yet.
+    pub fn parse_with_unnamed(text: &str) -> Result<Self, InitialClusterError> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         let mut all_urls = BTreeSet::new();
         for entry in text.split(',').map(str::trim) {
             let (name, url) = entry
                 .split_once('=')
-                .filter(|(name, _)| !name.is_empty())
                 .ok_or_else(|| InitialClusterError::Entry(entry.to_owned()))?;
             let url = Url::parse(url)?;
             if !all_urls.insert(url.clone()) {
@@ -84,12 +92,15 @@ impl InitialCluster {
         Ok(Self { members })
     }
 
+    /// Returns the URLs of the member `name`, sorted.
+    pub fn urls(&self, name: &str) -> Result<&[Url], InitialClusterError> {
+        let urls = self.members.get(name).map(Vec::as_slice);
+        urls.ok_or_else(|| InitialClusterError::LocalName(name.to_owned()))
+    }
+
     /// Checks that the list has exactly the URLs `advertised` for the member `name`.
     pub fn check_local(&self, name: &str, advertised: &[Url]) -> Result<(), InitialClusterError> {
-        let listed = self
-            .members
-            .get(name)
-            .ok_or_else(|| InitialClusterError::LocalName(name.to_owned()))?;
+        let listed = self.urls(name)?;
         let prefixed = |urls: &[&Url]| {
             urls.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
         };

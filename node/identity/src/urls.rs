@@ -71,6 +71,11 @@ impl Url {
         text.split(',').map(Self::parse).collect()
     }
 
+    /// Parses the valid ones of `texts`, and leaves out the others.
+    pub fn parse_valid(texts: &[String]) -> Vec<Self> {
+        texts.iter().filter_map(|text| Self::parse(text).ok()).collect()
+    }
+
     /// Returns the URL as typed.
     pub fn as_str(&self) -> &str {
         &self.text
@@ -79,6 +84,11 @@ impl Url {
     /// Returns the host without brackets; an empty host means all addresses.
     pub fn host(&self) -> &str {
         self.text[self.host_at..self.colon_at].trim_start_matches('[').trim_end_matches(']')
+    }
+
+    /// Returns `host:port`, as typed.
+    pub fn authority(&self) -> &str {
+        &self.text[self.host_at..]
     }
 
     /// Returns the port.
@@ -91,9 +101,17 @@ impl Url {
         self.text.starts_with("https:")
     }
 
-    /// Whether both URLs have the same host and port. Their schemes can differ.
+    /// Whether both URLs have the same host and port. Their schemes can differ, and all wildcards
+    /// are the same host.
     pub fn has_address_of(&self, other: &Self) -> bool {
-        self.host() == other.host() && self.port == other.port
+        let are_wildcards = self.is_wildcard() && other.is_wildcard();
+        (are_wildcards || self.host() == other.host()) && self.port == other.port
+    }
+
+    /// Whether the host means all addresses of the machine: `0.0.0.0`, `[::]`, or no host.
+    pub fn is_wildcard(&self) -> bool {
+        self.host().is_empty()
+            || self.host().parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
 
     /// Whether the host is a loopback address, which only this machine can reach.

@@ -6,7 +6,7 @@ fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
         "node_identity",
-        &[("initial", 1), ("ids", 0), ("urls", 0)],
+        &[("initial", 1), ("resolve", 1), ("ids", 0), ("urls", 0)],
     );
 }
 

@@ -12,35 +12,58 @@
 //! Source: etcd-io/etcd `server/etcdserver/api/etcdhttp/peer.go`.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use http::header::{ALLOW, CONTENT_TYPE};
-use http::{HeaderName, StatusCode};
+use http::{HeaderMap, HeaderName, StatusCode};
+use parking_lot::Mutex;
 use serde::Serialize;
 
+use crate::transport::handshake::NO_MIXED_CLUSTER;
 use node_core::shared::Shared;
 
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
+
+/// The header in which an etcd sends its member id with its Raft messages.
+const ETCD_MEMBER: HeaderName = HeaderName::from_static("x-server-from");
+
+/// Time between two warnings about an etcd, which repeats its request ten times a second.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Returns the pages. `client_pages` answers `/version`.
 pub(super) fn pages(shared: Arc<Shared>, client_pages: Router) -> Router {
     let only_get =
         async || (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET")], "Method Not Allowed\n");
-    let other_protocol = async || {
-        let why = "this is raft-node: it cannot be in one cluster with members of etcd\n";
-        (StatusCode::NOT_IMPLEMENTED, why)
-    };
+    let warned_at = Arc::new(Mutex::new(None));
+    let other_protocol =
+        move |headers: HeaderMap| std::future::ready(refuse_raft_messages(&headers, &warned_at));
     Router::new()
         .route("/members", get(members).fallback(only_get))
         .route("/raft/probing", get(probing))
         .route_service("/version", client_pages)
-        .route("/raft", any(other_protocol))
+        .route("/raft", any(other_protocol.clone()))
         .route("/raft/{*rest}", any(other_protocol))
         .fallback(async || (StatusCode::NOT_FOUND, "404 page not found\n"))
         .with_state(shared)
+}
+
+/// Answers a request for etcd's Raft protocol. `warned_at` is the time of the last warning.
+fn refuse_raft_messages(headers: &HeaderMap, warned_at: &Mutex<Option<Instant>>) -> Response {
+    let why = format!("this peer is a raft-node: {NO_MIXED_CLUSTER}\n");
+    let Some(peer) = headers.get(ETCD_MEMBER) else {
+        return (StatusCode::NOT_IMPLEMENTED, why).into_response();
+    };
+    let mut warned_at = warned_at.lock();
+    if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+        *warned_at = Some(Instant::now());
+        tracing::warn!(?peer, why = NO_MIXED_CLUSTER, "rejected an etcd");
+    }
+    // Only with this status does an etcd show the text in its own log.
+    (StatusCode::PRECONDITION_FAILED, why).into_response()
 }
 
 /// A member as etcd lists it.

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::tls::TlsContext;
 use crate::transport::bulk;
+use crate::transport::contacts::Contacts;
 use crate::transport::handshake::Dialer;
 use crate::transport::listener::ForceRemovedPeers;
 use node_core::cluster::Member;
@@ -54,5 +55,5 @@ impl ForceRemovedPeers for StopOnContact {
 /// Returns the way to connect to peers that the configuration describes.
 pub(super) fn dialer(config: &Config, tls: Arc<TlsContext>) -> Dialer {
     let proxy = config.peer_proxy.as_ref().map(|proxy| format!("{}:{}", proxy.host, proxy.port));
-    Dialer { proxy, tls }
+    Dialer { proxy, tls, contacts: Contacts::default() }
 }

@@ -137,6 +137,8 @@ impl Acceptor {
 
     /// Logs that a caller is refused, unless the same was logged a short time ago.
     pub fn log_refusal(&self, from: SocketAddr, why: &str) {
+        // A socket for both IP versions shows an IPv4 caller as `::ffff:a.b.c.d`.
+        let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         if self.is_worth_logging(from.ip(), why, Instant::now()) {
             match self.callers {
                 Callers::Clients => tracing::warn!(%from, why, "rejected a client's connection"),

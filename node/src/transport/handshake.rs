@@ -2,16 +2,22 @@
 //! and the purpose.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use node_protocol::frame::HEADER_BYTES;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use node_protocol::frame::{FrameError, HEADER_BYTES};
 use node_protocol::{ClusterId, FrameHeader, FrameKind, MemberId, Revision};
 use parking_lot::RwLock;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{sleep, timeout};
 
+use super::contacts::Contacts;
+use super::{keepalive, probe};
 use crate::tls::{self, HandshakeError, Stream, TlsContext};
 use node_core::cluster::Membership;
 use node_core::packet::{self, CodecError};
@@ -20,6 +26,27 @@ use node_service::rejection::{PeerCall, Rejection};
 
 /// Time limit for a handshake, from connecting to the response.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Time limit for resolving a name. The system's resolver waits 5 s for a silent name server before
+/// it asks the next one.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Time after which the next address of a peer is tried, while the earlier attempts continue
+/// (RFC 8305 §5).
+pub(super) const NEXT_ATTEMPT_DELAY: Duration = Duration::from_millis(200);
+
+/// Time without a response after which the caller checks whether it has called an etcd. An etcd
+/// waits 5 s for the end of a line before it refuses a hello frame.
+const ETCD_CHECK_DELAY: Duration = Duration::from_secs(1);
+
+/// The first four bytes of an HTTP response, read as the length of a frame.
+const HTTP_AS_LENGTH: usize = u32::from_le_bytes(*b"HTTP") as usize;
+
+/// Explains why members of etcd and of this program cannot be mixed, and what to do instead.
+pub const NO_MIXED_CLUSTER: &str = "raft-node and etcd cannot be members of one cluster. Undo the \
+    addition with `etcdctl member remove`. To move from one to the other, run `etcdctl snapshot \
+    save`, and restore this snapshot for each member of a new cluster with `raft-ctl snapshot \
+    restore`";
 
 /// Sequence number of the first frame on a connection.
 pub const FIRST_SEQ: u64 = 1;
@@ -68,9 +95,28 @@ pub enum CallError {
     /// The peer rejected the connection; the text is the peer's.
     #[error("refused: {0}")]
     Rejected(String),
+    /// The peer is an etcd.
+    #[error("this peer is an etcd: {NO_MIXED_CLUSTER}")]
+    Etcd,
+    /// Another HTTP server has answered.
+    #[error(
+        "an HTTP server answers, not the peer port of a raft-node: check that the URL is one of the \
+         member's --listen-peer-urls, and that no HTTP proxy is between the members"
+    )]
+    Http,
     /// The response is not valid in this protocol.
     #[error(transparent)]
     Codec(#[from] CodecError),
+}
+
+impl CallError {
+    /// Whether the error lasts until an operator changes something.
+    pub(super) fn needs_operator(&self) -> bool {
+        match self {
+            Self::Tls(_) | Self::Rejected(_) | Self::Etcd | Self::Http => true,
+            Self::Io(_) | Self::Proxy(_) | Self::TimedOut | Self::Removed | Self::Codec(_) => false,
+        }
+    }
 }
 
 impl From<io::Error> for CallError {
@@ -144,70 +190,202 @@ pub struct Dialer {
     pub proxy: Option<String>,
     /// Certificates for https URLs.
     pub tls: Arc<TlsContext>,
+    /// News about the peers.
+    pub contacts: Contacts,
 }
 
 impl Dialer {
     /// Returns the address of the peer with these URLs. Invalid URLs are left out.
     pub fn address(&self, urls: &[String]) -> PeerAddress {
-        let urls = urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
-        PeerAddress { urls, dialer: self.clone() }
+        PeerAddress { urls: Url::parse_valid(urls), dialer: self.clone() }
+    }
+}
+
+/// One way to a peer.
+pub(super) struct Route<'a> {
+    pub(super) url: &'a Url,
+    tls: &'a TlsContext,
+    next_hop: NextHop<'a>,
+}
+
+/// The other end of a route's TCP connection.
+#[derive(Clone, Copy)]
+enum NextHop<'a> {
+    /// One of the addresses of the URL's host.
+    Peer(SocketAddr),
+    /// `host:port` of a proxy.
+    Proxy(&'a str),
+}
+
+/// A connection after its handshake.
+pub(super) struct Answered<'a> {
+    pub(super) stream: Stream,
+    /// Payload of the welcome frame.
+    welcome: Bytes,
+    pub(super) route: Route<'a>,
+}
+
+impl<'a> Route<'a> {
+    /// Whether the route has no proxy. The lab's proxy counts connections and holds them for any
+    /// time, so a route through a proxy gets no probes and no limit for unacknowledged data.
+    pub(super) fn is_direct(&self) -> bool {
+        matches!(self.next_hop, NextHop::Peer(_))
     }
 
-    async fn connect(&self, url: &Url) -> Result<Stream, CallError> {
-        let socket = match &self.proxy {
-            None => TcpStream::connect((url.host(), url.port())).await?,
-            Some(proxy) => {
-                let to = (url.host().to_owned(), url.port());
-                tokio_socks::tcp::Socks5Stream::connect(proxy.as_str(), to).await?.into_inner()
+    /// Opens a connection for HTTP requests.
+    pub(super) async fn connect_for_http(&self) -> Option<Stream> {
+        timeout(HANDSHAKE_TIMEOUT, self.connect(None)).await.ok()?.ok()
+    }
+
+    async fn connect(&self, purpose: Option<Purpose>) -> Result<Stream, CallError> {
+        let socket = match self.next_hop {
+            NextHop::Peer(address) => TcpStream::connect(address).await?,
+            NextHop::Proxy(proxy) => {
+                let to = (self.url.host().to_owned(), self.url.port());
+                tokio_socks::tcp::Socks5Stream::connect(proxy, to).await?.into_inner()
             }
         };
         socket.set_nodelay(true)?;
-        if !url.is_https() {
+        keepalive::probe_when_quiet(&socket)?;
+        // A slow disk at the receiver must not end a snapshot: see `PeerAddress::while_linked`.
+        if self.is_direct() && purpose != Some(Purpose::Snapshot) {
+            keepalive::limit_unacknowledged_time(&socket)?;
+        }
+        if !self.url.is_https() {
             return Ok(Stream::Plain(socket));
         }
         // Boxed, because the state of a handshake is large.
-        Ok(Box::pin(self.tls.connect(socket, url.host())).await?)
+        Ok(Box::pin(self.tls.connect(socket, self.url.host())).await?)
+    }
+
+    /// Connects and performs the handshake.
+    async fn call(self, header: FrameHeader, hello: Hello) -> Result<Answered<'a>, CallError> {
+        let call = async {
+            let mut stream = self.connect(Some(hello.purpose)).await?;
+            // The longest hello payload has 17 bytes.
+            let mut out = Vec::with_capacity(HEADER_BYTES + 17);
+            packet::append_frame(header, FIRST_SEQ, |out| encode_hello(hello, out), &mut out);
+            write_flushed(&mut stream, &out).await?;
+            let welcome = self.read_welcome(&mut stream).await?;
+            Ok::<_, CallError>((stream, welcome))
+        };
+        let called = timeout(HANDSHAKE_TIMEOUT, call).await;
+        let (stream, welcome) = called.map_err(|_| CallError::TimedOut)??;
+        Ok(Answered { stream, welcome, route: self })
+    }
+
+    /// Reads the response to a hello frame, and recognizes peers that speak another protocol.
+    async fn read_welcome(&self, stream: &mut Stream) -> Result<Bytes, CallError> {
+        let is_silent_etcd = async {
+            sleep(ETCD_CHECK_DELAY).await;
+            self.is_direct() && self.leads_to_etcd().await
+        };
+        let answer = tokio::select! {
+            answer = read_answer(stream) => answer,
+            true = is_silent_etcd => Err(CallError::Etcd),
+        };
+        match answer {
+            Err(CallError::Codec(CodecError::Frame(FrameError::Length(HTTP_AS_LENGTH)))) => {
+                Err(if self.leads_to_etcd().await { CallError::Etcd } else { CallError::Http })
+            }
+            answer => answer,
+        }
+    }
+
+    async fn leads_to_etcd(&self) -> bool {
+        let Some(stream) = self.connect_for_http().await else { return false };
+        // Boxed, because the state of an HTTP connection is large.
+        Box::pin(probe::is_etcd(stream, self.url)).await
     }
 }
 
 /// The URLs of a peer, and the way to reach them.
 #[derive(Clone)]
 pub struct PeerAddress {
-    /// URLs of the peer, tried in order.
     urls: Vec<Url>,
     dialer: Dialer,
 }
 
 impl PeerAddress {
-    /// Connects to the first URL that accepts the connection. Otherwise returns the last error.
-    async fn connect(&self) -> Result<Stream, CallError> {
-        let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, "no peer URL").into();
-        for url in &self.urls {
-            match self.dialer.connect(url).await {
-                Ok(stream) => return Ok(stream),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
     /// Connects and performs the handshake. Returns the connection and the payload of the welcome
-    /// frame.
+    /// frame. The connection fails within seconds if the peer's machine vanishes; for a snapshot,
+    /// this needs [`Self::while_linked`].
     pub async fn call(
         &self,
         header: FrameHeader,
         hello: Hello,
     ) -> Result<(Stream, Bytes), CallError> {
-        let call = async {
-            let mut stream = self.connect().await?;
-            // The longest hello payload has 17 bytes.
-            let mut out = Vec::with_capacity(HEADER_BYTES + 17);
-            packet::append_frame(header, FIRST_SEQ, |out| encode_hello(hello, out), &mut out);
-            write_flushed(&mut stream, &out).await?;
-            let welcome = read_answer(&mut stream).await?;
-            Ok((stream, welcome))
+        let Answered { stream, welcome, .. } = self.call_any_url(header, hello).await?;
+        Ok((stream, welcome))
+    }
+
+    /// Runs a long transfer to `peer`, and gives it up when the connection for messages to this peer
+    /// ends. That connection detects a vanished machine, even while the transfer's buffers are full.
+    pub async fn while_linked<T, E: From<CallError>>(
+        &self,
+        peer: MemberId,
+        transfer: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let mut losses = self.dialer.contacts.of(peer).losses.subscribe();
+        tokio::select! {
+            result = transfer => result,
+            Ok(()) = losses.changed() => {
+                let lost = io::Error::other("the connection for messages to this peer has ended");
+                Err(CallError::Io(lost).into())
+            }
+        }
+    }
+
+    /// Returns the first connection on which the peer answers, at any of its URLs.
+    pub(super) async fn call_any_url(
+        &self,
+        header: FrameHeader,
+        hello: Hello,
+    ) -> Result<Answered<'_>, CallError> {
+        let calls: Vec<_> = self.urls.iter().map(|url| self.call_url(url, header, hello)).collect();
+        first_success(calls).await
+    }
+
+    /// Resolves the host of `url`, and calls all its addresses.
+    async fn call_url<'a>(
+        &'a self,
+        url: &'a Url,
+        header: FrameHeader,
+        hello: Hello,
+    ) -> Result<Answered<'a>, CallError> {
+        let next_hops: Vec<NextHop<'a>> = match &self.dialer.proxy {
+            Some(proxy) => vec![NextHop::Proxy(proxy)],
+            None => {
+                let lookup = timeout(LOOKUP_TIMEOUT, lookup_host((url.host(), url.port())));
+                lookup.await.map_err(io::Error::from)??.map(NextHop::Peer).collect()
+            }
         };
-        tokio::time::timeout(HANDSHAKE_TIMEOUT, call).await.map_err(|_| CallError::TimedOut)?
+        let tls = &*self.dialer.tls;
+        let routes = next_hops.into_iter().map(|next_hop| Route { url, tls, next_hop });
+        let calls: Vec<_> = routes.map(|route| route.call(header, hello)).collect();
+        first_success(calls).await
+    }
+}
+
+/// Starts the attempts in order, each after a failure or after [`NEXT_ATTEMPT_DELAY`]. Returns the
+/// first success. If all fail, prefers an error that tells the operator what to change.
+async fn first_success<T>(
+    attempts: Vec<impl Future<Output = Result<T, CallError>>>,
+) -> Result<T, CallError> {
+    let mut waiting = attempts.into_iter();
+    let mut running = FuturesUnordered::new();
+    let mut failure = CallError::Io(io::Error::new(io::ErrorKind::AddrNotAvailable, "no peer URL"));
+    loop {
+        running.extend(waiting.next());
+        tokio::select! {
+            ended = running.next() => match ended {
+                None => return Err(failure),
+                Some(result @ (Ok(_) | Err(CallError::Removed))) => return result,
+                Some(Err(_)) if failure.needs_operator() => {}
+                Some(Err(error)) => failure = error,
+            },
+            () = sleep(NEXT_ATTEMPT_DELAY), if waiting.len() > 0 => {}
+        }
     }
 }
 

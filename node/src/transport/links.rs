@@ -5,21 +5,28 @@
 //! for a peer that is not connected are dropped and reported to the replica; Raft sends them again.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
 use node_protocol::{FrameHeader, FrameKind, MemberId};
 use parking_lot::Mutex;
-use prometheus::IntCounter;
+use prometheus::{Histogram, IntCounter, IntGauge};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle as Runtime;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
 use tokio_rustls::rustls::Connection;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::handshake::{CallError, Dialer, FIRST_SEQ, Hello, Identity, PeerAddress, Purpose};
+use super::contacts::Contact;
+use super::handshake::{
+    Answered, CallError, Dialer, FIRST_SEQ, Hello, Identity, NEXT_ATTEMPT_DELAY, PeerAddress,
+    Purpose, Route,
+};
+use super::probe::{self, PROBE_INTERVAL};
 use crate::tls::{Revocation, Stream};
 use node_core::links::{LinkStatus, Links};
 use node_core::metrics::Metrics;
@@ -33,6 +40,9 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Maximum delay between two attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Time from the start of a connection to the first measurement of its round-trip time.
+const FIRST_PROBE_DELAY: Duration = Duration::from_secs(1);
 
 /// Connections over TCP.
 pub struct TcpLinks {
@@ -53,8 +63,14 @@ struct Link {
     wake: Notify,
     /// Cancelled when the peer is removed, its URLs change, or this member stops.
     ended: CancellationToken,
+    contact: Contact,
     sent_bytes: IntCounter,
+    /// Packets that were dropped.
     failures: IntCounter,
+    /// 1 while the peer is connected.
+    active: IntGauge,
+    disconnects: IntCounter,
+    round_trip_seconds: Histogram,
 }
 
 #[derive(Default)]
@@ -136,12 +152,12 @@ impl Links for TcpLinks {
             }
             let mut state = link.state.lock();
             let LinkState { stream: Some(stream), seq, backlog, encryption } = &mut *state else {
-                link.failures.inc();
+                link.failures.inc_by(peer_packets.count() as u64);
                 unreachable.push(peer);
                 continue;
             };
             if backlog.len() > MAX_BACKLOG_BYTES {
-                link.failures.inc();
+                link.failures.inc_by(peer_packets.count() as u64);
                 unreachable.push(peer);
                 continue;
             }
@@ -193,8 +209,12 @@ impl Links for TcpLinks {
                 state: Mutex::default(),
                 wake: Notify::new(),
                 ended: self.stop.child_token(),
+                contact: self.dialer.contacts.of(peer),
                 sent_bytes: self.metrics.peer_sent_bytes(peer),
                 failures: self.metrics.peer_sent_failures(peer),
+                active: self.metrics.active_peer(peer),
+                disconnects: self.metrics.peer_disconnects(peer),
+                round_trip_seconds: self.metrics.peer_round_trip_seconds(peer),
             });
             let address = self.dialer.address(urls);
             let connection = maintain_connection(
@@ -223,7 +243,16 @@ impl Link {
         let socket = Arc::new(socket);
         let stream = Some(socket.clone());
         *self.state.lock() = LinkState { stream, seq: FIRST_SEQ, backlog: Vec::new(), encryption };
+        self.active.inc();
         (socket, revocation)
+    }
+
+    /// Takes the connection away from the replica.
+    fn detach(&self) {
+        *self.state.lock() = LinkState::default();
+        self.active.dec();
+        self.disconnects.inc();
+        self.contact.losses.send_replace(());
     }
 
     /// Handles bytes from the peer; no bytes mean the end of the connection.
@@ -256,11 +285,13 @@ async fn maintain_connection(
     let mut retry_delay = FIRST_RETRY_DELAY;
     let mut last_error = None;
     loop {
-        let call = link.ended.run_until_cancelled(address.call(header, hello)).await;
+        let mut peer_calls = link.contact.calls.subscribe();
+        let call = dial(&address, header, hello, peer_calls.clone());
+        let call = link.ended.run_until_cancelled(call).await;
         let (mut removed, mut needs_operator) = (false, false);
         let why = match call {
             None => return,
-            Some(Ok((stream, _))) => {
+            Some(Ok(Answered { stream, route, .. })) => {
                 let (socket, revocation) = link.attach(stream);
                 report(LinkStatus { peer, connected: true, removed: false, why: String::new() });
                 retry_delay = FIRST_RETRY_DELAY;
@@ -268,10 +299,12 @@ async fn maintain_connection(
                     tokio::select! {
                         error = send_backlog(&link, &socket) => error,
                         () = revocation => io::Error::other("the peer's certificate is revoked"),
+                        never = measure_round_trips(&link, &route) => match never {},
                     }
                 };
                 let ended = link.ended.run_until_cancelled(sending).await;
-                *link.state.lock() = LinkState::default();
+                link.detach();
+                peer_calls.mark_unchanged();
                 match ended {
                     None => return,
                     Some(error) => format!("connection lost: {error}"),
@@ -279,7 +312,7 @@ async fn maintain_connection(
             }
             Some(Err(error)) => {
                 removed = matches!(error, CallError::Removed);
-                needs_operator = matches!(error, CallError::Tls(_) | CallError::Rejected(_));
+                needs_operator = error.needs_operator();
                 error.to_string()
             }
         };
@@ -293,11 +326,48 @@ async fn maintain_connection(
             report(LinkStatus { peer, connected: false, removed, why: why.clone() });
             last_error = Some(why);
         }
-        if link.ended.run_until_cancelled(tokio::time::sleep(retry_delay)).await.is_none() {
-            return;
-        }
-        retry_delay = (retry_delay * 2).min(MAX_RETRY_DELAY);
+        retry_delay = tokio::select! {
+            () = link.ended.cancelled() => return,
+            () = sleep(retry_delay) => (retry_delay * 2).min(MAX_RETRY_DELAY),
+            Ok(()) = peer_calls.changed() => FIRST_RETRY_DELAY,
+        };
     }
+}
+
+/// Makes one attempt to connect. If the peer connects to this member meanwhile, the attempt may be
+/// waiting at an old address. Then another attempt runs beside it.
+async fn dial(
+    address: &PeerAddress,
+    header: FrameHeader,
+    hello: Hello,
+    mut peer_calls: watch::Receiver<()>,
+) -> Result<Answered<'_>, CallError> {
+    let after_peer_calls = async {
+        sleep(NEXT_ATTEMPT_DELAY).await;
+        while peer_calls.changed().await.is_ok() {
+            if let Ok(answered) = address.call_any_url(header, hello).await {
+                return Some(answered);
+            }
+        }
+        None
+    };
+    tokio::select! {
+        result = address.call_any_url(header, hello) => result,
+        Some(answered) = after_peer_calls => Ok(answered),
+    }
+}
+
+/// Measures the round-trip time on the route of a link, over a second connection.
+async fn measure_round_trips(link: &Link, route: &Route<'_>) -> Infallible {
+    sleep(FIRST_PROBE_DELAY).await;
+    while route.is_direct() {
+        if let Some(stream) = route.connect_for_http().await {
+            // Boxed, because the state of an HTTP connection is large.
+            Box::pin(probe::measure_round_trips(stream, route.url, &link.round_trip_seconds)).await;
+        }
+        sleep(PROBE_INTERVAL).await;
+    }
+    std::future::pending().await
 }
 
 /// Sends the backlog until the connection ends. Returns the error that ended it.

@@ -13,14 +13,22 @@
 //! A connection to an https URL carries the same frames inside TLS. The replica then also encrypts
 //! them, and the buffer holds encrypted bytes.
 //!
+//! The kernel closes a connection to a machine that has vanished. Each attempt to connect resolves
+//! the peer's names again, and tries all its URLs and addresses.
+//!
+//! - [`bind`]: listening sockets.
 //! - [`handshake`]: checks cluster and member before anything else is read.
 //! - [`links`]: outgoing connections. [`listener`]: incoming ones.
 //! - [`bulk`]: connections for one snapshot, member list or hash.
 //!
 //! Bytes from a peer are decoded with limits ([`node_core::packet`]), never by raft-rs's own codec.
 
+pub mod bind;
 pub mod bulk;
 mod caller_address;
+pub mod contacts;
 pub mod handshake;
+mod keepalive;
 pub mod links;
 pub mod listener;
+mod probe;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node_identity::urls::Url;
 use node_protocol::{ClusterId, MemberId};
 
 use super::error::OpenError;
@@ -24,6 +25,20 @@ pub trait Peers {
         peers: Vec<Member>,
         limit: Option<Duration>,
     ) -> impl Future<Output = Vec<PeerAnswer>>;
+
+    /// Returns the position of the first of `lists` that means the same addresses as `urls`. The
+    /// default is for a network in which each address has only one spelling.
+    fn find_same_urls(
+        &self,
+        urls: &[Url],
+        lists: Vec<Vec<Url>>,
+    ) -> impl Future<Output = Option<usize>> {
+        std::future::ready(lists.iter().position(|list| list == urls))
+    }
+
+    /// Reports that this member has data, so its member list is worth a wait for other members
+    /// that start. A member without data refuses their connections while it asks them.
+    fn report_data(&self) {}
 }
 
 /// Refuses the start if a peer of the same cluster knows that this member has run before. With an
