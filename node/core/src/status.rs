@@ -99,7 +99,8 @@ impl SharedStatus {
         self.leader_changes.load(Ordering::Relaxed)
     }
 
-    /// Size of the state on disk at the last measurement, in bytes.
+    /// Total size of the state at the last measurement, in bytes; see
+    /// [`StateSize`](crate::storage::StateSize).
     pub fn state_bytes(&self) -> u64 {
         self.state_bytes.load(Ordering::Relaxed)
     }
@@ -164,8 +165,8 @@ impl SharedStatus {
 
     /// Measures the size of the state and stores it. If this fails, the last size stays.
     pub fn measure(&self, state: &State) {
-        if let Ok(bytes) = state.bytes_on_disk() {
-            self.set_state_bytes(bytes, state.bytes_in_use());
+        if let Ok(size) = state.size() {
+            self.set_state_bytes(size.total_bytes, size.in_use_bytes);
         }
     }
 

@@ -12,6 +12,7 @@ mod released_data;
 mod removed;
 mod restarted;
 mod secured;
+mod sizes;
 mod tls_access;
 mod tls_certificates;
 mod tls_guide;

@@ -44,9 +44,11 @@ mod checksums;
 mod damage;
 pub mod directory;
 pub mod disk;
+mod location;
 pub mod memory;
 pub mod schema;
 pub mod snapshot;
+mod space;
 pub mod state;
 #[cfg(test)]
 mod tests;
@@ -58,5 +60,6 @@ pub use disk::{Disk, DiskFile};
 pub use memory::MemoryDisk;
 pub use schema::{Applied, Identity};
 pub use snapshot::{ReceivedSnapshot, SnapshotError, SnapshotReader, SnapshotWriter};
+pub use space::StateSize;
 pub use state::{FlushBatch, PinnedState, Put, State, StateError, StateOptions};
 pub use wal::{Batch, CompactedPoint, Metadata, RecoveredLog, Wal, WalError, WalOptions};

@@ -12,6 +12,7 @@
 //! | `identity` | cluster id, member id, u64 each |
 //! | `applied` | index, term, u64 each; then the configuration at that index |
 //! | `tallies` | for each table the number of rows and the sum of their hashes, u64 each; then a crc32c of these, `identity` and `applied` |
+//! | `padding` | optional: largest padding of the rows since the file was built, in bytes, u64 (see `space`) |
 //!
 //! A configuration is four lists (voters, learners, outgoing voters, next learners), each a u32
 //! count followed by u64 ids, then one byte for `auto_leave`. All numbers are little-endian.
@@ -35,6 +36,7 @@ pub(super) const HEADER_SCHEMA: &str = "schema";
 pub(super) const HEADER_IDENTITY: &str = "identity";
 pub(super) const HEADER_APPLIED: &str = "applied";
 pub(super) const HEADER_CHECKSUMS: &str = "tallies";
+pub(super) const HEADER_PADDING: &str = "padding";
 
 /// Returns the redb table for a table of the state machine.
 pub(super) fn table_definition(table: Table) -> BytesTable {

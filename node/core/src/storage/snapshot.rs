@@ -29,8 +29,9 @@ use crate::kv::Table;
 use super::{
     checksums::ChecksumVerifier,
     damage::{catch_panic, damaged_row, to_state_error},
+    location::Location,
     schema::{Applied, Identity, SCHEMA_VERSION, take, take_u32, take_u64, verified},
-    state::{Location, State, StateError, StoredRange, View},
+    state::{State, StateError, StoredRange, View},
     transaction::NewDatabase,
 };
 

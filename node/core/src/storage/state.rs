@@ -15,7 +15,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
 };
 
@@ -23,30 +23,21 @@ use bytes::Bytes;
 use node_protocol::{Index, Term};
 use parking_lot::{Mutex, RwLock};
 use raft::eraftpb::ConfState;
-use redb::{Builder, ReadOnlyTable, ReadableDatabase, TableError};
+use redb::{ReadOnlyTable, ReadableDatabase};
 
 use crate::causes::with_causes;
-use crate::failpoint::{Failpoint, hit};
 use crate::kv::{Change, RowKey, Rows, RowsError, Table};
 
 use super::{
     checksums::{ChecksumVerifier, TableChecksums},
     damage::{OpenDatabase, REPLACE_MEMBER, catch_panic, damaged_row, to_state_error},
-    disk::{Disk, DiskFile, OpenMode, StoreFile},
-    schema::{
-        Applied, CHECKSUM_BYTES, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY,
-        HEADER_SCHEMA, Identity, SCHEMA_VERSION, table_definition, verified,
-    },
+    disk::{Disk, DiskFile},
+    location::{Location, STATE_FILE, VerifiedDatabase},
+    schema::{Applied, CHECKSUM_BYTES, Identity, SCHEMA_VERSION, table_definition, verified},
     snapshot::{DeleteOnDrop, ReceivedSnapshot},
+    space::{Space, StateSize},
     transaction::{self, NewDatabase},
 };
-
-/// File name of the database in the member's directory.
-const STATE_FILE: &str = "state.redb";
-
-/// Beginning and end of the file name of a database that is not complete yet.
-const BUILDING_PREFIX: &str = "state-";
-const BUILDING_SUFFIX: &str = ".redb.tmp";
 
 /// Rows that a defragmentation keeps in RAM at a time.
 const ROWS_COPIED_AT_A_TIME: usize = 1_000;
@@ -169,9 +160,6 @@ pub struct State {
     view: RwLock<Arc<View>>,
     /// Number of databases built so far, used for unique file names.
     databases_built: AtomicU64,
-    /// Size of all rows in bytes, including keys and checksums. Computed by [`State::load`], then
-    /// updated by each flush.
-    row_bytes: AtomicI64,
 }
 
 /// The state at one moment. Flushes continue meanwhile, but redb cannot reuse the pages of this
@@ -247,18 +235,12 @@ impl PinnedState {
     }
 }
 
-/// Location and options of the database.
-#[derive(Clone, Debug)]
-pub(super) struct Location {
-    pub(super) disk: Arc<dyn Disk>,
-    pub(super) dir: PathBuf,
-    pub(super) options: StateOptions,
-}
-
 #[derive(Debug)]
 struct Writer {
     database: Arc<OpenDatabase>,
     file: Arc<dyn DiskFile>,
+    /// Computed by [`State::load`], then updated by each flush.
+    space: Space,
     /// Set after the first failed write.
     failed: bool,
 }
@@ -353,15 +335,15 @@ impl State {
             return Err(StateError::Missing { path: location.state_path() });
         }
         location.remove_leftovers()?;
-        let VerifiedDatabase { database, file, view, identity } =
+        let VerifiedDatabase { database, file, view, identity, peak_padding_bytes } =
             location.open(&location.state_path())?;
+        let space = Space::new(peak_padding_bytes);
         Ok(Self {
             location,
             identity,
-            writer: Mutex::new(Writer { database, file, failed: false }),
+            writer: Mutex::new(Writer { database, file, space, failed: false }),
             view: RwLock::new(Arc::new(view)),
             databases_built: AtomicU64::new(0),
-            row_bytes: AtomicI64::new(0),
         })
     }
 
@@ -377,8 +359,8 @@ impl State {
         self.view().applied.clone()
     }
 
-    /// Calls `visit` for every row of every table, ordered by table and key. Also computes the size
-    /// that [`bytes_in_use`](Self::bytes_in_use) returns.
+    /// Calls `visit` for every row of every table, ordered by table and key. Also measures the
+    /// rows for [`size`](Self::size). Flushes wait until it is done.
     ///
     /// # Errors
     ///
@@ -387,15 +369,17 @@ impl State {
         &self,
         mut visit: impl FnMut(Table, &[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
+        let mut writer = self.writer.lock();
         let pinned = self.pin();
-        let mut bytes = 0;
+        let mut space = Space::new(writer.space.finish_batch());
         for table in Table::ALL {
             pinned.rows(table, |key, value| {
-                bytes += key.len() + CHECKSUM_BYTES + value.len();
+                space.record(table, key, 0, key.len() + CHECKSUM_BYTES + value.len());
                 visit(table, key, value)
             })?;
         }
-        self.row_bytes.store(bytes as i64, Ordering::Relaxed);
+        space.finish_batch();
+        writer.space = space;
         Ok(())
     }
 
@@ -426,25 +410,22 @@ impl State {
         let flushed = catch_panic(
             || self.location.state_path(),
             || {
-                let (database, mut checksums) = (&writer.database, self.view().checksums);
-                let grown = transaction::flush(
+                let Writer { database, space, .. } = &mut *writer;
+                let mut checksums = self.view().checksums;
+                transaction::flush(
                     database,
                     &path,
                     changes,
                     self.identity,
                     &applied,
                     &mut checksums,
+                    space,
                 )?;
-                let view = View::new(database, applied, checksums)
-                    .map_err(to_state_error("write", &path))?;
-                Ok((view, grown))
+                View::new(database, applied, checksums).map_err(to_state_error("write", &path))
             },
         );
         match flushed {
-            Ok((view, grown)) => {
-                *self.view.write() = Arc::new(view);
-                self.row_bytes.fetch_add(grown, Ordering::Relaxed);
-            }
+            Ok(view) => *self.view.write() = Arc::new(view),
             Err(error) => {
                 writer.failed = true;
                 return Err(error);
@@ -478,14 +459,14 @@ impl State {
             self.location.put_in_place(snapshot.path())?;
             Ok(opened)
         });
-        let VerifiedDatabase { database, file, view, identity: _ } = match installed {
+        let VerifiedDatabase { database, file, view, .. } = match installed {
             Ok(opened) => opened,
             Err(error) => {
                 writer.failed = true;
                 return Err(error);
             }
         };
-        *writer = Writer { database, file, failed: false };
+        *writer = Writer { database, file, space: Space::default(), failed: false };
         *self.view.write() = Arc::new(view);
         Ok(())
     }
@@ -524,8 +505,9 @@ impl State {
             writer.failed = true;
             return Err(error);
         }
-        let VerifiedDatabase { database, file, view, identity: _ } = opened;
-        *writer = Writer { database, file, failed: false };
+        let VerifiedDatabase { database, file, view, .. } = opened;
+        (writer.database, writer.file) = (database, file);
+        writer.space.record_defragmentation();
         *self.view.write() = Arc::new(view);
         Ok(())
     }
@@ -568,12 +550,17 @@ impl State {
         file.occupied().map_err(to_state_error("measure", &self.location.state_path()))
     }
 
-    /// Size of all rows, in bytes. The rest of [`bytes_on_disk`](Self::bytes_on_disk) is overhead
-    /// of redb or free space that [`defragment`](Self::defragment) can release. Returns 0 before
+    /// Sizes of the state for the quota and for clients. They are complete only after
     /// [`load`](Self::load).
-    #[must_use]
-    pub fn bytes_in_use(&self) -> u64 {
-        u64::try_from(self.row_bytes.load(Ordering::Relaxed)).unwrap_or(0)
+    ///
+    /// # Errors
+    ///
+    /// Same as [`bytes_on_disk`](Self::bytes_on_disk).
+    pub fn size(&self) -> Result<StateSize, StateError> {
+        let writer = self.writer.lock();
+        let file_bytes = writer.file.occupied();
+        let file_bytes = file_bytes.map_err(to_state_error("measure", &self.location.state_path()));
+        Ok(writer.space.size(file_bytes?))
     }
 
     pub(super) fn view(&self) -> Arc<View> {
@@ -657,7 +644,7 @@ impl From<StateError> for RowsError {
 }
 
 impl View {
-    fn new(
+    pub(super) fn new(
         database: &Arc<OpenDatabase>,
         applied: Applied,
         checksums: TableChecksums,
@@ -685,129 +672,3 @@ impl View {
 }
 
 pub(super) type StoredRange = redb::Range<'static, &'static [u8], &'static [u8]>;
-
-impl Location {
-    pub(super) fn state_path(&self) -> PathBuf {
-        self.dir.join(STATE_FILE)
-    }
-
-    /// Path of a new database until it is complete.
-    pub(super) fn building_path(&self, index: Index, build_number: u64) -> PathBuf {
-        self.dir.join(format!("{BUILDING_PREFIX}{index}-{build_number}{BUILDING_SUFFIX}"))
-    }
-
-    /// Removes databases that an earlier process did not complete.
-    fn remove_leftovers(&self) -> Result<(), StateError> {
-        let names = self.disk.list(&self.dir).map_err(to_state_error("list", &self.dir))?;
-        for name in names {
-            if name.starts_with(BUILDING_PREFIX) && name.ends_with(BUILDING_SUFFIX) {
-                let path = self.dir.join(name);
-                self.disk.remove(&path).map_err(to_state_error("remove", &path))?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Renames the complete, durable database at `path`, so that it becomes the state.
-    fn put_in_place(&self, path: &Path) -> Result<(), StateError> {
-        hit(Failpoint::StateBeforeRename);
-        self.disk.rename(path, &self.state_path()).map_err(to_state_error("rename", path))?;
-        hit(Failpoint::StateRenamed);
-        self.disk.sync_dir(&self.dir).map_err(to_state_error("sync", &self.dir))?;
-        hit(Failpoint::StatePlaced);
-        Ok(())
-    }
-
-    /// Opens the database and verifies every page before anything is read from it.
-    ///
-    /// This takes about 1.5 times as long as reading all rows: 0.37 s for a million rows of 300
-    /// bytes (544 MB, in the page cache) instead of 0.25 s. Without it a flipped bit in a branch
-    /// page hides rows, and one in a length makes redb panic.
-    fn open(&self, path: &Path) -> Result<VerifiedDatabase, StateError> {
-        catch_panic(|| path.to_path_buf(), || self.open_and_read_header(path))
-    }
-
-    /// Opens a received snapshot that will replace the state.
-    fn open_snapshot(&self, path: &Path) -> Result<VerifiedDatabase, StateError> {
-        self.open(path).map_err(|error| match error {
-            StateError::Corrupt { path, reason } => StateError::SnapshotCorrupt { path, reason },
-            other => other,
-        })
-    }
-
-    fn open_and_read_header(&self, path: &Path) -> Result<VerifiedDatabase, StateError> {
-        let path = path.to_path_buf();
-        let corrupt =
-            |reason: &str| StateError::Corrupt { path: path.clone(), reason: reason.into() };
-        let file =
-            self.disk.open(&path, OpenMode::Existing).map_err(to_state_error("open", &path))?;
-        let len = file.len().map_err(to_state_error("open", &path))?;
-        let Some(last) = len.checked_sub(1) else {
-            return Err(corrupt("the file is empty"));
-        };
-        rewrite_last_byte(&*file, last).map_err(to_state_error("sync", &path))?;
-        let database = self.database(&file, &path)?;
-        let transaction = database.begin_read().map_err(to_state_error("read", &path))?;
-        let header = match transaction.open_table(HEADER) {
-            Ok(header) => header,
-            Err(TableError::TableDoesNotExist(_)) => {
-                return Err(corrupt("it has no header"));
-            }
-            Err(error) => return Err(to_state_error("read", &path)(error)),
-        };
-        let read = |row: &str| header.get(row).map_err(to_state_error("read", &path));
-        let schema = read(HEADER_SCHEMA)?
-            .and_then(|value| Some(u32::from_le_bytes(value.value().try_into().ok()?)))
-            .ok_or_else(|| corrupt("its header has no schema version"))?;
-        if schema > SCHEMA_VERSION {
-            return Err(StateError::NewerSchema { path, found: schema });
-        }
-        let identity = read(HEADER_IDENTITY)?
-            .and_then(|value| Identity::decode(value.value()))
-            .ok_or_else(|| corrupt("its header has no valid member id"))?;
-        let applied = read(HEADER_APPLIED)?
-            .and_then(|value| Applied::decode(value.value()))
-            .ok_or_else(|| corrupt("its header has no valid applied index"))?;
-        let checksums = read(HEADER_CHECKSUMS)?
-            .and_then(|value| TableChecksums::decode(value.value(), identity, &applied))
-            .ok_or_else(|| corrupt("its header has no valid row counts"))?;
-        let view =
-            View::new(&database, applied, checksums).map_err(to_state_error("read", &path))?;
-        Ok(VerifiedDatabase { database, file, view, identity })
-    }
-
-    /// Lets redb open or create a database in `file`, and verify all pages.
-    pub(super) fn database(
-        &self,
-        file: &Arc<dyn DiskFile>,
-        path: &Path,
-    ) -> Result<Arc<OpenDatabase>, StateError> {
-        let database = Builder::new()
-            .set_cache_size(self.options.cache_bytes)
-            .set_check_integrity_on_open(true)
-            .create_with_backend(StoreFile::new(Arc::clone(file)))
-            .map_err(to_state_error("open", path))?;
-        Ok(Arc::new(OpenDatabase::new(database)))
-    }
-}
-
-/// Makes a file's length durable by rewriting its last byte, at offset `last`.
-///
-/// The previous process may have stopped because a sync failed. The new length is then visible but
-/// perhaps not on disk, and a sync alone does not write it again. redb reports a file as damaged if
-/// it is shorter than at the last clean shutdown. redb itself rewrites everything else it depends
-/// on.
-fn rewrite_last_byte(file: &dyn DiskFile, last: u64) -> std::io::Result<()> {
-    let mut byte = [0];
-    file.read_at(last, &mut byte)?;
-    file.write_at(last, &byte)?;
-    file.sync()
-}
-
-/// An open database with the content of its header.
-struct VerifiedDatabase {
-    database: Arc<OpenDatabase>,
-    file: Arc<dyn DiskFile>,
-    view: View,
-    identity: Identity,
-}

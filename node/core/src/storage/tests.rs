@@ -122,7 +122,11 @@ fn defragmentation_keeps_the_data_in_a_smaller_file() {
         .collect();
     flush(&state, 3, &gone).unwrap();
     let (before, rows_before) = (state.bytes_on_disk().unwrap(), rows(&state));
-    assert_eq!(state.bytes_in_use(), 100 * (17 + 4 + 300), "keys, checksums and values");
+    assert_eq!(
+        state.size().unwrap().in_use_bytes,
+        100 * (17 + 4 + 300),
+        "keys, checksums and values"
+    );
     let pinned = SnapshotReader::new(&state);
     state.defragment().unwrap();
     assert!(state.bytes_on_disk().unwrap() < before / 4);

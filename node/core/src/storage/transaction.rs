@@ -14,11 +14,13 @@ use super::{
     checksums::TableChecksums,
     damage::{OpenDatabase, to_state_error},
     disk::{DiskFile, OpenMode},
+    location::Location,
     schema::{
-        Applied, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY, HEADER_SCHEMA,
-        Identity, SCHEMA_VERSION, checksum, table_definition,
+        Applied, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY, HEADER_PADDING,
+        HEADER_SCHEMA, Identity, SCHEMA_VERSION, checksum, table_definition,
     },
-    state::{Location, StateError},
+    space::Space,
+    state::StateError,
 };
 
 /// A new database that is filled by one transaction, next to the one in use.
@@ -49,8 +51,7 @@ impl NewDatabase {
 
     /// Applies `changes` in order.
     pub(super) fn change(&mut self, changes: &[Change]) -> Result<(), StateError> {
-        change(&self.transaction, changes, &mut self.checksums)
-            .map(drop)
+        change(&self.transaction, changes, &mut self.checksums, None)
             .map_err(to_state_error("write", &self.path))
     }
 
@@ -96,8 +97,8 @@ impl NewDatabase {
     }
 }
 
-/// Writes `changes` and the new header in one durable transaction, and updates `checksums`. Returns
-/// the growth of all rows in bytes.
+/// Writes `changes` and the new header in one durable transaction, and updates `checksums` and
+/// `space`.
 pub(super) fn flush(
     database: &Database,
     path: &Path,
@@ -105,14 +106,17 @@ pub(super) fn flush(
     identity: Identity,
     applied: &Applied,
     checksums: &mut TableChecksums,
-) -> Result<i64, StateError> {
-    let mut flushed = || -> Result<i64, redb::Error> {
+    space: &mut Space,
+) -> Result<(), StateError> {
+    let mut flushed = || -> Result<(), redb::Error> {
         let transaction = begin(database)?;
-        let grown = change(&transaction, changes, checksums)?;
+        change(&transaction, changes, checksums, Some(space))?;
+        let padding = space.finish_batch().to_le_bytes();
+        transaction.open_table(HEADER)?.insert(HEADER_PADDING, &padding[..])?;
         hit(Failpoint::FlushBeforeCommit);
         commit(transaction, identity, applied, checksums)?;
         hit(Failpoint::FlushCommitted);
-        Ok(grown)
+        Ok(())
     };
     flushed().map_err(to_state_error("write", path))
 }
@@ -144,15 +148,14 @@ fn commit(
     Ok(())
 }
 
-/// Applies `changes` in order, table by table. Returns the growth of all rows in bytes.
+/// Applies `changes` in order, table by table.
 fn change(
     transaction: &WriteTransaction,
     changes: &[Change],
     checksums: &mut TableChecksums,
-) -> Result<i64, redb::Error> {
+    mut space: Option<&mut Space>,
+) -> Result<(), redb::Error> {
     let mut row = Vec::new();
-    let mut grown = 0;
-    let bytes = |key: &[u8], stored: &[u8]| (key.len() + stored.len()) as i64;
     for table in Table::ALL {
         let mut table_changes = changes.iter().filter(|change| change.table == table).peekable();
         if table_changes.peek().is_none() {
@@ -166,16 +169,19 @@ fn change(
                     row.extend_from_slice(&checksum(key, value));
                     row.extend_from_slice(value);
                     checksums.add(table, key, &row);
-                    grown += bytes(key, &row);
                     stored.insert(&key[..], &row[..])?
                 }
                 None => stored.remove(&key[..])?,
             };
-            if let Some(before) = before {
+            if let Some(before) = &before {
                 checksums.remove(table, key, before.value());
-                grown -= bytes(key, before.value());
+            }
+            if let Some(space) = &mut space {
+                let old_bytes = before.map_or(0, |before| key.len() + before.value().len());
+                let new_bytes = if value.is_some() { key.len() + row.len() } else { 0 };
+                space.record(table, key, old_bytes, new_bytes);
             }
         }
     }
-    Ok(grown)
+    Ok(())
 }

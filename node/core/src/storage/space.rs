@@ -1,0 +1,160 @@
+//! The size of the state, as the quota, the status and the metrics count it.
+//!
+//! ```text
+//!   the file on disk:   │ rows │ free space │ padding │
+//!   size in use:        ├──────┤
+//!   total size:         ├───────────────────┤
+//! ```
+//!
+//! *Padding* is the space that redb needs besides the rows, also after a defragmentation. Most of
+//! it comes from large rows: redb gives each of them a page of 8, 16, 32 … KiB, so a row of 9 kB
+//! takes 16 KiB. etcd packs such rows closely. The total size leaves the padding out, and therefore
+//!
+//! - data that fit into etcd's quota fit into the same quota here, and
+//! - total size minus size in use is the space that a defragmentation releases.
+//!
+//! A removed row leaves its page in the file. Its padding stays uncounted until the next
+//! defragmentation, because otherwise a compaction would make the total size grow beyond the quota.
+//!
+//! redb reports its pages only by reading all of them. So [`Space`] keeps the length of each row,
+//! 16 bytes of RAM per row, and computes the pages that a defragmentation would write.
+
+use crate::kv::{RowKey, Table};
+
+/// Size of redb's smallest page, in bytes.
+const PAGE_BYTES: u64 = 4096;
+
+/// Bytes of a page that rows cannot use.
+const PAGE_HEADER_BYTES: u64 = 4;
+
+/// Bytes that redb adds to each row: the ends of its key and of its value.
+const ROW_HEADER_BYTES: u64 = 8;
+
+/// Bytes of branch pages for each page with rows. A reference has 45 bytes, and rows that are added
+/// in order leave the branch pages half full.
+const BRANCH_BYTES_PER_PAGE: u64 = 90;
+
+/// The padding is computed again when one of this many rows or bytes has changed. So a removal
+/// costs a constant time on average.
+const REPACK_DIVISOR: u64 = 64;
+
+/// Sizes of the state, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StateSize {
+    /// Rows and free space: etcd's `dbSize`.
+    pub total_bytes: u64,
+    /// Rows, with their keys and checksums: etcd's `dbSizeInUse`.
+    pub in_use_bytes: u64,
+}
+
+/// The space that the rows of a database need.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    /// Size of the rows of all tables.
+    row_bytes: u64,
+    /// Rows of [`Table::Rows`] in key order. The other tables have little padding.
+    lengths: Vec<RowLength>,
+    /// Pages for `lengths`, without the changes that are counted below.
+    pages: Pages,
+    /// Number and size of the rows that were removed or replaced since `pages` was computed.
+    changed_rows: u64,
+    changed_bytes: u64,
+    /// Largest padding since the file was built, in bytes.
+    peak_padding_bytes: u64,
+}
+
+/// Key and length of one row.
+#[derive(Clone, Copy, Debug)]
+struct RowLength {
+    main: i64,
+    sub: u32,
+    /// 0 for a removed row.
+    bytes: u32,
+}
+
+/// The pages that redb fills with rows that are added in key order.
+#[derive(Debug, Default)]
+struct Pages {
+    padding_bytes: u64,
+    /// Room for more rows in the last page.
+    room_bytes: u64,
+}
+
+impl Pages {
+    fn add(&mut self, row_bytes: u64) {
+        let needed = ROW_HEADER_BYTES + row_bytes;
+        if needed > self.room_bytes {
+            let page = (PAGE_HEADER_BYTES + needed).next_power_of_two().max(PAGE_BYTES);
+            self.padding_bytes += page + BRANCH_BYTES_PER_PAGE;
+            // A large page has only one row.
+            self.room_bytes = if page == PAGE_BYTES { page - PAGE_HEADER_BYTES } else { needed };
+        }
+        self.room_bytes -= needed;
+        self.padding_bytes -= row_bytes;
+    }
+}
+
+impl Space {
+    /// Starts to count the rows of a file whose largest padding so far is known.
+    pub(super) fn new(peak_padding_bytes: u64) -> Self {
+        Self { peak_padding_bytes, ..Self::default() }
+    }
+
+    /// Records that the size of a row, with its key and checksum, has changed. The size of a row
+    /// that does not exist is 0.
+    pub(super) fn record(&mut self, table: Table, key: &[u8], old_bytes: usize, new_bytes: usize) {
+        let (old_bytes, new_bytes) = (old_bytes as u64, new_bytes as u64);
+        self.row_bytes = (self.row_bytes + new_bytes).saturating_sub(old_bytes);
+        let Some(key) = RowKey::decode(key).filter(|_| table == Table::Rows) else { return };
+        let row = RowLength {
+            main: key.main,
+            sub: u32::try_from(key.sub).unwrap_or(u32::MAX),
+            bytes: u32::try_from(new_bytes).unwrap_or(u32::MAX),
+        };
+        let order = |row: &RowLength| (row.main, row.sub);
+        if new_bytes > 0 && self.lengths.last().is_none_or(|last| order(last) < order(&row)) {
+            self.lengths.push(row);
+            self.pages.add(new_bytes);
+            return;
+        }
+        match self.lengths.binary_search_by_key(&order(&row), order) {
+            Ok(position) => self.lengths[position] = row,
+            Err(position) if new_bytes > 0 => self.lengths.insert(position, row),
+            Err(_) => return,
+        }
+        self.changed_rows += 1;
+        self.changed_bytes += old_bytes.max(new_bytes);
+    }
+
+    /// Ends a batch of changes. Returns the largest padding since the file was built, in bytes.
+    pub(super) fn finish_batch(&mut self) -> u64 {
+        if self.changed_rows > self.lengths.len() as u64 / REPACK_DIVISOR
+            || self.changed_bytes > self.row_bytes / REPACK_DIVISOR
+        {
+            self.repack();
+        }
+        self.peak_padding_bytes = self.peak_padding_bytes.max(self.pages.padding_bytes);
+        self.peak_padding_bytes
+    }
+
+    /// Records that the rows were copied to a new file.
+    pub(super) fn record_defragmentation(&mut self) {
+        self.repack();
+        self.lengths.shrink_to_fit();
+        self.peak_padding_bytes = self.pages.padding_bytes;
+    }
+
+    fn repack(&mut self) {
+        self.lengths.retain(|row| row.bytes > 0);
+        (self.pages, self.changed_rows, self.changed_bytes) = (Pages::default(), 0, 0);
+        for row in &self.lengths {
+            self.pages.add(row.bytes.into());
+        }
+    }
+
+    /// Returns the sizes of a state whose file occupies `file_bytes`.
+    pub(super) fn size(&self, file_bytes: u64) -> StateSize {
+        let total_bytes = file_bytes.saturating_sub(self.peak_padding_bytes).max(self.row_bytes);
+        StateSize { total_bytes, in_use_bytes: self.row_bytes }
+    }
+}
