@@ -1,6 +1,7 @@
 //! Sends snapshots to peers and receives snapshots from them.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use node_protocol::{MemberId, TraceEvent};
 use raft::eraftpb::Message;
@@ -42,11 +43,12 @@ impl SnapshotSender for PeerSnapshotSender {
         metadata.index = applied.index.0;
         metadata.term = applied.term.0;
         metadata.set_conf_state(applied.conf_state.clone());
-        let bytes = state.bytes_on_disk().unwrap_or_default();
+        let bytes = self.shared.status.state_bytes();
         self.shared.trace(TraceEvent::SnapshotSent { to, index, bytes });
         let address = self.dialer.address(&urls);
         let (identity, replica) = (identity(&self.shared), self.shared.inbox.clone());
-        let outgoing = OutgoingState { reader, shared: self.shared.clone() };
+        let outgoing =
+            OutgoingState { reader, shared: self.shared.clone(), started_at: Instant::now() };
         let stop = self.stop.clone();
         let sending = async move {
             let sent = stop
@@ -70,16 +72,21 @@ impl SnapshotSender for PeerSnapshotSender {
 struct OutgoingState {
     reader: SnapshotReader,
     shared: Arc<Shared>,
+    started_at: Instant,
 }
 
 impl OutgoingSnapshot for OutgoingState {
     fn next(&mut self) -> Result<Option<bytes::Bytes>, String> {
-        self.reader.next_chunk().map_err(|error| {
+        let chunk = self.reader.next_chunk().map_err(|error| {
             let why = with_causes(&error);
             // The state cannot be read, so this member cannot serve clients either: it stops.
             self.shared.fail(why.clone());
             why
-        })
+        })?;
+        if chunk.is_none() {
+            self.shared.metrics.snapshot_seconds.observe(self.started_at.elapsed().as_secs_f64());
+        }
+        Ok(chunk)
     }
 }
 

@@ -10,6 +10,7 @@ mod force_new_cluster;
 mod member;
 mod released_data;
 mod removed;
+mod replaced;
 mod restarted;
 mod secured;
 mod sizes;

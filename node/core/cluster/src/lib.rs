@@ -6,6 +6,7 @@
 
 mod agreement;
 mod faults;
+mod slow_snapshot;
 
 pub use agreement::hash_of_run;
 

@@ -20,7 +20,9 @@ impl Replica {
         };
         for (to, packet) in self.outgoing.extract_if(.., |(_, packet)| is_snapshot(packet)) {
             let Packet::Raft(message) = packet else { continue };
-            tracing::info!(%to, index = message.get_snapshot().get_metadata().index, "sends a snapshot");
+            let index = message.get_snapshot().get_metadata().index;
+            tracing::info!(%to, index, "sends a snapshot");
+            self.driver.keep_entries_after(Index(index), to, self.shared.clock.real_micros());
             self.snapshots.send(*message);
         }
     }
@@ -81,15 +83,16 @@ impl Replica {
     }
 
     /// Removes log entries that are durable in the state. Keeps the newest of them, so that a
-    /// follower that was briefly disconnected can catch up without a snapshot.
+    /// follower that was briefly disconnected can catch up without a snapshot. Also keeps the
+    /// entries that a follower needs after its snapshot.
     pub(super) fn compact(&mut self) -> Result<(), Fatal> {
-        let flushed = self.shared.status.flushed();
-        let count = self.settings.snapshot_count;
-        let keep = self.settings.catchup_entries;
-        if flushed.0 < self.driver.log().first().0 + count + keep {
+        let status = &self.shared.status;
+        let wanted = Index(status.flushed().0.saturating_sub(self.settings.catchup_entries));
+        let now_micros = self.shared.clock.real_micros();
+        let up_to = self.driver.compaction_limit(wanted, status.state_bytes_in_use(), now_micros);
+        if up_to.0 < self.driver.log().first().0.saturating_add(self.settings.snapshot_count) {
             return Ok(());
         }
-        let up_to = Index(flushed.0 - keep);
         self.driver.compact(up_to);
         // In `raft-node` this condition is always true.
         if !planted::skips_log_writes(self) {

@@ -3,6 +3,7 @@
 //!
 //! The same seed gives exactly the same trace.
 
+mod catch_up;
 mod hostile;
 mod known_bugs;
 

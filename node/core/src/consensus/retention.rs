@@ -1,0 +1,222 @@
+//! Keeps log entries for followers that catch up from a snapshot.
+//!
+//! A follower that has installed a snapshot needs all entries after it. If the leader compacted
+//! them during the transfer, it would have to send another snapshot, and under steady writes the
+//! follower would never catch up. So the leader keeps these entries until the follower has them.
+//! Compare `etcd-io/etcd server/etcdserver/server.go`, `sendMergedSnap`.
+//!
+//! The log is in RAM, so a dead or slow follower must not keep it for ever. The leader stops
+//! keeping entries for a follower if
+//!
+//! - the transfer fails, or
+//! - the follower acknowledges no new entry for [`STALL_MICROS`] plus the time of the transfer, or
+//! - the kept entries are larger than the state and than [`MIN_KEPT_BYTES`]. A new snapshot is then
+//!   smaller than these entries.
+
+use node_protocol::{Index, MemberId};
+use raft::ProgressState;
+
+use super::{Driver, Log};
+
+/// Time without progress after which a follower counts as stalled; etcd waits as long. The time of
+/// the transfer is added, because the installation of a large snapshot takes long too.
+const STALL_MICROS: u64 = 30_000_000;
+
+/// Size of the entries that may be kept for a follower even if the state is smaller, in bytes.
+const MIN_KEPT_BYTES: u64 = 256 << 20;
+
+/// Approximate RAM of an entry besides its content, in bytes.
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
+
+/// Interval in which the size of the kept entries is computed. This visits each of them.
+const SIZE_CHECK_INTERVAL_MICROS: u64 = 1_000_000;
+
+/// A follower that catches up from a snapshot.
+pub(super) struct CatchUp {
+    follower: MemberId,
+    /// Last entry of the snapshot. The follower can receive a newer snapshot, never an older one.
+    snapshot: Index,
+    /// Last entry that the follower does not need from the log.
+    covered: Index,
+    sent_at_micros: u64,
+    /// Time of the transfer, so far or in all.
+    transfer_micros: u64,
+    /// Time of the follower's last new acknowledgement, or of the end of the transfer.
+    progressed_at_micros: u64,
+    size_checked_at_micros: u64,
+}
+
+impl Driver {
+    /// Starts to keep the entries after a snapshot that is sent to a follower now.
+    pub fn keep_entries_after(&mut self, snapshot: Index, follower: MemberId, now_micros: u64) {
+        let catch_ups = &mut self.raw.mut_store().catch_ups;
+        catch_ups.retain(|catch_up| catch_up.follower != follower);
+        catch_ups.push(CatchUp {
+            follower,
+            snapshot,
+            covered: snapshot,
+            sent_at_micros: now_micros,
+            transfer_micros: 0,
+            progressed_at_micros: now_micros,
+            size_checked_at_micros: now_micros,
+        });
+    }
+
+    /// Returns the index up to which the log may be compacted: `wanted`, or less if a follower
+    /// needs these entries. Must be called after each step, because it follows the progress of the
+    /// followers. `state_bytes` is the size of the state.
+    pub fn compaction_limit(&mut self, wanted: Index, state_bytes: u64, now_micros: u64) -> Index {
+        let mut catch_ups = std::mem::take(&mut self.raw.mut_store().catch_ups);
+        catch_ups.retain_mut(|catch_up| catch_up.continues(self, wanted, state_bytes, now_micros));
+        let limit = catch_ups.iter().map(|catch_up| catch_up.covered).fold(wanted, Index::min);
+        self.raw.mut_store().catch_ups = catch_ups;
+        limit
+    }
+}
+
+impl CatchUp {
+    /// Records the follower's progress. Returns whether the log must still keep entries for it.
+    fn continues(
+        &mut self,
+        driver: &Driver,
+        wanted: Index,
+        state_bytes: u64,
+        now_micros: u64,
+    ) -> bool {
+        let progress = driver.raw.raft.prs().get(self.follower.0);
+        let Some(progress) = progress.filter(|_| driver.is_leader()) else { return false };
+        let matched = Index(progress.matched);
+        if matched >= wanted.max(self.snapshot) {
+            return false;
+        }
+        if progress.state == ProgressState::Snapshot {
+            self.transfer_micros = now_micros.saturating_sub(self.sent_at_micros);
+            self.progressed_at_micros = now_micros;
+        } else if progress.next_idx <= self.snapshot.0 {
+            // The snapshot has not arrived.
+            return false;
+        } else if matched > self.covered {
+            self.covered = matched;
+            self.progressed_at_micros = now_micros;
+        }
+        let why = if now_micros > self.progressed_at_micros + STALL_MICROS + self.transfer_micros {
+            "it acknowledges no entries"
+        } else if self.keeps_too_much(driver.log(), wanted, state_bytes, now_micros) {
+            "the entries are larger than a new snapshot"
+        } else {
+            return true;
+        };
+        tracing::warn!(follower = %self.follower, why,
+            "stops keeping the log for a follower, which will need another snapshot");
+        false
+    }
+
+    /// Whether the entries that are kept only for this follower exceed their limit.
+    fn keeps_too_much(
+        &mut self,
+        log: &Log,
+        wanted: Index,
+        state_bytes: u64,
+        now_micros: u64,
+    ) -> bool {
+        if now_micros < self.size_checked_at_micros + SIZE_CHECK_INTERVAL_MICROS {
+            return false;
+        }
+        self.size_checked_at_micros = now_micros;
+        let kept = log.entries_after(self.covered).take_while(|entry| entry.index <= wanted.0);
+        let bytes: u64 = kept.map(|entry| ENTRY_OVERHEAD_BYTES + entry.data.len() as u64).sum();
+        bytes > state_bytes.max(MIN_KEPT_BYTES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use node_protocol::Term;
+    use raft::eraftpb::{ConfState, HardState, Message, MessageType};
+
+    use super::*;
+    use crate::consensus::DriverSettings;
+    use crate::consensus::log::{SnapshotPoint, SnapshotSource};
+
+    const FOLLOWER: MemberId = MemberId(2);
+    const SNAPSHOT: Index = Index(5);
+    const WANTED: Index = Index(300);
+    const SECOND: u64 = 1_000_000;
+
+    struct NoSnapshots;
+
+    impl SnapshotSource for NoSnapshots {
+        fn newest(&self) -> Option<SnapshotPoint> {
+            None
+        }
+    }
+
+    /// Returns a leader with 300 entries of this size that began at time 0 to send a snapshot.
+    fn sending_leader(entry_bytes: usize) -> Driver {
+        let conf_state = ConfState::from((vec![1], vec![FOLLOWER.0]));
+        let (base, hard_state) = ((Index(0), Term(0)), HardState::default());
+        let log = Log::new(base, vec![], hard_state, conf_state, Index(0), Arc::new(NoSnapshots));
+        let settings = DriverSettings {
+            member: MemberId(1),
+            election_ticks: 10,
+            heartbeat_ticks: 1,
+            pre_vote: false,
+            check_quorum: false,
+            message_bytes: 0,
+            seed: 0,
+        };
+        let mut driver = Driver::new(settings, log, Index(0)).unwrap();
+        driver.campaign("test");
+        let data = Bytes::from(vec![0; entry_bytes]);
+        for _ in 0..WANTED.0 {
+            assert!(driver.propose(vec![data.clone()]));
+            while let Some(ready) = driver.ready() {
+                driver.advance(ready);
+            }
+        }
+        driver.raw.raft.mut_prs().get_mut(FOLLOWER.0).unwrap().become_snapshot(SNAPSHOT.0);
+        driver.keep_entries_after(SNAPSHOT, FOLLOWER, 0);
+        driver
+    }
+
+    fn acknowledge(driver: &mut Driver, index: u64) {
+        let term = driver.state().term.0;
+        let mut message = Message { from: FOLLOWER.0, to: 1, term, index, ..Message::default() };
+        message.set_msg_type(MessageType::MsgAppendResponse);
+        driver.receive(message).unwrap();
+    }
+
+    #[test]
+    fn entries_are_kept_as_long_as_the_follower_makes_progress() {
+        let mut driver = sending_leader(10);
+        assert_eq!(driver.compaction_limit(WANTED, 0, 100 * SECOND), SNAPSHOT);
+        driver.report_snapshot(FOLLOWER, true);
+        assert_eq!(driver.compaction_limit(WANTED, 0, 229 * SECOND), SNAPSHOT);
+        acknowledge(&mut driver, 50);
+        assert_eq!(driver.compaction_limit(WANTED, 0, 230 * SECOND), Index(50));
+        assert_eq!(driver.compaction_limit(WANTED, 0, 359 * SECOND), Index(50));
+        assert_eq!(driver.compaction_limit(WANTED, 0, 361 * SECOND), WANTED);
+    }
+
+    #[test]
+    fn nothing_is_kept_after_the_follower_has_caught_up_or_the_transfer_has_failed() {
+        let mut driver = sending_leader(10);
+        acknowledge(&mut driver, 50);
+        assert_eq!(driver.compaction_limit(Index(50), 0, SECOND), Index(50));
+        assert_eq!(driver.compaction_limit(WANTED, 0, SECOND), WANTED);
+
+        let mut driver = sending_leader(10);
+        driver.report_snapshot(FOLLOWER, false);
+        assert_eq!(driver.compaction_limit(WANTED, 0, SECOND), WANTED);
+    }
+
+    #[test]
+    fn a_transfer_that_never_ends_keeps_no_more_than_the_size_of_the_state() {
+        let mut driver = sending_leader(1 << 20);
+        assert_eq!(driver.compaction_limit(WANTED, 400 << 20, SECOND), SNAPSHOT);
+        assert_eq!(driver.compaction_limit(WANTED, 280 << 20, 2 * SECOND), WANTED);
+    }
+}
