@@ -23,7 +23,7 @@ impl RealDisk {
 
 impl Disk for RealDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)
+        create_dir_durably(dir, &mut |parent| self.sync_dir(parent))
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
@@ -78,6 +78,36 @@ impl Disk for RealDisk {
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         path.try_exists()
+    }
+}
+
+/// Creates `dir` and its missing parents. Calls `sync` for the parent of each new directory, because
+/// otherwise a power loss could remove the directory with all its files.
+pub(super) fn create_dir_durably(
+    dir: &Path,
+    sync: &mut dyn FnMut(&Path) -> io::Result<()>,
+) -> io::Result<()> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    if let Ok(target) = fs::read_link(dir) {
+        let target = target.display();
+        return Err(io::Error::other(format!(
+            "{} is a link to {target}, and there is no such directory; mount its disk",
+            dir.display()
+        )));
+    }
+    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = parent.unwrap_or(Path::new("."));
+    if parent != dir && !parent.exists() {
+        create_dir_durably(parent, sync)?;
+    }
+    // `recursive` accepts a directory that another process has just created.
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    match sync(parent) {
+        // A parent that this user may write but not read cannot be synced.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        synced => synced,
     }
 }
 

@@ -176,6 +176,22 @@ fn a_data_directory_is_private_and_has_one_user_at_a_time() {
 }
 
 #[test]
+fn the_parent_of_each_new_directory_is_synced() {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path().join("var/m1");
+    let mut synced = Vec::new();
+    for _ in 0..2 {
+        let mut sync = |parent: &Path| {
+            assert_eq!(std::fs::read_dir(parent)?.count(), 1, "the new directory is in it");
+            synced.push(parent.to_path_buf());
+            Ok(())
+        };
+        super::real::create_dir_durably(&dir, &mut sync).unwrap();
+    }
+    assert_eq!(synced, [temp.path().to_path_buf(), temp.path().join("var")]);
+}
+
+#[test]
 fn log_and_state_survive_a_restart_on_the_real_disk() {
     let temp = tempfile::tempdir().unwrap();
     let disk = RealDisk::shared();
