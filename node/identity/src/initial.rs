@@ -63,7 +63,7 @@ pub enum InitialClusterError {
 
 impl InitialCluster {
     /// Parses `m1=http://h1:2380,m2=http://h2:2380`; a member with several URLs has one entry for
-    /// each.
+    /// each. As in etcd, empty entries are skipped.
     pub fn parse(text: &str) -> Result<Self, InitialClusterError> {
         match text.split(',').map(str::trim).find(|entry| entry.starts_with('=')) {
             Some(unnamed) => Err(InitialClusterError::Entry(unnamed.to_owned())),
@@ -76,7 +76,7 @@ impl InitialCluster {
     pub fn parse_with_unnamed(text: &str) -> Result<Self, InitialClusterError> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         let mut all_urls = BTreeSet::new();
-        for entry in text.split(',').map(str::trim) {
+        for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
             let (name, url) = entry
                 .split_once('=')
                 .ok_or_else(|| InitialClusterError::Entry(entry.to_owned()))?;
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn an_initial_cluster_is_parsed_and_invalid_ones_are_errors() {
-        let line = "m2=http://b:2380,m1=http://a:2380,m1=http://a:1";
+        let line = "m2=http://b:2380,,m1=http://a:2380,m1=http://a:1,";
         let cluster = InitialCluster::parse(line).expect("is well formed");
         assert_eq!(cluster.names().collect::<Vec<_>>(), ["m1", "m2"]);
         let members = cluster.members("token");
@@ -158,7 +158,7 @@ mod tests {
         let first = members.iter().find(|member| member.name == "m1").expect("is listed");
         assert_eq!(first.peer_urls, ["http://a:1", "http://a:2380"]);
         for (line, expected) in [
-            ("", "\"\" is not of the form name=http://host:port"),
+            ("=http://a:1", "\"=http://a:1\" is not of the form name=http://host:port"),
             ("m1", "\"m1\" is not of the form name=http://host:port"),
             ("m1=a:1", "URL scheme must be http, https, unix, or unixs: a:1"),
             (
