@@ -33,11 +33,11 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time after which the next address of a peer is tried, while the earlier attempts continue
 /// (RFC 8305 §5).
-pub(super) const NEXT_ATTEMPT_DELAY: Duration = Duration::from_millis(200);
+const NEXT_ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 /// Time without a response after which the caller checks whether it has called an etcd. An etcd
 /// waits 5 s for the end of a line before it refuses a hello frame.
-const ETCD_CHECK_DELAY: Duration = Duration::from_secs(1);
+const ETCD_CHECK_DELAY: Duration = Duration::from_secs(2);
 
 /// The first four bytes of an HTTP response, read as the length of a frame.
 const HTTP_AS_LENGTH: usize = u32::from_le_bytes(*b"HTTP") as usize;

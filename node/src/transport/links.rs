@@ -23,8 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use super::contacts::Contact;
 use super::handshake::{
-    Answered, CallError, Dialer, FIRST_SEQ, Hello, Identity, NEXT_ATTEMPT_DELAY, PeerAddress,
-    Purpose, Route,
+    Answered, CallError, Dialer, FIRST_SEQ, Hello, Identity, PeerAddress, Purpose, Route,
 };
 use super::probe::{self, PROBE_INTERVAL};
 use crate::tls::{Revocation, Stream};
@@ -40,6 +39,10 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Maximum delay between two attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Minimum age of an attempt beside which a second one may run. A younger one is probably in its
+/// handshake, and a second handshake would only slow a busy machine down.
+const STUCK_ATTEMPT_AGE: Duration = Duration::from_secs(1);
 
 /// Time from the start of a connection to the first measurement of its round-trip time.
 const FIRST_PROBE_DELAY: Duration = Duration::from_secs(1);
@@ -343,7 +346,7 @@ async fn dial(
     mut peer_calls: watch::Receiver<()>,
 ) -> Result<Answered<'_>, CallError> {
     let after_peer_calls = async {
-        sleep(NEXT_ATTEMPT_DELAY).await;
+        sleep(STUCK_ATTEMPT_AGE).await;
         while peer_calls.changed().await.is_ok() {
             if let Ok(answered) = address.call_any_url(header, hello).await {
                 return Some(answered);
