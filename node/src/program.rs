@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::num::NonZero;
 use std::path::Path;
+use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::host::Host;
 use crate::logging::Logging;
 use crate::offline::{self, Defragmented};
 use crate::server::Server;
+use crate::transport::bind::wait_for_addresses;
 use node_core::causes::with_causes;
 use node_core::training::ActiveBug;
 use node_service::config::{Config, Invocation};
@@ -80,7 +82,14 @@ pub fn run(
     };
     let result = runtime.block_on(async {
         let signals = [signal(SignalKind::terminate()), signal(SignalKind::interrupt())];
-        let stop = stop_requested(signals, config.exit_on_stdin_eof.then(tokio::io::stdin));
+        let mut stop =
+            pin!(stop_requested(signals, config.exit_on_stdin_eof.then(tokio::io::stdin)));
+        tokio::select! {
+            // A member that has its addresses starts, even if it must stop at once.
+            biased;
+            () = wait_for_addresses(&config) => {}
+            () = &mut stop => return Ok(()),
+        }
         let server = Server::start(config, planted, host).await?;
         server.run(stop).await
     });
