@@ -338,9 +338,13 @@ impl Config {
         Duration::from_secs(5) + 2 * self.election_timeout
     }
 
-    /// Minimum time to live of a lease, in whole seconds.
+    /// Minimum time to live of a lease: one and a half election timeouts, so that a lease survives
+    /// a normal change of leader. As in etcd, it is rounded down to whole heartbeat intervals, and
+    /// then up to seconds.
     pub fn min_lease_ttl_seconds(&self) -> i64 {
-        node_core::lease::min_ttl_seconds(self.election_timeout)
+        let heartbeats = 3 * (self.election_ticks / self.heartbeat_ticks) / 2;
+        let millis = (self.tick * self.heartbeat_ticks * heartbeats).as_millis();
+        i64::try_from(millis.div_ceil(1000)).unwrap_or(i64::MAX)
     }
 }
 

@@ -98,6 +98,8 @@ fn intervals_are_converted_to_ticks() {
         assert_eq!(seen, (tick_micros, heartbeat_ticks, election_ticks), "{line}");
     }
     assert_eq!(parse_config("--election-timeout 5000", &[]).min_lease_ttl_seconds(), 8);
+    let slow = parse_config("--election-timeout 5000 --heartbeat-interval 1000", &[]);
+    assert_eq!(slow.min_lease_ttl_seconds(), 7);
 }
 
 #[test]
