@@ -89,7 +89,7 @@ const REFUSED: [(&str, &str); 6] = [
 const PATH_FLAGS: [&str; 6] = ["--data-dir", "--wal-dir", "--dir", "--cacert", "--cert", "--key"];
 
 /// Flags of a member that only the lab may set, and flags that could override them.
-const LAB_FLAGS: [&str; 7] = [
+const LAB_FLAGS: [&str; 8] = [
     "--listen-telemetry-urls",
     "--peer-proxy",
     "--exit-on-stdin-eof",
@@ -97,6 +97,7 @@ const LAB_FLAGS: [&str; 7] = [
     "--config-file",
     "--logger",
     "--log-outputs",
+    "--wal-dir",
 ];
 
 /// Longest line that is read, in bytes.
@@ -309,7 +310,6 @@ fn parse_node(words: &[String], desk: &Desk) -> Result<NodeLine, String> {
         match (flag.as_str(), value) {
             ("--name", value) => name = value,
             ("--data-dir", value) => data_dir = value,
-            ("--wal-dir", _) => return Err("raft-node does not support --wal-dir".into()),
             (_, Some(value)) => flags_of_member.push(format!("{flag}={value}")),
             (_, None) => flags_of_member.push(flag),
         }

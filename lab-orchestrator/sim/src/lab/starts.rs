@@ -150,11 +150,12 @@ fn check_simulated(member: MemberNo, config: &Config) -> Result<(), String> {
             return Err(not_simulated(&format!("{flag} other than {expected}")));
         }
     }
-    if !config.listen_metrics_urls.is_empty() {
-        return Err(not_simulated("--listen-metrics-urls"));
-    }
-    if config.initial_corrupt_check {
-        return Err(not_simulated("--experimental-initial-corrupt-check"));
-    }
-    Ok(())
+    let flags = [
+        (!config.listen_metrics_urls.is_empty(), "--listen-metrics-urls"),
+        (config.wal_dir.is_some(), "--wal-dir"),
+        (config.initial_corrupt_check, "--experimental-initial-corrupt-check"),
+        (config.corrupt_check_interval.is_some(), "--experimental-corrupt-check-time"),
+        (config.compact_hash_check_interval.is_some(), "--experimental-compact-hash-check-enabled"),
+    ];
+    flags.into_iter().find(|(is_on, _)| *is_on).map_or(Ok(()), |(_, flag)| Err(not_simulated(flag)))
 }
