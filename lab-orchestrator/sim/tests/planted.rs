@@ -105,20 +105,8 @@ fn a_vote_or_acknowledgement_before_the_fsync_is_detected() {
 }
 
 #[test]
-fn a_commit_of_an_old_terms_entry_by_counting_replicas_is_detected() {
-    detect(PlantedBug::OldTermCommitted, 5000, "state-machine safety");
-}
-
-#[test]
 fn an_applied_index_written_before_its_rows_is_detected() {
     detect(PlantedBug::AppliedIndexApart, 200, "acked_not_lost");
-}
-
-/// Regression: `lease_not_early` compared only with the granted TTL. So it did not detect that a
-/// former leader revoked a lease which its successor had extended.
-#[test]
-fn a_revoke_by_a_former_leader_is_detected() {
-    detect(PlantedBug::OldLeaderRevokes, 3000, "lease_not_early");
 }
 
 #[test]
@@ -132,29 +120,8 @@ fn an_old_log_that_is_kept_after_a_snapshot_is_detected() {
 }
 
 #[test]
-fn a_read_that_relies_on_the_leaders_clock_is_detected() {
-    detect(PlantedBug::LeaseBasedReads, 3000, "linearizable");
-}
-
-#[test]
 fn a_new_leader_that_overwrites_its_own_log_is_detected() {
     detect(PlantedBug::LeaderForgetsTail, 200, "leader_append_only");
-}
-
-/// This was a real bug: the member list could be durable without its Raft configuration. After a
-/// crash the member skipped the change and voted by the old configuration.
-#[test]
-fn a_member_list_that_is_newer_than_the_raft_configuration_is_detected() {
-    detect(PlantedBug::MembersBeforeVotes, 4000, "its state lists");
-}
-
-/// One of eight random lifetimes is of the kind that this test simulates.
-#[test]
-fn a_change_of_members_during_another_is_detected() {
-    detect_in(PlantedBug::NaiveConfigurationSwap, 2000, "convergence", |seed, settings| {
-        let mut random = ChaCha8Rng::seed_from_u64(seed);
-        run_plan(seed, Plan::of_changing_members(&mut random, settings.members), settings)
-    });
 }
 
 #[test]
@@ -215,4 +182,42 @@ fn a_lifetime_shrinks_to_a_shorter_one_that_breaks_the_same_rule() {
         "the short plan is the same lifetime every time"
     );
     assert_eq!(rule(&again), broken);
+}
+
+/// These bugs can need thousands of lifetimes. `cargo gate rare-bugs` runs them.
+mod rare {
+    use super::*;
+
+    #[test]
+    fn a_commit_of_an_old_terms_entry_by_counting_replicas_is_detected() {
+        detect(PlantedBug::OldTermCommitted, 5000, "state-machine safety");
+    }
+
+    /// Regression: `lease_not_early` compared only with the granted TTL. So it did not detect that a
+    /// former leader revoked a lease which its successor had extended.
+    #[test]
+    fn a_revoke_by_a_former_leader_is_detected() {
+        detect(PlantedBug::OldLeaderRevokes, 3000, "lease_not_early");
+    }
+
+    #[test]
+    fn a_read_that_relies_on_the_leaders_clock_is_detected() {
+        detect(PlantedBug::LeaseBasedReads, 3000, "linearizable");
+    }
+
+    /// This was a real bug: the member list could be durable without its Raft configuration. After a
+    /// crash the member skipped the change and voted by the old configuration.
+    #[test]
+    fn a_member_list_that_is_newer_than_the_raft_configuration_is_detected() {
+        detect(PlantedBug::MembersBeforeVotes, 4000, "its state lists");
+    }
+
+    /// One of eight random lifetimes is of the kind that this test simulates.
+    #[test]
+    fn a_change_of_members_during_another_is_detected() {
+        detect_in(PlantedBug::NaiveConfigurationSwap, 2000, "convergence", |seed, settings| {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            run_plan(seed, Plan::of_changing_members(&mut random, settings.members), settings)
+        });
+    }
 }

@@ -208,9 +208,23 @@ const GATES: &[Gate] = &[
         },
     },
     Gate {
+        name: "back-sooner",
+        shows: "the first put after starts, restarts and leaders' deaths, compared with real etcd",
+        run: |arguments| {
+            let usual = "--against etcd --rounds 1 --seconds 1 --starts 30 --restarts 5 \
+                         --leader-kills 60";
+            raft_lab("bench", &usual.split(' ').collect::<Vec<_>>(), arguments)
+        },
+    },
+    Gate {
         name: "training",
         shows: "a bug planted in the members makes a check fail (arguments: BUG DRILL)",
         run: training,
+    },
+    Gate {
+        name: "rare-bugs",
+        shows: "the simulation detects the planted bugs that need thousands of lifetimes",
+        run: |_| test::rare_bugs(),
     },
     Gate {
         name: "idle-cpu",

@@ -222,14 +222,27 @@ const LOWEST_PRIORITY: i32 = 19;
 /// Number of simulated lifetimes in the test run. `cargo sim --minutes M` runs more.
 const LIFETIMES: &str = "500";
 
+/// A cargo command for the optimised simulation with planted bugs.
+fn cargo_for_simulation(command: &str, arguments: &str) -> PlainCommand {
+    let packages = format!("-p lab-sim {} --features lab-sim/training", lab::PACKAGES);
+    PlainCommand::cargo(&format!("{command} --release {packages} {arguments}"))
+}
+
+/// Runs the tests of the planted bugs that only one of thousands of lifetimes shows.
+pub(crate) fn rare_bugs() -> Result<()> {
+    let count = run_tests(&cargo_for_simulation("test", "--test planted -- rare::"))?;
+    anyhow::ensure!(count.failed == 0, "detect {} of the bugs", count.failed);
+    Ok(())
+}
+
 fn simulation(results: &mut ResultTable) {
-    let build = format!("--release -p lab-sim {} --features lab-sim/training", lab::PACKAGES);
     results.measure("simulation", "determinism, planted bugs", || {
-        const TESTS: &str = "--test lifetimes --test members --test planted --test saved";
-        run_tests(&PlainCommand::cargo(&format!("test {build} --no-fail-fast {TESTS}")))
+        const TESTS: &str = "--no-fail-fast --test lifetimes --test members --test planted \
+                             --test saved -- --skip rare::";
+        run_tests(&cargo_for_simulation("test", TESTS))
     });
     results.measure("simulation", "lifetimes", || {
-        PlainCommand::cargo(&format!("build {build} --bin sim")).run()?;
+        cargo_for_simulation("build", "--bin sim").run()?;
         let program = places::release("sim").display().to_string();
         one_result(PlainCommand::new(program, ["--lifetimes", LIFETIMES]).run())
     });
