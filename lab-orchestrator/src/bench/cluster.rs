@@ -16,7 +16,7 @@ use crate::supervisor::{Launch, Order, Output, ProcessEvent, Supervisor, reserve
 /// Number of members of each cluster.
 const MEMBERS: u8 = 3;
 
-/// Capacity of the queue of process events. Three processes cause fewer events, so it never fills.
+/// Capacity of the queue of process events. It is emptied whenever members are ended.
 const PROCESS_EVENTS_CAPACITY: usize = 64;
 
 /// The cluster that is measured.
@@ -56,9 +56,19 @@ pub(super) struct Program {
 pub(super) struct Cluster {
     pub(super) endpoints: Vec<Uri>,
     events: mpsc::Receiver<ProcessEvent>,
-    outputs: Vec<Output>,
+    program: PathBuf,
+    members: Vec<Member>,
     supervisor: Option<Supervisor>,
     data: Option<TempDir>,
+}
+
+/// One member, which can be started again.
+#[derive(Debug)]
+struct Member {
+    number: MemberNo,
+    args: Vec<OsString>,
+    output: Output,
+    is_started: bool,
 }
 
 impl Program {
@@ -79,7 +89,7 @@ impl Program {
             .collect();
         let token = data.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
         let mut endpoints = Vec::new();
-        let mut outputs = Vec::new();
+        let mut members = Vec::new();
         for (number, ports) in (1..=MEMBERS).zip(ports) {
             let client = format!("{scheme}://127.0.0.1:{}", ports.client);
             let peer = format!("{scheme}://127.0.0.1:{}", ports.peer);
@@ -106,24 +116,56 @@ impl Program {
                 }
                 Side::Endpoints => bail!("start a cluster that is given by its endpoints"),
             }
-            let output = Output::new(None);
-            let launch = Launch {
-                member: MemberNo(number),
-                program: self.path.clone(),
-                args,
-                environment: BTreeMap::new(),
-                output: output.clone(),
-            };
-            supervisor.order(Order::Start(Box::new(launch))).await;
+            let (number, output) = (MemberNo(number), Output::new(None));
+            members.push(Member { number, args, output, is_started: false });
             endpoints.push(client.parse().context("write an address")?);
-            outputs.push(output);
         }
-        let (supervisor, data) = (Some(supervisor), Some(data));
-        Ok(Cluster { endpoints, events, outputs, supervisor, data })
+        let (program, supervisor, data) = (self.path.clone(), Some(supervisor), Some(data));
+        let mut cluster = Cluster { endpoints, events, program, members, supervisor, data };
+        cluster.start_ended_members().await;
+        Ok(cluster)
     }
 }
 
 impl Cluster {
+    /// Starts each member that has no process.
+    pub(super) async fn start_ended_members(&mut self) {
+        let Some(supervisor) = &self.supervisor else { return };
+        for member in self.members.iter_mut().filter(|member| !member.is_started) {
+            member.is_started = true;
+            let launch = Launch {
+                member: member.number,
+                program: self.program.clone(),
+                args: member.args.clone(),
+                environment: BTreeMap::new(),
+                output: member.output.clone(),
+            };
+            supervisor.order(Order::Start(Box::new(launch))).await;
+        }
+    }
+
+    /// Ends the members at these positions by `order`, and waits until they have ended.
+    pub(super) async fn end_members(
+        &mut self,
+        positions: &[usize],
+        order: fn(MemberNo) -> Order,
+    ) -> Result<()> {
+        let supervisor = self.supervisor.as_ref().context("reach the members' processes")?;
+        for member in positions.iter().map(|position| &self.members[*position]) {
+            supervisor.order(order(member.number)).await;
+        }
+        while positions.iter().any(|position| self.members[*position].is_started) {
+            let event = self.events.recv().await.context("receive the members' processes")?;
+            if let ProcessEvent::Ended { member, ended, asked, .. } = event {
+                if !asked {
+                    bail!("keep {member} running; it ended: {ended:?}\n{}", self.last_lines());
+                }
+                self.members[usize::from(member.0) - 1].is_started = false;
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until all members run; returns their process ids.
     pub(super) async fn pids(&mut self) -> Result<Vec<u32>> {
         let mut pids = Vec::new();
@@ -142,8 +184,8 @@ impl Cluster {
 
     /// Returns the last lines of the output of every member, for an error message.
     pub(super) fn last_lines(&self) -> String {
-        let lines = |output: &Output| output.last_lines(5).join("\n");
-        self.outputs.iter().map(lines).collect::<Vec<_>>().join("\n")
+        let lines = |member: &Member| member.output.last_lines(5).join("\n");
+        self.members.iter().map(lines).collect::<Vec<_>>().join("\n")
     }
 
     /// Kills every member and deletes its data.

@@ -26,6 +26,7 @@ mod cluster;
 mod curves;
 mod limits;
 mod load;
+mod recovery;
 mod run;
 mod samples;
 mod table;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
@@ -11,15 +11,13 @@ use http::Uri;
 
 use super::cluster::{Cluster, Program, Side};
 use super::limits::{Cores, fsync_figures};
-use super::load::{Kind, Load, find_leader, first_put, measure};
+use super::load::{Kind, Load, find_leader, measure};
+use super::recovery::Recovery;
 use super::samples::Figures;
 use super::table::{Case, Results, figures_line, summary};
 use super::tls::{BenchCertificates, separate_http_flag};
 use crate::cli::{ClusterAccess, CredentialFlags, Signalled, signalled};
 use crate::workload::Credentials;
-
-/// Time limit for a new cluster to acknowledge its first put.
-const START_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The program to compare with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -62,6 +60,17 @@ pub struct BenchArgs {
     /// Number of starts for measuring the time to the first put; 0 skips this measurement.
     #[arg(long, default_value_t = 10)]
     starts: u32,
+    /// Number of restarts of all members, each after a crash and after a stop, for measuring the
+    /// time to the first put.
+    #[arg(long, default_value_t = 0, conflicts_with = "endpoints")]
+    restarts: u32,
+    /// Number of keys in the cluster at these restarts.
+    #[arg(long, default_value_t = 100_000)]
+    restart_keys: usize,
+    /// Number of kills of the leader, for measuring the time to the next put. Election timeouts
+    /// are random, so fewer than 45 say little.
+    #[arg(long, default_value_t = 0, conflicts_with = "endpoints")]
+    leader_kills: u32,
     /// The node program; by default `raft-node` beside this program.
     #[arg(long, value_name = "PATH")]
     node: Option<PathBuf>,
@@ -118,6 +127,9 @@ async fn measure_all(args: &BenchArgs, access: Option<ClusterAccess>) -> Result<
         value_bytes: args.value_bytes as usize,
         cases: Vec::new(),
         first_put_millis: BTreeMap::new(),
+        after_crash_millis: BTreeMap::new(),
+        after_stop_millis: BTreeMap::new(),
+        leader_gap_millis: BTreeMap::new(),
     };
     if let Some(ClusterAccess { endpoints, credentials }) = access {
         results.tls = endpoints.iter().all(|endpoint| endpoint.scheme_str() == Some("https"));
@@ -142,8 +154,11 @@ async fn measure_all(args: &BenchArgs, access: Option<ClusterAccess>) -> Result<
         }
     }
     (results.cases, results.fsync) = cases?;
-    results.first_put_millis =
-        measure_first_puts(args, &programs, &credentials, root.path()).await?;
+    let recovery = Recovery { programs: &programs, credentials: &credentials, root: root.path() };
+    results.first_put_millis = recovery.starts(args.starts).await?;
+    (results.after_crash_millis, results.after_stop_millis) =
+        recovery.restarts(args.restarts, args.restart_keys, results.value_bytes).await?;
+    results.leader_gap_millis = recovery.leader_kills(args.leader_kills).await?;
     Ok(results)
 }
 
@@ -253,36 +268,4 @@ fn loads(args: &BenchArgs) -> Vec<(String, Load, bool)> {
         ("linearizable range, 1 client to the leader".into(), load(Kind::Range, 1, 1), true),
         (format!("linearizable range, {spread}"), load(Kind::Range, clients, connections), false),
     ]
-}
-
-/// Starts each side without data, in turns, and measures the time from the start of the first
-/// process until a put is acknowledged.
-async fn measure_first_puts(
-    args: &BenchArgs,
-    programs: &[Program],
-    credentials: &Credentials,
-    root: &Path,
-) -> Result<BTreeMap<Side, Vec<f64>>> {
-    let mut millis: BTreeMap<Side, Vec<f64>> = BTreeMap::new();
-    for number in 1..=args.starts {
-        // The first program changes with every start.
-        let mut order: Vec<_> = programs.iter().collect();
-        if number % 2 == 0 {
-            order.reverse();
-        }
-        let mut results = Vec::new();
-        for program in order {
-            let began = Instant::now();
-            let cluster = program.start(root).await?;
-            let answered = first_put(&cluster.endpoints, credentials, START_DEADLINE).await;
-            let took = began.elapsed().as_secs_f64() * 1000.0;
-            let last_lines = cluster.last_lines();
-            cluster.end().await;
-            answered.with_context(|| format!("start {}:\n{last_lines}", program.side.word()))?;
-            millis.entry(program.side).or_default().push(took);
-            results.push(format!("{} {took:.0} ms", program.side.word()));
-        }
-        eprintln!("start {number} of {}: first put after {}", args.starts, results.join(", "));
-    }
-    Ok(millis)
 }

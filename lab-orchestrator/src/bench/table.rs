@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::cluster::Side;
+use super::recovery::Times;
 use super::samples::{Figures, median};
 
 /// All results.
@@ -21,7 +22,13 @@ pub(super) struct Results {
     /// The results of each case.
     pub(super) cases: Vec<Case>,
     /// Time from the start of three empty members to the first put, milliseconds, for each start.
-    pub(super) first_put_millis: BTreeMap<Side, Vec<f64>>,
+    pub(super) first_put_millis: Times,
+    /// Time from the restart of all members after a crash to the first put, milliseconds.
+    pub(super) after_crash_millis: Times,
+    /// The same after a stop by SIGTERM.
+    pub(super) after_stop_millis: Times,
+    /// Time from the leader's death to the next put, milliseconds.
+    pub(super) leader_gap_millis: Times,
 }
 
 /// One load.
@@ -87,7 +94,14 @@ pub(super) fn summary(results: &Results) -> String {
         }
         text.push_str(&core_use(case, results.cores));
     }
-    text.push_str(&first_puts(&results.first_put_millis));
+    for (title, times) in [
+        ("starting three empty members", &results.first_put_millis),
+        ("a crash of all members", &results.after_crash_millis),
+        ("a stop of all members", &results.after_stop_millis),
+        ("the leader's death", &results.leader_gap_millis),
+    ] {
+        text.push_str(&first_puts(title, times));
+    }
     if !results.fsync.is_empty() {
         text.push_str(&format!(
             "hardware\n    {} cores; this disk makes a 512-byte append durable in {:.2} ms \
@@ -127,11 +141,11 @@ fn core_use(case: &Case, cores: usize) -> String {
 }
 
 /// Formats the times to the first put, with the ratios of our times to those of etcd.
-fn first_puts(first_put_millis: &BTreeMap<Side, Vec<f64>>) -> String {
+fn first_puts(title: &str, first_put_millis: &Times) -> String {
     if first_put_millis.values().all(Vec::is_empty) {
         return String::new();
     }
-    let mut text = String::from("  first put after starting three empty members\n");
+    let mut text = format!("  first put after {title}\n");
     let slowest = |starts: &[f64]| starts.iter().copied().fold(0.0, f64::max);
     for (side, starts) in first_put_millis {
         text.push_str(&format!(
