@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   start: bind all ports ─► open or create the data ─► threads ─► peers ─► clients ─► publish
-//!   stop:  refuse clients ─► stop the replica ─► finish apply and flush ─► close the log
-//!          ─► copy the keys
+//!   stop:  hand leadership over ─► refuse clients ─► stop the replica ─► finish apply and flush
+//!          ─► close the log ─► copy the keys
 //! ```
 
 mod clients;
@@ -13,6 +13,7 @@ mod peer_pages;
 mod peers;
 mod ports;
 mod snapshots;
+mod systemd;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -61,6 +62,7 @@ use node_service::publish::publish;
 use peers::{StopOnContact, TcpPeers};
 use ports::Ports;
 use snapshots::{PeerSnapshotReceiver, PeerSnapshotSender};
+use systemd::Systemd;
 
 pub use error::ServerError;
 
@@ -78,6 +80,8 @@ pub struct Server {
     replica_result: oneshot::Receiver<Result<Wal, Fatal>>,
     /// Writes the copy of the keys for operators.
     copies: CopyWriter,
+    systemd: Systemd,
+    handover_timeout: Duration,
 }
 
 impl Server {
@@ -151,9 +155,24 @@ impl Server {
         tracing::info!(member = %shared.member, cluster = %shared.cluster,
             "ready to serve client requests");
         let publishing = publish(handle.clone(), config.name.clone(), config.client_urls());
-        let publish_stop = stop.clone();
-        tasks.spawn(async move { publish_stop.run_until_cancelled(publishing).await });
-        Ok(Self { name: config.name, handle, tasks, stop, threads, replica_result, copies })
+        let systemd = Systemd::from_environment();
+        systemd.report("STATUS=waits for a quorum of the members");
+        let reporting = systemd.clone().report_ready(handle.clone());
+        tasks.spawn(stop.clone().run_until_cancelled_owned(async {
+            publishing.await;
+            reporting.await;
+        }));
+        Ok(Self {
+            handover_timeout: config.member_settings().handover_timeout(),
+            name: config.name,
+            handle,
+            tasks,
+            stop,
+            threads,
+            replica_result,
+            copies,
+            systemd,
+        })
     }
 
     /// Access to the member, for tests that run it in their own process.
@@ -170,6 +189,8 @@ impl Server {
         tokio::select! {
             () = stop_requested => {
                 tracing::info!(name = self.name, "stops");
+                self.systemd.report("STOPPING=1\nSTATUS=stops");
+                self.hand_over().await;
                 self.shut_down().await
             }
             ended = &mut self.replica_result => {
@@ -187,6 +208,20 @@ impl Server {
                 tokio::time::timeout(Duration::from_millis(300), self.tasks.wait()).await.ok();
                 result
             }
+        }
+    }
+
+    /// Waits until another member leads, if this member is the leader and the others are a quorum.
+    async fn hand_over(&mut self) {
+        let (done, finished) = oneshot::channel();
+        let inbox = self.handle.shared().inbox.clone();
+        let handover = async move {
+            // Both errors mean that there is nothing more to wait for.
+            inbox.send_async(Input::HandOver { done }).await.ok();
+            finished.await.ok();
+        };
+        if tokio::time::timeout(self.handover_timeout, handover).await.is_err() {
+            tracing::warn!("stops without a confirmed successor");
         }
     }
 

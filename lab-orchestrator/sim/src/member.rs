@@ -173,7 +173,14 @@ impl Common {
         let metrics = self.metrics.clone();
         let member = MemberParts::assemble(opened, &settings, clock, metrics, surroundings);
         let member = member.map_err(|error| format!("failed to start consensus: {error}"))?;
-        Ok(Running { member, last_recorded: 0, subscription: None, service: None, new_peers })
+        Ok(Running {
+            member,
+            last_recorded: 0,
+            subscription: None,
+            service: None,
+            new_peers,
+            handover: None,
+        })
     }
 }
 
@@ -187,6 +194,8 @@ pub(crate) struct Running {
     /// Its tasks; only in a simulated lab.
     pub(crate) service: Option<Box<Service>>,
     pub(crate) new_peers: NewPeers,
+    /// While a leader hands over before its stop: the signal of the end, and the latest time.
+    pub(crate) handover: Option<(tokio::sync::oneshot::Receiver<()>, u64)>,
 }
 
 impl Running {

@@ -7,6 +7,7 @@ mod connections;
 mod controls;
 mod ending;
 mod failpoints;
+mod handover;
 mod links;
 mod members;
 mod network;

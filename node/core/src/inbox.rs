@@ -73,6 +73,11 @@ pub enum Input {
         /// The new leader.
         to: MemberId,
     },
+    /// Transfers leadership before a stop, if this member leads.
+    HandOver {
+        /// Dropped when the member can stop. The caller must limit its wait.
+        done: oneshot::Sender<()>,
+    },
     /// A packet from a peer.
     Packet {
         /// The peer.

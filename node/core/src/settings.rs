@@ -19,6 +19,9 @@ pub struct MemberSettings {
     pub heartbeat_ticks: u32,
     /// Whether a candidate first asks if it could win (Raft thesis §9.6).
     pub pre_vote: bool,
+    /// Whether a restarted member may campaign before its election timeout
+    /// (`--initial-election-tick-advance`).
+    pub campaign_after_restart: bool,
     /// Whether a leader steps down when it does not hear from a quorum (Raft thesis §6.2). Always
     /// on in `raft-node`, as in etcd.
     pub check_quorum: bool,
@@ -41,6 +44,15 @@ pub struct MemberSettings {
     pub queues: Queues,
     /// Deliberate bug for tests; never active in `raft-node`.
     pub planted: ActiveBug,
+}
+
+impl MemberSettings {
+    /// Longest time that a stopping leader waits for its successor: enough for two attempts, and
+    /// well below the time after which a supervisor kills the process.
+    pub fn handover_timeout(&self) -> Duration {
+        let election_timeout = Duration::from_micros(self.tick_micros.into()) * self.election_ticks;
+        (2 * election_timeout).min(Duration::from_secs(5))
+    }
 }
 
 /// Capacities of the queues between the member's parts.
@@ -72,6 +84,7 @@ impl Default for MemberSettings {
             election_ticks: 100,
             heartbeat_ticks: 10,
             pre_vote: true,
+            campaign_after_restart: true,
             check_quorum: true,
             message_bytes: MESSAGE_BYTES,
             snapshot_count: 100_000,

@@ -5,8 +5,15 @@ use std::io;
 use node_protocol::MemberId;
 
 use crate::api;
+use node_core::recover::RecoverError;
 use node_core::replica::Fatal;
+use node_core::storage::StateError;
+use node_core::storage::wal::WalError;
 use node_service::open::OpenError;
+
+/// Variable with the exit code for damaged data. A supervisor sets it to know when another start is
+/// useless.
+const DAMAGE_EXIT_CODE: &str = "RAFT_NODE_DAMAGE_EXIT_CODE";
 
 /// Why a node did not start, or why it stopped.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +62,40 @@ pub enum ServerError {
     /// The replica thread ended without a result, for example because it panicked while it stopped.
     #[error("the replica thread ended without a result")]
     ReplicaThreadEnded,
+}
+
+impl ServerError {
+    /// Returns the exit code of the process. It is 0 for a removed member, as in etcd, so that a
+    /// supervisor does not start it again. It is 1 otherwise, unless [`DAMAGE_EXIT_CODE`] applies.
+    pub fn exit_code(&self) -> u8 {
+        if matches!(self, Self::Fatal(Fatal::Removed)) {
+            return 0;
+        }
+        let chosen = std::env::var(DAMAGE_EXIT_CODE).ok().and_then(|code| code.trim().parse().ok());
+        chosen.filter(|_| self.is_damage()).unwrap_or(1)
+    }
+
+    /// Whether the member's data is damaged or lost, so that another start cannot help. Damage that
+    /// a running member finds is found again, and counted, at its next start.
+    fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Inconsistent { .. }
+                | Self::Fatal(Fatal::LostEntries(_))
+                | Self::Open(
+                    OpenError::AlreadyBootstrapped { .. }
+                        | OpenError::Recover(
+                            RecoverError::LogMissing { .. }
+                                | RecoverError::StateMissing { .. }
+                                | RecoverError::Mixed { .. }
+                                | RecoverError::State(StateError::Corrupt { .. })
+                                | RecoverError::Log(
+                                    WalError::Corrupt { .. } | WalError::StateBehindLog { .. }
+                                )
+                        )
+                )
+        )
+    }
 }
 
 fn join_ids(members: &[MemberId]) -> String {

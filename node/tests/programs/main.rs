@@ -14,6 +14,7 @@ mod replaced;
 mod restarted;
 mod secured;
 mod sizes;
+mod supervised;
 mod tls_access;
 mod tls_certificates;
 mod tls_guide;

@@ -70,6 +70,17 @@ impl Urls {
 
     /// Starts one of the members with additional flags.
     pub(crate) fn start_with(&self, n: usize, data_dir: &Path, flags: &[&str]) -> Member {
+        self.start_with_variables(n, data_dir, flags, &[])
+    }
+
+    /// Starts one of the members with additional flags and environment variables.
+    pub(crate) fn start_with_variables(
+        &self,
+        n: usize,
+        data_dir: &Path,
+        flags: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Member {
         let initial: Vec<String> =
             self.0.iter().enumerate().map(|(n, [_, peer])| format!("m{n}={peer}")).collect();
         let [client, peer] = &self.0[n];
@@ -83,6 +94,7 @@ impl Urls {
             // Keep few entries, so that a member that was down needs a snapshot.
             .args(["--snapshot-count", "10", "--experimental-snapshot-catchup-entries", "5"])
             .args(flags)
+            .envs(variables.iter().copied())
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())

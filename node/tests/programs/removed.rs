@@ -27,7 +27,7 @@ async fn a_removed_member_exits_at_each_start_and_reports_why() {
         change_members(async || cluster.member_remove(MemberRemoveRequest { id }).await).await;
         for time in ["at its removal", "when it returns", "when it returns again"] {
             let (code, log) = members[removed].wait_for_exit();
-            assert_eq!(code, Some(1), "{time}: {log}");
+            assert_eq!(code, Some(0), "{time}: {log}");
             assert!(log.contains("has been permanently removed"), "{time}: {log}");
             assert!(log.contains("add it as a new member"), "{time}: {log}");
             members[removed] = urls.start(removed, folders[removed].path());

@@ -10,7 +10,7 @@ use node_protocol::MemberId;
 use super::{ANSWER_MICROS, Done, Purpose, SimulatedLab, Timer, index_of, not_simulated};
 use crate::world::RequestResult;
 
-/// Pause before another attempt to advance the clock of a member that is busy.
+/// Pause before another look at a member that is busy.
 const BUSY_MICROS: u64 = 1_000;
 
 /// Time for a removed member to learn of its removal and to end by itself.
@@ -35,6 +35,10 @@ impl SimulatedLab {
             Effect::Crash(member) => {
                 let killed = Ended::Signal { number: 9 };
                 self.world.end_process(index_of(member), false, killed, true);
+            }
+            Effect::Stop(member) if self.world.begin_handover(index_of(member)) => {
+                self.finish_stop(id, member);
+                return Ok(Done::Later);
             }
             Effect::Stop(member) => self.world.shut_down(index_of(member)),
             Effect::Pause(member) => self.world.pause(index_of(member)),
@@ -163,6 +167,15 @@ impl SimulatedLab {
             }
         };
         self.effect_ended(id, result);
+    }
+
+    /// Stops a leader as soon as it has handed over.
+    pub(super) fn finish_stop(&mut self, id: CommandId, member: MemberNo) {
+        if self.world.finish_handover(index_of(member)) {
+            self.start_timer(self.now_micros(), Timer::EndEffect(id, Ok(())));
+        } else {
+            self.start_timer(self.now_micros() + BUSY_MICROS, Timer::Stop(id, member));
+        }
     }
 
     /// Stops a removed member that has not ended by itself.

@@ -192,6 +192,8 @@ enum Timer {
     Backup,
     /// A removed member with this id is stopped.
     Leave(MemberNo, MemberId),
+    /// A leader is stopped if it has handed over.
+    Stop(CommandId, MemberNo),
     /// An intermittent fault switches.
     Switch(lab_protocol::Fault),
     /// A delayed request or answer of a client arrives.
@@ -443,6 +445,7 @@ impl SimulatedLab {
                     Some(Timer::PollTools) => self.poll_tools(),
                     Some(Timer::Backup) => self.begin_backup(),
                     Some(Timer::Leave(member, id)) => self.stop_removed(member, id),
+                    Some(Timer::Stop(id, member)) => self.finish_stop(id, member),
                     Some(Timer::Switch(fault)) => self.switch_fault(fault),
                     Some(Timer::Arrival(parcel)) => self.parcel_arrives(parcel),
                     Some(Timer::GrantTicks { id, order, left }) => {

@@ -185,8 +185,10 @@ impl Life<'_> {
     /// Whether a removed member has ended because a peer rejected it.
     fn was_rejected(&self, member: MemberNo) -> bool {
         let process = self.session.known_state().members.get(&member).map(|member| &member.process);
-        let by_itself =
-            matches!(process, Some(Process::Down { ended: Ended::Exit { code: 1 }, .. }));
+        let by_itself = matches!(
+            process,
+            Some(Process::Down { ended: Ended::Exit { code: 0 }, asked: false, .. })
+        );
         self.being_removed.contains(&member) && by_itself
     }
 

@@ -18,7 +18,8 @@
 //! raft-rs takes its election timeouts from the thread's random source. After every input the
 //! driver replaces the timeout by its own, which it computes from the seed, the member, the term,
 //! the role and the number of election timeouts that have passed. So two members that started an
-//! election at the same time get new, different timeouts.
+//! election at the same time get new, different timeouts. Short timeouts are more likely than long
+//! ones: see [`TIMEOUT_DRAWS`].
 
 use node_protocol::telemetry::{Progress, ProgressState};
 use node_protocol::{Index, MemberId, Role, Status, Term, TraceEvent};
@@ -33,6 +34,11 @@ use super::trace::{self, ElectionState};
 
 /// Longest election timeout that [`Driver::set_election_timeout`] accepts, in ticks.
 const MAX_FIXED_TIMEOUT_TICKS: u32 = 10_000;
+
+/// Number of random draws for an election timeout; the shortest counts. The first of two followers
+/// then waits 1.11 times the minimum in the median, instead of 1.29 times with one draw. In return,
+/// both time out in the same tick in 1.8 % of the elections instead of 1 %.
+const TIMEOUT_DRAWS: u64 = 3;
 
 /// Settings of a driver.
 #[derive(Clone, Debug)]
@@ -356,6 +362,16 @@ impl Driver {
         self.update_state();
     }
 
+    /// Whether a leadership transfer of this leader is in progress.
+    pub fn is_transferring(&self) -> bool {
+        self.raw.raft.lead_transferee.is_some()
+    }
+
+    /// Whether a peer has answered this leader since its last check of the quorum.
+    pub fn has_answered(&self, peer: MemberId) -> bool {
+        self.raw.raft.prs().get(peer.0).is_some_and(|progress| progress.recent_active)
+    }
+
     /// Whether this member cannot campaign (it is a learner or was removed) and has not heard from
     /// a leader for an election timeout. While the silence lasts, this is true for only one tick
     /// per election timeout.
@@ -588,7 +604,8 @@ impl Driver {
             Role::Leader => 3,
         };
         let random = hash_numbers(&[seed, member.0, term.0, role, self.passed_timeouts]);
-        let ticks = u64::from(election_ticks) + random % u64::from(election_ticks.max(1));
+        let draw = |number| hash_numbers(&[random, number]) % u64::from(election_ticks.max(1));
+        let ticks = u64::from(election_ticks) + (0..TIMEOUT_DRAWS).map(draw).min().unwrap_or(0);
         // Raft does not accept a timeout below the configured minimum.
         let max_ticks = election_ticks.max(MAX_FIXED_TIMEOUT_TICKS);
         let fixed = self.fixed_timeout_ticks.clamp(election_ticks, max_ticks);

@@ -16,6 +16,8 @@
 //! that has measured the lease's time may propose it, and only in its own term.
 
 mod commands;
+mod first_election;
+mod handover;
 mod leases;
 // Deliberate bugs for tests (see `crate::training`). In `raft-node` these functions do nothing, and
 // the program does not contain the code of the bugs.
@@ -47,6 +49,7 @@ use crate::shared::Shared;
 use crate::storage::ReceivedSnapshot;
 use crate::storage::wal::{Batch, Wal, WalError};
 use commands::check_forwarded;
+use first_election::FirstElection;
 use leases::LeaseRequests;
 use slowness::Slowness;
 
@@ -60,9 +63,6 @@ const PROPOSAL_BYTES: usize = 4 << 20;
 
 /// Interval in which a leader looks for expired leases, as in etcd.
 const LEASE_CHECK_INTERVAL_MICROS: u64 = 500_000;
-
-/// Ticks after which the first campaign of a new cluster is repeated if no leader was elected.
-const CAMPAIGN_RETRY_TICKS: u32 = 10;
 
 /// Ticks after which the commit index is written to the log, if no other write has included it.
 const COMMIT_WRITE_INTERVAL_TICKS: u64 = 10;
@@ -137,7 +137,9 @@ pub struct Replica {
     links: Box<dyn Links>,
     snapshots: Box<dyn SnapshotSender>,
     apply_queue: flume::Sender<Item>,
-    is_new_cluster: bool,
+    first_election: FirstElection,
+    /// Present while this member hands its leadership over. Dropped when the member can stop.
+    handover: Option<oneshot::Sender<()>>,
     reads: Reads<oneshot::Sender<Result<(), Refusal>>>,
     lease_requests: LeaseRequests,
     /// Packets of this step, sent together.
@@ -175,8 +177,6 @@ pub struct Replica {
     slowness: Slowness,
     /// Number of ticks since the process started.
     ticks: u64,
-    /// Ticks until the first campaign may be repeated.
-    campaign_in_ticks: u32,
     /// The status that was published last.
     published: Option<Status>,
     published_at_micros: u64,
@@ -189,6 +189,7 @@ impl Replica {
         let reads = Reads::new(shared.member, shared.pending.boot());
         links.set_peers(&peers(&shared.membership.read()));
         let resend_in_ticks = settings.election_ticks;
+        let first_election = FirstElection::new(is_new_cluster, driver.state().term, &settings);
         Self {
             shared,
             settings,
@@ -197,7 +198,8 @@ impl Replica {
             links,
             snapshots,
             apply_queue,
-            is_new_cluster,
+            first_election,
+            handover: None,
             reads,
             lease_requests: LeaseRequests::default(),
             outgoing: Vec::new(),
@@ -217,7 +219,6 @@ impl Replica {
             last_sync_duration: Duration::ZERO,
             slowness: Slowness::default(),
             ticks: 0,
-            campaign_in_ticks: 0,
             published: None,
             published_at_micros: 0,
         }
@@ -252,9 +253,10 @@ impl Replica {
                 self.save_commit()?;
             }
         }
-        self.campaign_in_new_cluster(tick);
+        self.campaign_early(tick);
         self.handle_leader_change();
         self.propose();
+        self.continue_handover();
         self.request_read_indexes();
         self.process_all_output()?;
         self.answer_lease_requests();
@@ -352,6 +354,7 @@ impl Replica {
             Input::Read { answer } => self.reads.add(answer),
             Input::LeaseRequest { request, answer } => self.handle_lease_request(request, answer),
             Input::MoveLeader { to } => self.driver.transfer_leader(to),
+            Input::HandOver { done } => self.begin_handover(done),
             Input::Packet { from, packet } => self.handle_packet(from, packet)?,
             Input::IncomingConnection { from, connected } => {
                 let count = self.incoming_connections.entry(from).or_default();
@@ -362,7 +365,12 @@ impl Replica {
                 self.handle_snapshot(*message, received)?
             }
             Input::SnapshotSent { to, arrived } => self.driver.report_snapshot(to, arrived),
-            Input::SetTimers { ticks } => self.driver.set_election_timeout(ticks),
+            Input::SetTimers { ticks } => {
+                if ticks > 0 && matches!(self.first_election, FirstElection::Restart { .. }) {
+                    self.first_election = FirstElection::Over;
+                }
+                self.driver.set_election_timeout(ticks);
+            }
             Input::Campaign => self.driver.campaign("it was told to campaign"),
             Input::Wake | Input::Stop => {}
         }
@@ -455,38 +463,6 @@ impl Replica {
             self.expire_leases();
         } else {
             self.expiry_confirmation = None;
-        }
-    }
-
-    /// Starts the first election of a new cluster without waiting for an election timeout: the
-    /// member with the lowest id campaigns as soon as it is connected to a quorum. It repeats this
-    /// until there is a leader or an election timeout is over, because a new connection may lose
-    /// the first votes.
-    fn campaign_in_new_cluster(&mut self, tick: bool) {
-        if !self.is_new_cluster {
-            return;
-        }
-        if self.leader().is_some() || self.ticks > u64::from(self.settings.election_ticks) {
-            self.is_new_cluster = false;
-            return;
-        }
-        if self.campaign_in_ticks > 0 {
-            self.campaign_in_ticks -= u32::from(tick);
-            return;
-        }
-        let voters = self.driver.conf_state().voters;
-        let lowest = voters.iter().min().copied();
-        if lowest != Some(self.shared.member.0) {
-            return;
-        }
-        let is_connected = |id: &&u64| {
-            let id = MemberId(**id);
-            self.connected.contains(&id)
-                && self.incoming_connections.get(&id).is_some_and(|count| *count > 0)
-        };
-        if 1 + voters.iter().filter(is_connected).count() > voters.len() / 2 {
-            self.campaign_in_ticks = CAMPAIGN_RETRY_TICKS;
-            self.driver.campaign("the cluster is new and a quorum is connected");
         }
     }
 

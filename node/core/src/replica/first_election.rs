@@ -1,0 +1,111 @@
+//! Starts the first election after a start sooner than an election timeout would.
+//!
+//! - In a new cluster, the member with the lowest id campaigns as soon as it is connected to a
+//!   quorum.
+//! - After a restart, a member waits until it is connected to all voters. A leader would be one of
+//!   them, so two heartbeat intervals without a message mean that there is probably none. The
+//!   members then campaign one after the other, the former leader first, because it has the most
+//!   complete log. This needs pre-vote, with which a needless campaign does not disturb a leader.
+//!
+//! In all other cases the election timeout decides.
+
+use node_protocol::{MemberId, Term};
+
+use super::Replica;
+use crate::settings::MemberSettings;
+
+/// Ticks after which the first campaign of a new cluster is repeated if no leader was elected.
+const RETRY_TICKS: u32 = 10;
+
+/// Heartbeat intervals that the first of the restarted members waits for a leader.
+const SILENT_HEARTBEATS: u32 = 2;
+
+/// Whether and when a member that has just started campaigns early.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum FirstElection {
+    /// No leader has ever been elected.
+    NewCluster { retry_in_ticks: u32 },
+    /// The member has started in `term`. It has been connected to all voters for `silent_ticks`.
+    Restart { term: Term, silent_ticks: u32 },
+    /// The election timeout decides.
+    Over,
+}
+
+impl FirstElection {
+    pub(super) fn new(is_new_cluster: bool, term: Term, settings: &MemberSettings) -> Self {
+        if is_new_cluster {
+            Self::NewCluster { retry_in_ticks: 0 }
+        } else if settings.campaign_after_restart {
+            Self::Restart { term, silent_ticks: 0 }
+        } else {
+            Self::Over
+        }
+    }
+}
+
+impl Replica {
+    /// Campaigns if the time has come. `tick` is true if the clock has ticked in this step.
+    pub(super) fn campaign_early(&mut self, tick: bool) {
+        self.first_election = match self.first_election {
+            FirstElection::Over => return,
+            _ if self.leader().is_some() => FirstElection::Over,
+            FirstElection::NewCluster { retry_in_ticks } => {
+                self.campaign_in_new_cluster(retry_in_ticks, tick)
+            }
+            FirstElection::Restart { term, silent_ticks } => {
+                self.campaign_after_restart(term, silent_ticks + u32::from(tick))
+            }
+        };
+    }
+
+    /// The campaign is repeated until an election timeout is over, because a new connection may
+    /// lose the first votes.
+    fn campaign_in_new_cluster(&mut self, retry_in_ticks: u32, tick: bool) -> FirstElection {
+        if self.ticks > u64::from(self.settings.election_ticks) {
+            return FirstElection::Over;
+        }
+        if retry_in_ticks > 0 {
+            return FirstElection::NewCluster { retry_in_ticks: retry_in_ticks - u32::from(tick) };
+        }
+        let voters = self.driver.conf_state().voters;
+        if voters.first() != Some(&self.shared.member.0)
+            || self.count_connected(&voters) <= voters.len() / 2
+        {
+            return FirstElection::NewCluster { retry_in_ticks: 0 };
+        }
+        self.driver.campaign("the cluster is new and a quorum is connected");
+        FirstElection::NewCluster { retry_in_ticks: RETRY_TICKS }
+    }
+
+    fn campaign_after_restart(&mut self, term: Term, silent_ticks: u32) -> FirstElection {
+        let member = self.shared.member;
+        let voters = self.driver.conf_state().voters;
+        let Some(position) = voters.iter().position(|id| *id == member.0) else {
+            return FirstElection::Over;
+        };
+        let is_only_voter = voters.len() == 1;
+        if self.driver.state().term != term || !(self.settings.pre_vote || is_only_voter) {
+            return FirstElection::Over;
+        }
+        if self.count_connected(&voters) < voters.len() {
+            return FirstElection::Restart { term, silent_ticks: 0 };
+        }
+        let turn = if self.driver.state().vote == Some(member) { 0 } else { position as u32 + 1 };
+        let wait_ticks = (SILENT_HEARTBEATS + turn) * self.settings.heartbeat_ticks;
+        if !is_only_voter && silent_ticks < wait_ticks {
+            return FirstElection::Restart { term, silent_ticks };
+        }
+        self.driver.campaign("it has restarted, reaches all voters and hears no leader");
+        FirstElection::Over
+    }
+
+    /// Counts the voters that are this member, or connected to it in both directions.
+    fn count_connected(&self, voters: &[u64]) -> usize {
+        let is_connected = |id: &MemberId| {
+            *id == self.shared.member
+                || self.connected.contains(id)
+                    && self.incoming_connections.get(id).is_some_and(|count| *count > 0)
+        };
+        voters.iter().copied().map(MemberId).filter(is_connected).count()
+    }
+}
