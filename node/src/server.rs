@@ -6,6 +6,7 @@
 //!          ─► close the log ─► copy the keys
 //! ```
 
+mod advertised;
 mod clients;
 mod copies;
 mod error;
@@ -97,10 +98,12 @@ impl Server {
         let controls = config.lab_control.is_some().then(|| host.controls.clone());
         let clock = control::clock(controls.as_ref());
         let secrets = crate::auth::secrets(&config.auth).map_err(ServerError::Tokens)?;
+        advertised::replace_defaults(&mut config);
         let ports = Ports::bind(&config)?;
         let dialer = peers::dialer(&config, ports.peer_tls.clone());
         let storage = MemberStorage { disk: host.disk, files: &RealFiles, options: host.options };
-        let (opened, removed_members) = open(&config, &*clock, storage, &TcpPeers(&dialer)).await?;
+        let peers = TcpPeers { dialer: &dialer, sockets: &ports.peers };
+        let (opened, removed_members) = open(&config, &*clock, storage, &peers).await?;
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
         let member = assemble(&config, &dialer, planted, opened, clock.clone(), &tasks, &stop)?;
@@ -109,6 +112,7 @@ impl Server {
         if config.initial_corrupt_check {
             compare_with_peers(&shared, &dialer).await?;
         }
+        let peer_ports = ports.peers.listen()?;
         let (result_sender, replica_result) = oneshot::channel();
         let (threads, replica_runtime) = start_threads(member, &config, result_sender, controls)?;
         let api = Arc::new(ApiState::new(handle.clone(), flush, &config, secrets, stop.clone()));
@@ -122,13 +126,14 @@ impl Server {
         let hasher: Arc<dyn Hasher> = Arc::new(KeyHasher(shared.clone()));
         let force_removed: Arc<dyn ForceRemovedPeers> =
             Arc::new(StopOnContact { removed_members, shared: shared.clone() });
-        for port in ports.peers {
+        for port in peer_ports {
             let listener = Listener {
                 identity: identity(&shared),
                 inbox: ReplicaInbox(shared.inbox.clone()),
                 snapshots: receiver.clone(),
                 hasher: hasher.clone(),
                 force_removed: force_removed.clone(),
+                contacts: dialer.contacts.clone(),
                 pages: peer_pages::pages(shared.clone(), pages.clone()),
                 read_runtime: replica_runtime.clone(),
                 metrics: shared.metrics.clone(),

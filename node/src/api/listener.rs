@@ -1,11 +1,10 @@
-//! Listening sockets: binds an address, and serves all connections until the member stops.
+//! Serves all connections of a listening socket until the member stops.
 //!
 //! Each request of a TLS connection gets the extension [`Encrypted`], and with `--client-cert-auth`
 //! also [`CertificateName`].
 
 use std::{
     io,
-    net::{SocketAddr, TcpListener as StdListener, ToSocketAddrs},
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll},
@@ -32,7 +31,6 @@ use tracing::{debug, warn};
 use super::authority::ValidAuthorityStream;
 use crate::tls::{Acceptor, Encrypted, Port, Stream};
 use node_core::metrics::Metrics;
-use node_identity::urls::Url;
 use node_service::api::CertificateName;
 
 /// Flow-control window of a stream, in bytes. The default of 64 KiB would cost a round trip within
@@ -60,52 +58,6 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Delay after a failed `accept`. The usual cause is too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// An address cannot be bound.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {url} (--{flag}): {advice}")]
-pub struct ListenError {
-    url: Url,
-    flag: &'static str,
-    advice: &'static str,
-    #[source]
-    source: io::Error,
-}
-
-/// Binds the host and port of a URL. An empty host means all addresses of the machine.
-///
-/// `flag` is the name of the flag with this URL; the error message mentions it.
-pub fn bind(url: &Url, flag: &'static str) -> Result<StdListener, ListenError> {
-    addresses(url)
-        .and_then(|addresses| {
-            let listener = StdListener::bind(&addresses[..])?;
-            listener.set_nonblocking(true)?;
-            Ok(listener)
-        })
-        .map_err(|source| {
-            let advice = match source.kind() {
-                io::ErrorKind::AddrInUse => {
-                    "another program has this port: end it, or choose another port"
-                }
-                io::ErrorKind::AddrNotAvailable => {
-                    "this machine does not have the address: choose one of its own, or 0.0.0.0"
-                }
-                io::ErrorKind::PermissionDenied => {
-                    "not permitted: ports below 1024 need privileges, choose a higher one"
-                }
-                _ => "the address cannot be used",
-            };
-            ListenError { url: url.clone(), flag, advice, source }
-        })
-}
-
-/// Resolves the host of a URL. IPv4 addresses come first, as in Go.
-fn addresses(url: &Url) -> io::Result<Vec<SocketAddr>> {
-    let host = if url.host().is_empty() { "0.0.0.0" } else { url.host() };
-    let mut addresses: Vec<SocketAddr> = (host, url.port()).to_socket_addrs()?.collect();
-    addresses.sort_by_key(SocketAddr::is_ipv6);
-    Ok(addresses)
-}
 
 /// Serves all connections until `stop` is cancelled. Open requests then have the time `drain` to
 /// finish. Returns when no connection is left.
@@ -296,26 +248,5 @@ impl AsyncWrite for Metered {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_error_for_a_port_in_use_names_the_flag() {
-        let any = Url::parse("http://127.0.0.1:0").expect("well formed");
-        let first = bind(&any, "listen-client-urls").expect("a free port");
-        let port = first.local_addr().expect("is bound").port();
-        let same = Url::parse(&format!("http://127.0.0.1:{port}")).expect("well formed");
-        let error = bind(&same, "listen-client-urls").expect_err("the port is in use");
-        assert_eq!(
-            error.to_string(),
-            format!(
-                "cannot listen on http://127.0.0.1:{port} (--listen-client-urls): another program \
-                 has this port: end it, or choose another port"
-            )
-        );
     }
 }

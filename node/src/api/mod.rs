@@ -28,7 +28,7 @@ mod watch;
 
 pub use authority::ValidAuthorityStream;
 pub use dispatch::Dispatch;
-pub use listener::{ListenError, bind, serve};
+pub use listener::serve;
 
 #[cfg(test)]
 mod tests;

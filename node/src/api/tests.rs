@@ -34,7 +34,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::{Code, Request, Streaming, transport::Channel};
 
-use super::{Dispatch, bind, serve};
+use super::{Dispatch, serve};
 use crate::admin;
 use crate::clocks::LabClock;
 use node_core::apply::Apply;
@@ -54,7 +54,6 @@ use node_core::settings::MemberSettings;
 use node_core::shared::Shared;
 use node_core::storage::{DataDirectory, Disk, Identity, MemoryDisk, WalOptions};
 use node_core::telemetry::{MemberIdentity, Telemetry};
-use node_identity::urls::Url;
 use node_service::api::{ApiState, LeaseIds, Limits};
 
 const MEMBER: MemberId = MemberId(0xa1);
@@ -150,9 +149,7 @@ impl TestServer {
             stop: stop.clone(),
             on_unreadable_state: Arc::new(|error| panic!("the store cannot be read: {error}")),
         });
-        let url = Url::parse("http://127.0.0.1:0").expect("well formed");
-        let listener = bind(&url, "listen-client-urls").expect("a free port");
-        let listener = TcpListener::from_std(listener).expect("does not block");
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("is bound");
         let dispatch = Dispatch::new(&api, admin::pages(api.clone()));
         let drain = Duration::from_secs(1);
@@ -686,9 +683,7 @@ async fn telemetry_includes_the_last_event_before_the_stop() {
         restored: None,
     };
     let telemetry = Telemetry::new(identity, leader_status());
-    let url = Url::parse("http://127.0.0.1:0").expect("well formed");
-    let listener = bind(&url, "listen-telemetry-urls").expect("a free port");
-    let listener = TcpListener::from_std(listener).expect("does not block");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("is bound");
     let (stop, readers) = (CancellationToken::new(), TaskTracker::new());
     let router =

@@ -4,7 +4,7 @@ use std::io;
 
 use node_protocol::MemberId;
 
-use crate::api;
+use crate::transport::bind::ListenError;
 use node_core::recover::RecoverError;
 use node_core::replica::Fatal;
 use node_core::storage::StateError;
@@ -20,7 +20,7 @@ const DAMAGE_EXIT_CODE: &str = "RAFT_NODE_DAMAGE_EXIT_CODE";
 pub enum ServerError {
     /// A port cannot be opened.
     #[error(transparent)]
-    Listen(#[from] api::ListenError),
+    Listen(#[from] ListenError),
     /// A file of a TLS flag cannot be used.
     #[error(transparent)]
     Tls(#[from] node_tls::CertificateFileError),

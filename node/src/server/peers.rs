@@ -4,9 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_identity::resolve;
+use node_identity::urls::Url;
 use node_protocol::MemberId;
 use tokio::task::JoinSet;
 
+use super::ports::PeerSockets;
 use crate::tls::TlsContext;
 use crate::transport::bulk;
 use crate::transport::contacts::Contacts;
@@ -19,13 +22,16 @@ use node_service::force_new_cluster::ForceRemovedMembers;
 use node_service::open::{PeerAnswer, Peers};
 
 /// The peers of this member, over TCP.
-pub(super) struct TcpPeers<'a>(pub(super) &'a Dialer);
+pub(super) struct TcpPeers<'a> {
+    pub(super) dialer: &'a Dialer,
+    pub(super) sockets: &'a PeerSockets,
+}
 
 impl Peers for TcpPeers<'_> {
     async fn fetch_members(&self, peers: Vec<Member>, limit: Option<Duration>) -> Vec<PeerAnswer> {
         let mut requests = JoinSet::new();
         for peer in peers {
-            let address = self.0.address(&peer.peer_urls);
+            let address = self.dialer.address(&peer.peer_urls);
             let limit = limit.unwrap_or(Duration::MAX);
             requests.spawn(async move {
                 match tokio::time::timeout(limit, bulk::fetch_members(&address)).await {
@@ -35,6 +41,24 @@ impl Peers for TcpPeers<'_> {
             });
         }
         requests.join_all().await
+    }
+
+    async fn find_same_urls(&self, urls: &[Url], lists: Vec<Vec<Url>>) -> Option<usize> {
+        // Only the proxy can resolve the names of peers.
+        if self.dialer.proxy.is_some() {
+            return lists.iter().position(|list| list == urls);
+        }
+        let urls = urls.to_vec();
+        let finding = tokio::task::spawn_blocking(move || {
+            resolve::find_same_urls(&urls, &lists, |host, error| {
+                tracing::warn!(host, %error, "cannot resolve a name yet; tries again");
+            })
+        });
+        finding.await.ok().flatten()
+    }
+
+    fn report_data(&self) {
+        self.sockets.queue_connections();
     }
 }
 

@@ -1,20 +1,22 @@
 //! Opens the ports of a member, and reads their certificates. The ports are bound before anything is
 //! written to the disk, so a port that is in use leaves no data behind.
+//!
+//! The peer ports refuse connections while this member waits for the answers of its peers.
+//! Otherwise members that start at the same time would wait for each other until a timeout.
 
 use std::sync::Arc;
 
 use node_identity::urls::Url;
-use tokio::net::TcpListener;
 
 use super::error::{ServerError, system_error};
-use crate::api;
 use crate::tls::{Acceptor, Callers, Port, TlsContext};
+use crate::transport::bind::{self, BoundSocket};
 use node_service::config::Config;
 
-/// The listening sockets, and their certificates.
+/// The sockets, and their certificates.
 pub(super) struct Ports {
     pub(super) clients: ClientPorts,
-    pub(super) peers: Vec<Port>,
+    pub(super) peers: PeerSockets,
     pub(super) client_tls: Arc<TlsContext>,
     pub(super) peer_tls: Arc<TlsContext>,
 }
@@ -30,20 +32,32 @@ pub(super) struct ClientPorts {
     pub(super) telemetry: Vec<(Port, [String; 3])>,
 }
 
+/// The sockets for peers, before they listen.
+pub(super) struct PeerSockets {
+    sockets: Vec<(BoundSocket, Arc<Acceptor>)>,
+    /// Whether the member asks its peers for their hashes after it has opened its data.
+    compares_keys: bool,
+}
+
 /// A socket for all URLs of a flag that have the same address.
 struct BoundAddress<'a> {
-    socket: TcpListener,
+    socket: BoundSocket,
     urls: Vec<&'a Url>,
 }
 
 impl Ports {
     /// Binds all configured ports.
     pub(super) fn bind(config: &Config) -> Result<Self, ServerError> {
-        let telemetry = bind_all(&config.listen_telemetry_urls, "listen-telemetry-urls")?;
-        let clients = bind_all(&config.listen_client_urls, "listen-client-urls")?;
-        let http_clients = bind_all(&config.listen_client_http_urls, "listen-client-http-urls")?;
-        let peers = bind_all(&config.listen_peer_urls, "listen-peer-urls")?;
-        let metrics = bind_all(&config.listen_metrics_urls, "listen-metrics-urls")?;
+        let bind = |urls, flag| bind_all(urls, flag, config);
+        let telemetry = bind(&config.listen_telemetry_urls, "listen-telemetry-urls")?;
+        let clients = bind(&config.listen_client_urls, "listen-client-urls")?;
+        let http_clients = bind(&config.listen_client_http_urls, "listen-client-http-urls")?;
+        let metrics = bind(&config.listen_metrics_urls, "listen-metrics-urls")?;
+        // Binding fails only beside a socket that listens, so the peer ports come last.
+        for address in [&telemetry, &clients, &http_clients, &metrics].into_iter().flatten() {
+            address.socket.queue_connections();
+        }
+        let peers = bind(&config.listen_peer_urls, "listen-peer-urls")?;
 
         let context = |security, name, urls: &[&Vec<Url>]| {
             let urls: Vec<&Url> = urls.iter().copied().flatten().collect();
@@ -58,45 +72,78 @@ impl Ports {
         ];
         let client_tls = context(&config.tls.clients, "client", &client_urls)?;
         let peer_tls = context(&config.tls.peers, "peer", &[&config.listen_peer_urls])?;
+        let for_clients = |bound| listen(with_acceptors(bound, Callers::Clients, &client_tls));
         let clients = ClientPorts {
-            api: into_ports(clients, Callers::Clients, &client_tls),
-            http: into_ports(http_clients, Callers::Clients, &client_tls),
-            metrics: into_ports(metrics, Callers::Clients, &client_tls),
+            api: for_clients(clients)?,
+            http: for_clients(http_clients)?,
+            metrics: for_clients(metrics)?,
             telemetry: telemetry.into_iter().map(with_hosts).collect::<Result<_, _>>()?,
         };
-        let peers = into_ports(peers, Callers::Peers, &peer_tls);
+        let peers = PeerSockets {
+            sockets: with_acceptors(peers, Callers::Peers, &peer_tls),
+            compares_keys: config.initial_corrupt_check,
+        };
         Ok(Self { clients, peers, client_tls, peer_tls })
+    }
+}
+
+impl PeerSockets {
+    /// Lets peers connect and wait while this member opens its data, unless it asks them afterwards.
+    pub(super) fn queue_connections(&self) {
+        if !self.compares_keys {
+            self.sockets.iter().for_each(|(socket, _)| socket.queue_connections());
+        }
+    }
+
+    /// Returns the listening ports.
+    pub(super) fn listen(self) -> Result<Vec<Port>, ServerError> {
+        listen(self.sockets)
     }
 }
 
 /// Returns a telemetry port with its accepted values of `Host`.
 fn with_hosts(bound: BoundAddress<'_>) -> Result<(Port, [String; 3]), ServerError> {
     let BoundAddress { socket, urls } = bound;
+    let socket = socket.listen()?;
     let port = socket.local_addr().map_err(system_error("listen for telemetry"))?.port();
     let own = format!("{}:{}", urls[0].host(), urls[0].port());
     Ok((socket.into(), [own, format!("127.0.0.1:{port}"), format!("localhost:{port}")]))
 }
 
 /// Binds each address once. An http URL and an https URL with the same address share the socket.
-fn bind_all<'a>(urls: &'a [Url], flag: &'static str) -> Result<Vec<BoundAddress<'a>>, ServerError> {
+fn bind_all<'a>(
+    urls: &'a [Url],
+    flag: &'static str,
+    config: &Config,
+) -> Result<Vec<BoundAddress<'a>>, ServerError> {
     let mut bound: Vec<BoundAddress<'_>> = Vec::new();
     for url in urls {
         if let Some(same) = bound.iter_mut().find(|other| other.urls[0].has_address_of(url)) {
             same.urls.push(url);
             continue;
         }
-        let socket = api::bind(url, flag)?;
-        let socket = TcpListener::from_std(socket).map_err(system_error("listen on a port"))?;
+        let socket = BoundSocket::new(url, flag, &bind::listen_urls(config))?;
         bound.push(BoundAddress { socket, urls: vec![url] });
     }
     Ok(bound)
 }
 
-fn into_ports(bound: Vec<BoundAddress<'_>>, callers: Callers, tls: &Arc<TlsContext>) -> Vec<Port> {
-    let into_port = |BoundAddress { socket, urls }: BoundAddress<'_>| {
+fn with_acceptors(
+    bound: Vec<BoundAddress<'_>>,
+    callers: Callers,
+    tls: &Arc<TlsContext>,
+) -> Vec<(BoundSocket, Arc<Acceptor>)> {
+    let with_acceptor = |BoundAddress { socket, urls }: BoundAddress<'_>| {
         let has_http = urls.iter().any(|url| !url.is_https());
         let tls = urls.iter().any(|url| url.is_https()).then(|| tls.clone());
-        Port { socket, acceptor: Arc::new(Acceptor::new(callers, has_http, tls)) }
+        (socket, Arc::new(Acceptor::new(callers, has_http, tls)))
     };
-    bound.into_iter().map(into_port).collect()
+    bound.into_iter().map(with_acceptor).collect()
+}
+
+fn listen(sockets: Vec<(BoundSocket, Arc<Acceptor>)>) -> Result<Vec<Port>, ServerError> {
+    let into_port = |(socket, acceptor): (BoundSocket, Arc<Acceptor>)| {
+        Ok(Port { socket: socket.listen()?, acceptor })
+    };
+    sockets.into_iter().map(into_port).collect()
 }

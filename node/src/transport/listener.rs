@@ -20,10 +20,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::bulk::{self, Hasher, SnapshotReceiver};
-use super::caller_address;
+use super::contacts::Contacts;
 use super::handshake::{
     CallError, HANDSHAKE_TIMEOUT, Identity, Purpose, decode_hello, read_frame, write_frame,
 };
+use super::{caller_address, keepalive};
 use crate::tls::{self, AcceptError, Acceptor, Port, Stream};
 use node_core::metrics::Metrics;
 use node_core::packet::{self, CodecError, Packet};
@@ -78,6 +79,8 @@ pub struct Listener<I> {
     pub hasher: Arc<dyn Hasher>,
     /// Members that `--force-new-cluster` has removed.
     pub force_removed: Arc<dyn ForceRemovedPeers>,
+    /// Receives the news that a peer has connected.
+    pub contacts: Contacts,
     /// Answers HTTP requests.
     pub pages: axum::Router,
     /// Runtime for reading messages: the one on which the replica runs.
@@ -119,6 +122,9 @@ impl<I: Inbox> Listener<I> {
     async fn serve(self: &Arc<Self>, acceptor: &Acceptor, socket: TcpStream, from: SocketAddr) {
         // Without this option, Nagle's algorithm delays the small frames of the handshake.
         socket.set_nodelay(true).ok();
+        // These fail only if the connection has already ended.
+        keepalive::probe_when_quiet(&socket).ok();
+        keepalive::limit_unacknowledged_time(&socket).ok();
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(acceptor, socket, from));
         match admitted.await {
             Ok(Some((stream, Protocol::Frames))) => self.serve_frames(stream).await,
@@ -229,6 +235,7 @@ impl<I: Inbox> Listener<I> {
         write_frame(&mut stream, answer_header(FrameKind::Welcome), &welcome).await?;
         match hello.purpose {
             Purpose::Messages => {
+                self.contacts.report_call(header.from);
                 let this = self.clone();
                 let reading = async move { this.receive_packets(stream, header.from).await };
                 let reading =
@@ -257,7 +264,15 @@ impl<I: Inbox> Listener<I> {
         if !self.inbox.connection_changed(from, true).await {
             return Ok(());
         }
+        let failures = self.metrics.peer_received_failures(from);
         let ended = self.read_packets(stream, from).await;
+        // A peer that closes its connection is not a failure.
+        let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::UnexpectedEof;
+        match &ended {
+            Ok(()) => {}
+            Err(CallError::Io(error)) if is_closed(error) => {}
+            Err(_) => failures.inc(),
+        }
         self.inbox.connection_changed(from, false).await;
         ended
     }
