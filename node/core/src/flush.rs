@@ -185,6 +185,9 @@ impl Flush {
     /// Replaces the state on disk and in RAM by a snapshot.
     fn install(&self, received: &ReceivedSnapshot, now_micros: u64) -> Result<(), FlushError> {
         let Shared { state, store, membership, lessor, hub, status, .. } = &*self.shared;
+        // Reads use the old index until the new one is loaded. They must find the old rows, which
+        // the snapshot may have compacted.
+        store.write().set_durable_rows(Arc::new(state.pin()));
         state.install(received)?;
         let RecoveredState {
             store: new_store,
@@ -196,7 +199,9 @@ impl Flush {
         lessor.lock().replace(new_store.lease_ttls(), now_micros);
         let revision = new_store.revision();
         *membership.write() = new_membership;
-        *store.write() = new_store;
+        let old_store = std::mem::replace(&mut *store.write(), new_store);
+        // This closes the old database, which can take long, so the lock is released first.
+        drop(old_store);
         hub.store_replaced(revision);
         status.set_applied(applied);
         status.set_flushed(applied);

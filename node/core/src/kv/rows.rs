@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use super::change::{Change, Table};
 use super::error::RowsError;
 use super::row::{RowKey, RowKind, decode_row};
-use super::store::FIRST_REVISION;
+use super::store::{FIRST_REVISION, Store};
 
 /// Reads rows that are on disk. Any thread can call it.
 pub trait Rows: Send + Sync {
@@ -129,6 +129,13 @@ pub(super) struct RowStore {
     flushed: RowKey,
     /// The rows on disk.
     durable: Arc<dyn Rows>,
+}
+
+impl Store {
+    /// Reads flushed rows from `durable` from now on. It must have the same rows as the old source.
+    pub fn set_durable_rows(&mut self, durable: Arc<dyn Rows>) {
+        self.rows.durable = durable;
+    }
 }
 
 impl RowStore {

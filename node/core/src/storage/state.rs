@@ -11,7 +11,6 @@
 //! Only long reads, such as sending a snapshot, keep a view longer.
 
 use std::{
-    ops::{Bound, Range},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -33,6 +32,7 @@ use super::{
     damage::{OpenDatabase, REPLACE_MEMBER, catch_panic, damaged_row, to_state_error},
     disk::{Disk, DiskFile},
     location::{Location, STATE_FILE, VerifiedDatabase},
+    pinned::PinnedState,
     schema::{Applied, CHECKSUM_BYTES, Identity, SCHEMA_VERSION, table_definition, verified},
     snapshot::{DeleteOnDrop, ReceivedSnapshot},
     space::{Space, StateSize},
@@ -155,84 +155,13 @@ pub type Put<'a> = &'a mut dyn FnMut(&[Change]) -> Result<(), StateError>;
 #[derive(Debug)]
 pub struct State {
     location: Location,
+    /// Path of the database, for errors of reads.
+    path: Arc<Path>,
     identity: Identity,
     writer: Mutex<Writer>,
     view: RwLock<Arc<View>>,
     /// Number of databases built so far, used for unique file names.
     databases_built: AtomicU64,
-}
-
-/// The state at one moment. Flushes continue meanwhile, but redb cannot reuse the pages of this
-/// state until it is dropped.
-#[derive(Debug)]
-pub struct PinnedState {
-    view: Arc<View>,
-    /// Used in errors only.
-    path: PathBuf,
-}
-
-impl PinnedState {
-    /// The point in the log up to which this state is complete.
-    #[must_use]
-    pub fn applied(&self) -> &Applied {
-        &self.view.applied
-    }
-
-    /// Calls `visit` for every row of a table, in key order.
-    ///
-    /// # Errors
-    ///
-    /// Returns the first error of `visit`, or a [`StateError`] if a row cannot be read.
-    pub fn rows<E: From<StateError>>(
-        &self,
-        table: Table,
-        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let Self { view, path } = self;
-        catch_panic(
-            || path.clone(),
-            || {
-                let mut verifier = ChecksumVerifier::new(table);
-                for row in view.range_all(table).map_err(to_state_error("read", path))? {
-                    let (key, stored) = row.map_err(to_state_error("read", path))?;
-                    let value = verified(key.value(), stored.value())
-                        .ok_or_else(|| damaged_row(path, table, key.value()))?;
-                    verifier.add_row(path, key.value(), stored.value())?;
-                    visit(key.value(), value)?;
-                }
-                Ok(verifier.finish(path, view.checksums.of(table))?)
-            },
-        )
-    }
-
-    /// Like [`Self::rows`], for the rows whose key is greater than `after`. Checks each row, but
-    /// cannot notice a missing one.
-    pub fn rows_after<E: From<StateError>>(
-        &self,
-        table: Table,
-        after: &[u8],
-        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let Self { view, path } = self;
-        let read = || {
-            let range = (Bound::Excluded(after), Bound::Unbounded);
-            let rows = view.table(table).range::<&[u8]>(range);
-            for row in rows.map_err(to_state_error("read", path))? {
-                let (key, stored) = row.map_err(to_state_error("read", path))?;
-                let value = verified(key.value(), stored.value())
-                    .ok_or_else(|| damaged_row(path, table, key.value()))?;
-                visit(key.value(), value)?;
-            }
-            Ok(())
-        };
-        catch_panic(|| path.clone(), read)
-    }
-
-    /// Number of rows that [`Self::rows`] visits. Reads nothing from the disk.
-    #[must_use]
-    pub fn row_count(&self, table: Table) -> u64 {
-        self.view.checksums.of(table).rows
-    }
 }
 
 #[derive(Debug)]
@@ -339,6 +268,7 @@ impl State {
             location.open(&location.state_path())?;
         let space = Space::new(peak_padding_bytes);
         Ok(Self {
+            path: location.state_path().into(),
             location,
             identity,
             writer: Mutex::new(Writer { database, file, space, failed: false }),
@@ -386,7 +316,7 @@ impl State {
     /// Returns the current durable state, for a longer read.
     #[must_use]
     pub fn pin(&self) -> PinnedState {
-        PinnedState { view: self.view(), path: self.location.state_path() }
+        PinnedState { view: self.view(), path: Arc::clone(&self.path) }
     }
 
     /// Writes a batch durably, in one transaction, and makes it visible to readers.
@@ -578,13 +508,7 @@ impl State {
 
 impl Rows for State {
     fn row(&self, key: RowKey) -> Result<Option<Bytes>, RowsError> {
-        let view = self.view();
-        let encoded = key.encode();
-        let read = || -> Result<_, StateError> {
-            let stored = view.table(Table::Rows).get(&encoded[..]).map_err(self.unreadable())?;
-            stored.map(|stored| self.row_value(&encoded, stored.value())).transpose()
-        };
-        Ok(catch_panic(|| self.location.state_path(), read)?)
+        self.pin().row(key)
     }
 
     fn rows(
@@ -593,47 +517,11 @@ impl Rows for State {
         to: RowKey,
         limit: usize,
     ) -> Result<Vec<(RowKey, Bytes)>, RowsError> {
-        if from >= to {
-            return Ok(Vec::new());
-        }
-        let view = self.view();
-        let (from, to) = (from.encode(), to.encode());
-        let read = || -> Result<_, StateError> {
-            let range: Range<&[u8]> = &from[..]..&to[..];
-            let found = view.table(Table::Rows).range(range).map_err(self.unreadable())?;
-            let path = self.location.state_path();
-            let mut verifier = ChecksumVerifier::new(Table::Rows);
-            let mut rows = Vec::new();
-            for row in found.take(limit) {
-                let (key, stored) = row.map_err(self.unreadable())?;
-                verifier.add_row(&path, key.value(), stored.value())?;
-                let in_range = (&from[..]..&to[..]).contains(&key.value());
-                let row_key = RowKey::decode(key.value())
-                    .filter(|_| in_range)
-                    .ok_or_else(|| damaged_row(&path, Table::Rows, key.value()))?;
-                rows.push((row_key, self.row_value(key.value(), stored.value())?));
-            }
-            Ok(rows)
-        };
-        Ok(catch_panic(|| self.location.state_path(), read)?)
+        Rows::rows(&self.pin(), from, to, limit)
     }
 
     fn missing(&self, key: RowKey) -> RowsError {
-        self.corrupt(&RowsError::Missing(key)).into()
-    }
-}
-
-impl State {
-    /// Returns the value of a row, or an error if its checksum is wrong.
-    fn row_value(&self, key: &[u8], stored: &[u8]) -> Result<Bytes, StateError> {
-        let value = verified(key, stored)
-            .ok_or_else(|| damaged_row(&self.location.state_path(), Table::Rows, key))?;
-        Ok(Bytes::copy_from_slice(value))
-    }
-
-    /// Converts an error of redb that occurred during a read.
-    fn unreadable(&self) -> impl FnOnce(redb::StorageError) -> StateError {
-        |error| to_state_error("read", &self.location.state_path())(error)
+        self.pin().missing(key)
     }
 }
 
@@ -661,7 +549,7 @@ impl View {
         Ok(Self { tables, applied, checksums, _database: Arc::clone(database) })
     }
 
-    fn table(&self, table: Table) -> &StoredTable {
+    pub(super) fn table(&self, table: Table) -> &StoredTable {
         &self.tables[table as usize]
     }
 

@@ -112,6 +112,21 @@ fn flushed_rows_are_read_by_key_and_by_range() {
 }
 
 #[test]
+fn a_pinned_state_keeps_its_rows_when_a_snapshot_is_installed() {
+    let (sender, receiver) = (create(&disk().1, IDENTITY), create(&disk().1, IDENTITY));
+    flush(&receiver, 2, &[row(2, b"old")]).unwrap();
+    flush(&sender, 3, &[row(3, b"new")]).unwrap();
+    let (mut reader, mut writer) = (SnapshotReader::new(&sender), SnapshotWriter::new(&receiver));
+    while let Some(chunk) = reader.next_chunk().unwrap() {
+        writer.write(&chunk).unwrap();
+    }
+    let pinned = receiver.pin();
+    receiver.install(&writer.finish().unwrap()).unwrap();
+    assert_eq!(receiver.row(row_key(2)).unwrap(), None);
+    assert_eq!(pinned.row(row_key(2)).unwrap(), Some(Bytes::from_static(b"old")));
+}
+
+#[test]
 fn defragmentation_keeps_the_data_in_a_smaller_file() {
     let (memory, disk) = disk();
     let state = create(&disk, IDENTITY);
