@@ -169,10 +169,7 @@ impl Index {
         version: i64,
         lease: i64,
     ) {
-        if !self.keys.contains_key(key) {
-            self.keys.insert(Bytes::copy_from_slice(key), KeyIndex::default());
-        }
-        let entry = self.keys.get_mut(key).expect("inserted above");
+        let entry = restored_entry(&mut self.keys, key);
         entry.lease = lease;
         self.existing += usize::from(entry.generations.last().is_none_or(|last| last.ended));
         match entry.generations.last_mut() {
@@ -191,10 +188,7 @@ impl Index {
 
     /// Records a tombstone loaded from disk. Rows must be loaded in order.
     pub(super) fn restore_tombstone(&mut self, key: &[u8], row: RowKey) {
-        if !self.keys.contains_key(key) {
-            self.keys.insert(Bytes::copy_from_slice(key), KeyIndex::default());
-        }
-        let entry = self.keys.get_mut(key).expect("inserted above");
+        let entry = restored_entry(&mut self.keys, key);
         entry.lease = 0;
         match entry.generations.last_mut() {
             Some(generation) if !generation.ended => {
@@ -291,6 +285,14 @@ impl Index {
         }
         (dropped, last.filter(|_| visited == limit))
     }
+}
+
+/// Returns the entry of a key that is being loaded, and adds it if it is new.
+fn restored_entry<'a>(keys: &'a mut BTreeMap<Bytes, KeyIndex>, key: &[u8]) -> &'a mut KeyIndex {
+    // Copying the key costs less than a second search. Most keys have one generation, and `push`
+    // would make room for four.
+    let new = || KeyIndex { generations: Vec::with_capacity(1), lease: 0 };
+    keys.entry(Bytes::copy_from_slice(key)).or_insert_with(new)
 }
 
 #[cfg(test)]

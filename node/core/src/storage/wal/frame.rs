@@ -129,7 +129,7 @@ impl FrameHeader {
         let items_checksum = read.u32()?;
         let (number, synced) = (read.u64()?, read.u64()?);
         let reserved = read.u32()?;
-        if read.u32()? != salted_checksum(salt, &header[..28]) || reserved != 0 {
+        if reserved != 0 || read.u32()? != salted_checksum(salt, &header[..28]) {
             return None;
         }
         let items_len = usize::try_from(items_len).ok()?;

@@ -21,6 +21,10 @@ use super::{
     segment::{LEFTOVER_SUFFIX, Segment, io_error, parse_segment_name},
 };
 
+/// Size of one read of a segment, in bytes; a multiple of [`FRAME_ALIGN`]. It fits into the cache of
+/// a processor.
+const READ_BYTES: usize = 128 << 10;
+
 /// Deletes files that are not yet, or no longer, segments. The deletion is durable.
 pub(super) fn remove_leftovers(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     let names = disk.list(dir).map_err(io_error("list", dir))?;
@@ -50,12 +54,12 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<(Contents, Recovere
     let mut torn_bytes = 0;
     let count = files.len();
     for (position, (seq, path)) in files.into_iter().enumerate() {
-        let loaded = LoadedSegment::read(disk, seq, path)?;
+        let mut reader = SegmentReader::open(disk, seq, path)?;
         if segments.back().is_some_and(|previous| previous.seq + 1 != seq) {
-            return Err(loaded.corrupt(0, "the segment before it is missing"));
+            return Err(reader.corrupt(0, "the segment before it is missing"));
         }
         if let (Some(expected), Some(previous)) = (next_frame, segments.back())
-            && expected != loaded.header.first_frame
+            && expected != reader.header.first_frame
         {
             // A segment is started only after the previous one is durable.
             return Err(WalError::Corrupt {
@@ -64,13 +68,13 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<(Contents, Recovere
                 reason: "frames are missing at its end",
             });
         }
-        let mut number = loaded.header.first_frame;
+        let mut number = reader.header.first_frame;
         let mut max_index = 0;
         let mut offset = SEGMENT_HEADER_BYTES;
         let mut synced = 0;
-        while let Some((header, items)) = loaded.frame(offset, number) {
+        while let Some((header, items)) = reader.frame(offset, number)? {
             let items = decode_items(items)
-                .ok_or_else(|| loaded.corrupt(offset, "a frame has items of an unknown kind"))?;
+                .ok_or_else(|| reader.corrupt(offset, "a frame has items of an unknown kind"))?;
             for item in items {
                 replay.apply(item, &mut segments, &mut max_index);
             }
@@ -78,19 +82,19 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<(Contents, Recovere
             synced = header.synced;
             number += 1;
         }
-        if number == loaded.header.first_frame {
-            return Err(loaded.corrupt(offset, "its first frame is missing"));
+        if number == reader.header.first_frame {
+            return Err(reader.corrupt(offset, "its first frame is missing"));
         }
         // Only the last segment can end with batches that were never synced.
         if position + 1 == count {
-            torn_bytes = loaded.clear_torn_tail(offset)?;
+            torn_bytes = reader.clear_torn_tail(offset)?;
             hit(Failpoint::TailCleared);
-            loaded.write_again(synced, offset)?;
+            reader.write_again(synced, offset)?;
         }
         end = offset as u64;
         next_frame = Some(number);
-        let LoadedSegment { path, file, bytes, header } = loaded;
-        let bytes = bytes.len() as u64;
+        let SegmentReader { path, file, len, header, .. } = reader;
+        let bytes = len as u64;
         segments.push_back(Segment { seq, path, file, bytes, salt: header.salt, max_index });
     }
 
@@ -99,26 +103,33 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<(Contents, Recovere
     Ok((Contents { segments, offset: end, next_frame }, recovered))
 }
 
-/// A segment file, read completely.
-struct LoadedSegment {
+/// Reads a segment file from its beginning to its end, through a small buffer. Filling new memory
+/// with a whole segment would take longer than decoding it.
+struct SegmentReader {
     path: PathBuf,
     file: Arc<dyn DiskFile>,
-    bytes: Vec<u8>,
+    /// Size of the file, in bytes.
+    len: usize,
     header: SegmentHeader,
+    buffer: Vec<u8>,
+    /// Offset of the buffer's first byte in the file.
+    buffer_offset: usize,
 }
 
-impl LoadedSegment {
-    fn read(disk: &dyn Disk, seq: u64, path: PathBuf) -> Result<Self, WalError> {
+impl SegmentReader {
+    fn open(disk: &dyn Disk, seq: u64, path: PathBuf) -> Result<Self, WalError> {
         let read = || -> std::io::Result<_> {
             let file = disk.open(&path, OpenMode::Existing)?;
             let len = usize::try_from(file.len()?).map_err(std::io::Error::other)?;
-            let mut bytes = vec![0; len];
-            file.read_at(0, &mut bytes)?;
-            Ok((file, bytes))
+            let mut buffer = vec![0; len.min(READ_BYTES)];
+            file.read_at(0, &mut buffer)?;
+            Ok((file, len, buffer))
         };
-        let (file, bytes) = read().map_err(io_error("read", &path))?;
-        match SegmentHeader::decode(&bytes) {
-            Ok(header) if header.seq == seq => Ok(Self { path, file, bytes, header }),
+        let (file, len, buffer) = read().map_err(io_error("read", &path))?;
+        match SegmentHeader::decode(&buffer) {
+            Ok(header) if header.seq == seq => {
+                Ok(Self { path, file, len, header, buffer, buffer_offset: 0 })
+            }
             Ok(_) => Err(WalError::Corrupt { path, offset: 0, reason: "it is another segment" }),
             Err(HeaderFault::Damaged) => {
                 Err(WalError::Corrupt { path, offset: 0, reason: "its header is damaged" })
@@ -127,16 +138,34 @@ impl LoadedSegment {
         }
     }
 
+    /// Returns `len` bytes from `offset`, or fewer at the end of the file.
+    fn read(&mut self, offset: usize, len: usize) -> Result<&[u8], WalError> {
+        let offset = offset.min(self.len);
+        let len = len.min(self.len - offset);
+        if offset < self.buffer_offset || offset + len > self.buffer_offset + self.buffer.len() {
+            self.buffer.resize(len.max(READ_BYTES).min(self.len - offset), 0);
+            self.buffer_offset = offset;
+            let read = self.file.read_at(offset as u64, &mut self.buffer);
+            read.map_err(io_error("read", &self.path))?;
+        }
+        Ok(&self.buffer[offset - self.buffer_offset..][..len])
+    }
+
     fn corrupt(&self, offset: usize, reason: &'static str) -> WalError {
         WalError::Corrupt { path: self.path.clone(), offset: offset as u64, reason }
     }
 
     /// Returns the frame at `offset` with its items, if it is complete and has this number.
-    fn frame(&self, offset: usize, number: u64) -> Option<(FrameHeader, &[u8])> {
-        let bytes = self.bytes.get(offset..)?;
-        let header = FrameHeader::decode(bytes, self.header.salt)?;
-        let items = header.items(bytes, self.header.salt)?;
-        (header.number == number).then_some((header, items))
+    fn frame(
+        &mut self,
+        offset: usize,
+        number: u64,
+    ) -> Result<Option<(FrameHeader, &[u8])>, WalError> {
+        let salt = self.header.salt;
+        let header = FrameHeader::decode(self.read(offset, FRAME_ALIGN)?, salt);
+        let Some(header) = header.filter(|header| header.number == number) else { return Ok(None) };
+        let items = header.items(self.read(offset, header.frame_len())?, salt);
+        Ok(items.map(|items| (header, items)))
     }
 
     /// Makes the frames up to `end` durable. All bytes before `synced` are durable already.
@@ -145,9 +174,10 @@ impl LoadedSegment {
     /// failed. The frames were then read from the page cache. After a failed sync the kernel marks
     /// those pages as clean although they are not on disk, so another sync would not write them.
     /// Therefore the bytes are written again.
-    fn write_again(&self, synced: u64, end: usize) -> Result<(), WalError> {
+    fn write_again(&mut self, synced: u64, end: usize) -> Result<(), WalError> {
         let from = usize::try_from(synced).unwrap_or(end).min(end);
-        let written = self.file.write_at(from as u64, &self.bytes[from..end]);
+        let file = Arc::clone(&self.file);
+        let written = file.write_at(from as u64, self.read(from, end - from)?);
         written.and_then(|()| self.file.sync()).map_err(io_error("sync", &self.path))
     }
 
@@ -157,20 +187,23 @@ impl LoadedSegment {
     /// This is necessary because an incomplete frame can be followed by a complete one. If a new
     /// frame of the same length replaced the incomplete one, the old frame after it would become
     /// part of the log.
-    fn clear_torn_tail(&self, end: usize) -> Result<u64, WalError> {
+    fn clear_torn_tail(&mut self, end: usize) -> Result<u64, WalError> {
         let mut torn_end = end;
-        for offset in (end..self.bytes.len()).step_by(FRAME_ALIGN) {
-            let bytes = &self.bytes[offset..];
-            if bytes.starts_with(&[0; 8]) {
-                continue;
+        let salt = self.header.salt;
+        for start in (end..self.len).step_by(READ_BYTES) {
+            let (places, _) = self.read(start, READ_BYTES)?.as_chunks::<FRAME_ALIGN>();
+            for (place, bytes) in places.iter().enumerate() {
+                if bytes.starts_with(&[0; 8]) {
+                    continue;
+                }
+                let Some(header) = FrameHeader::decode(bytes, salt) else { continue };
+                if header.synced > end as u64 {
+                    return Err(self.corrupt(end, "a frame that was durable is damaged"));
+                }
+                torn_end = torn_end.max(start + place * FRAME_ALIGN + header.frame_len());
             }
-            let Some(header) = FrameHeader::decode(bytes, self.header.salt) else { continue };
-            if header.synced > end as u64 {
-                return Err(self.corrupt(end, "a frame that was durable is damaged"));
-            }
-            torn_end = torn_end.max(offset + header.frame_len());
         }
-        let torn_end = torn_end.min(self.bytes.len());
+        let torn_end = torn_end.min(self.len);
         if torn_end > end {
             let zeros = vec![0; torn_end - end];
             // `write_again` syncs these zeros together with the frames before them.
