@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use node_protocol::{Index, MemberId, Term};
+use node_protocol::{Index, Term};
 use raft::eraftpb::{ConfState, HardState};
 
 use crate::cluster::Membership;
@@ -33,8 +33,9 @@ pub enum RecoverError {
     State(#[from] StateError),
     /// There is a state but no log.
     #[error(
-        "{} has a state but no log: votes and acknowledged entries of this member are lost. \
-         Remove it from the cluster, empty its data directory and add it as a new member",
+        "{} has a state but no log. If the log is on another disk, mount this disk. Otherwise \
+         votes and acknowledged entries of this member are lost. Remove it from the cluster, empty \
+         its data directory and add it as a new member",
         dir.display()
     )]
     LogMissing {
@@ -53,17 +54,17 @@ pub enum RecoverError {
     },
     /// Log and state belong to different members.
     #[error(
-        "the log in {} belongs to member {log}, but the state to member {state}: the directory \
-         contains files of two members",
-        dir.display()
+        "the log in {} belongs to member {} of cluster {}, but the state to member {} of cluster \
+         {}: the directory contains files of two members",
+        dir.display(), log.member_id, log.cluster_id, state.member_id, state.cluster_id
     )]
     Mixed {
         /// Log directory.
         dir: std::path::PathBuf,
-        /// Member id in the log.
-        log: MemberId,
-        /// Member id in the state.
-        state: MemberId,
+        /// Owner of the log.
+        log: Identity,
+        /// Owner of the state.
+        state: Identity,
     },
 }
 
@@ -293,11 +294,13 @@ pub fn open(
     hit(Failpoint::LogOpened);
     let state = Arc::new(State::open(disk, directory.member_dir(), options.state)?);
     hit(Failpoint::StateOpened);
-    if log.metadata.member_id != state.identity().member_id {
+    let Metadata { cluster_id, member_id, boot: _ } = log.metadata;
+    let log_owner = Identity { cluster_id, member_id };
+    if log_owner != state.identity() {
         return Err(RecoverError::Mixed {
             dir: directory.wal_dir().to_path_buf(),
-            log: log.metadata.member_id,
-            state: state.identity().member_id,
+            log: log_owner,
+            state: state.identity(),
         });
     }
     let recovered = load(&state)?;

@@ -3,6 +3,7 @@
 //! - [`real`]: the operating system's file system.
 //! - [`fault`]: a wrapper with faults that the lab can switch.
 //! - `power`: a real disk with a simulated power loss, in the training program.
+//! - [`wal_dir`]: a log outside the data directory.
 
 pub mod fault;
 #[cfg(feature = "training")]
@@ -10,6 +11,7 @@ pub mod power;
 pub mod real;
 #[cfg(test)]
 mod tests;
+pub mod wal_dir;
 
 pub use fault::{DiskFaults, FaultDisk};
 pub use real::RealDisk;

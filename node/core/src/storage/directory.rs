@@ -59,7 +59,7 @@ impl DataDirectory {
     /// the lock when that process ends, also after a crash.
     pub fn lock(disk: &dyn Disk, data_dir: &Path) -> Result<Self, DirectoryError> {
         let member = Self::member_dir_of(data_dir);
-        let wal = member.join(WAL_DIR);
+        let wal = Self::wal_dir_of(data_dir);
         disk.create_dir(&wal).map_err(io_error("create", &wal))?;
         disk.create_dir(&member).map_err(io_error("create", &member))?;
         hit(Failpoint::DirectoriesMade);
@@ -78,6 +78,12 @@ impl DataDirectory {
     #[must_use]
     pub fn member_dir_of(data_dir: &Path) -> PathBuf {
         data_dir.join(MEMBER_DIR)
+    }
+
+    /// Path of the log's directory inside a data directory. With `--wal-dir` it is a link.
+    #[must_use]
+    pub fn wal_dir_of(data_dir: &Path) -> PathBuf {
+        Self::member_dir_of(data_dir).join(WAL_DIR)
     }
 
     /// Directory of the state's database.
