@@ -56,7 +56,8 @@ pub enum WalDirError {
     /// The member has a state, but there is no log.
     #[error(
         "there is a member's state in {}, but no log in --wal-dir {}. Mount the disk of the log, or \
-         correct the flag",
+         correct the flag. If the log is lost, remove this member from the cluster, empty its data \
+         directory and add it as a new member",
         data_dir.display(), wal_dir.display()
     )]
     NoLog {
@@ -106,8 +107,13 @@ pub fn prepare_wal_dir(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), Wa
             return create_link(data_dir, &link, wal_dir);
         }
     }
-    // A link to a missing directory is reported when the data directory is opened.
-    if link.is_symlink() && link.is_dir() { lock(&link) } else { Ok(()) }
+    let Ok(wal_dir) = fs::read_link(&link) else { return Ok(()) };
+    if files_in(&link)?.is_empty()
+        && State::exists(&RealDisk, &DataDirectory::member_dir_of(data_dir))?
+    {
+        return Err(WalDirError::NoLog { wal_dir, data_dir: data_dir.to_owned() });
+    }
+    lock(&link)
 }
 
 /// Replaces `member/wal`, which is missing or a directory, by a link to `wal_dir`.
