@@ -7,6 +7,8 @@ use node_bolt::schema::{KEY, RevisionError, RevisionKey};
 use node_bolt::{HashError, Pair, ReadError, Reader, SnapshotParts, verify_hash};
 use node_files::{Files, ReadFile};
 
+use crate::other_file::OtherFile;
+
 /// Size of the read buffer in bytes: a few pages.
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -73,6 +75,9 @@ pub enum RowsError {
     /// There is no bucket `key`: the database belongs to another program.
     #[error("it has no bucket `key`: it is not an etcd database")]
     NoKeys,
+    /// The file is of another kind, or is only a part of a database.
+    #[error(transparent)]
+    OtherFile(#[from] OtherFile),
 }
 
 /// Reader of an open database file.

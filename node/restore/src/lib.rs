@@ -26,11 +26,13 @@
 
 pub mod directory;
 mod file;
+mod other_file;
 mod restore;
 mod restored_dir;
 mod status;
 
 pub use file::{FileError, Integrity, RowsError};
+pub use other_file::OtherFile;
 pub use restore::{Bump, FillError, Progress, Restore, RestoreError, Restored, Stage};
 pub use restored_dir::{RestoredDir, RestoredDirError};
 pub use status::{Status, StatusError};

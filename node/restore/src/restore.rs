@@ -15,6 +15,7 @@ use node_protocol::{ClusterId, MemberId};
 use crate::directory::wal::{self, InitialLog};
 use crate::directory::{self, FIRST_TERM, snap};
 use crate::file::{self, FileError, Integrity, RowsError};
+use crate::other_file::OtherFile;
 
 /// Settings of a restore.
 #[derive(Clone, Debug)]
@@ -198,6 +199,11 @@ impl Restore {
             }
             source => RestoreError::Snapshot { snapshot: self.snapshot.clone(), source },
         };
+        // Check this first: the error about a missing hash would suggest `--skip-hash-check`.
+        let other = OtherFile::recognize(files, &self.snapshot);
+        if let Some(other) = other.map_err(FileError::of("open", &self.snapshot))? {
+            return Err(snapshot_error(RowsError::from(other).into()));
+        }
         let (opened, integrity) = file::open_and_check_hash(files, &self.snapshot)
             .map_err(FileError::of("open", &self.snapshot))?;
         match integrity {

@@ -10,6 +10,7 @@ use node_files::Files;
 use crate::directory;
 use crate::directory::wal::{self, EXTENSION, InitialLog, LogError};
 use crate::file::{self, DatabaseReader, FileError, RowsError};
+use crate::other_file::OtherFile;
 
 /// Data directory of a member that has not run yet.
 #[derive(Debug)]
@@ -25,26 +26,26 @@ pub struct RestoredDir {
 /// Why a data directory with etcd's files cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoredDirError {
-    /// The log is not that of a new cluster.
-    #[error("the log {} was not created by `snapshot restore`: {source}", path.display())]
+    /// The log cannot be read.
+    #[error("{}: {source}; restore the snapshot again, into an empty directory", path.display())]
     Log {
         /// Path of the log file.
         path: PathBuf,
-        /// Why the log is not that of a new cluster.
+        /// Why it cannot be read.
         #[source]
         source: LogError,
     },
-    /// The log has more than one file, so the member has run.
+    /// The log contains more than the first members of a restore.
     #[error(
-        "the log in {} has {count} files, so this etcd has run. Save a snapshot with `etcdctl \
-         snapshot save` and restore that",
+        "{} is the data directory of an etcd that has run. raft-node cannot use it, and has not \
+         changed it. Start etcd on it, run `etcdctl snapshot save FILE`, restore that file with \
+         `raft-ctl snapshot restore FILE --data-dir NEW`, and start raft-node on NEW. If etcd \
+         cannot run, restore its file member/snap/db with --skip-hash-check",
         dir.display()
     )]
     HasRun {
-        /// Directory of the log.
+        /// Data directory.
         dir: PathBuf,
-        /// Number of log files.
-        count: usize,
     },
     /// Database and log are not from the same restore.
     #[error(
@@ -100,20 +101,28 @@ impl RestoredDir {
                 logs.push(path);
             }
         }
-        let [log] = &*logs else {
-            return match logs.len() {
-                0 => Ok(None),
-                count => Err(RestoredDirError::HasRun { dir: wal_dir.to_path_buf(), count }),
-            };
+        let has_run = || RestoredDirError::HasRun { dir: data_dir.to_path_buf() };
+        let log = match &*logs {
+            [] => return Ok(None),
+            [log] if log.ends_with(wal::FIRST_FILE) => log,
+            _ => return Err(has_run()),
         };
         let mut opened = BufReader::new(files.open(log).map_err(FileError::of("open", log))?);
-        let initial_log = InitialLog::read(&mut opened)
-            .map_err(|source| RestoredDirError::Log { path: log.clone(), source })?;
+        let initial_log = InitialLog::read(&mut opened).map_err(|source| match source {
+            LogError::HasRun(_) => has_run(),
+            LogError::Damaged { .. } | LogError::Io(_) => {
+                RestoredDirError::Log { path: log.clone(), source }
+            }
+        })?;
 
         let database = directory::database(data_dir);
         let path = || database.clone();
         let opened = files.open(&database).map_err(FileError::of("open", &database))?;
         let damaged = |source: RowsError| RestoredDirError::Rows { path: path(), source };
+        let other = OtherFile::recognize(files, &database);
+        if let Some(other) = other.map_err(FileError::of("read", &database))? {
+            return Err(damaged(other.into()));
+        }
         let mut image = Reader::open(BufReader::new(opened)).map_err(|e| damaged(e.into()))?;
         let mut meta = MetaRows::default();
         // `visit_pairs` needs one error type, for its own errors and for those of the closure.

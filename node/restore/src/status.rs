@@ -8,6 +8,7 @@ use node_bolt::schema::{KEY, RevisionKey};
 use node_files::Files;
 
 use crate::file::{self, Integrity, RowsError};
+use crate::other_file::OtherFile;
 
 /// Summary of a snapshot's content, counted as etcd does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +45,9 @@ impl Status {
     /// # Errors
     /// A file that is not an etcd database, and damaged pages.
     pub fn read(files: &dyn Files, path: &Path) -> Result<Self, StatusError> {
+        if let Some(other) = OtherFile::recognize(files, path)? {
+            return Err(RowsError::from(other).into());
+        }
         let (opened, integrity) = file::open_and_check_hash(files, path)?;
         let mut image = Reader::open(opened).map_err(RowsError::from)?;
         let total_bytes = image.meta().pages * image.meta().page_size.bytes();

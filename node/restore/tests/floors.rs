@@ -6,7 +6,14 @@ fn no_import_goes_upward() {
     floors::check(
         env!("CARGO_MANIFEST_DIR"),
         "node_restore",
-        &[("restored_dir", 2), ("restore", 2), ("status", 2), ("directory", 1), ("file", 1)],
+        &[
+            ("restored_dir", 2),
+            ("restore", 2),
+            ("status", 2),
+            ("file", 1),
+            ("other_file", 1),
+            ("directory", 0),
+        ],
     );
 }
 

@@ -101,8 +101,12 @@ fn a_truncated_file_is_rejected() {
     for length in (0..bytes.len()).step_by(997).chain([bytes.len() - 1, bytes.len() - 32]) {
         let cut = &bytes[..length];
         let error = check("cut off", cut, false).expect("the file is truncated");
-        let expected = ["snapshot missing hash", "expected sha256 "];
-        assert!(expected.iter().any(|words| error.starts_with(words)), "{length}: {error}");
+        let expected = match length {
+            0 => "it is empty",
+            _ if length < bytes.len() - 32 => "it is truncated",
+            _ => "snapshot missing hash",
+        };
+        assert!(error.contains(expected), "{length}: {error}");
         // Without the hash, the rest is a complete database, which `--skip-hash-check` accepts.
         if length < bytes.len() - 32 {
             let error = check("cut off", cut, true).expect("the file is truncated");
@@ -130,16 +134,14 @@ fn a_flipped_bit_is_found_by_the_hash_and_leaves_no_files() {
 
 #[test]
 fn a_file_of_another_program_is_rejected() {
-    let page = vec![b'x'; 8192];
-    for (bytes, expected) in [
-        (&b""[..], "this is not a bbolt file"),
-        (b"hello", "this is not a bbolt file"),
-        (&page, "this is not a bbolt file"),
-    ] {
-        let error = check("foreign", bytes, true).expect("it is no database");
-        assert!(error.contains(expected), "{error}");
-        let error = check("foreign", bytes, false).expect("it has no hash");
-        assert_eq!(error, "snapshot missing hash but --skip-hash-check=false");
+    let page = vec![1; 8192];
+    for (bytes, expected) in
+        [(&b""[..], "it is empty"), (b"hello", "it is text"), (&page, "it is not an etcd database")]
+    {
+        for skip_hash_check in [false, true] {
+            let error = check("foreign", bytes, skip_hash_check).expect("it is no database");
+            assert!(error.contains(expected), "{error}");
+        }
     }
     // A valid database of another program.
     let other = |image: &mut Image<'_>| -> Result<(), WriteError> {

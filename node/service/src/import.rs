@@ -22,14 +22,14 @@ use node_bolt::schema::{self, Lease, LeaseError, RevisionKey};
 use node_files::{Files, Readers};
 use node_protocol::{Index, Term};
 use node_restore::directory;
-use node_restore::{FileError, RestoredDir, RestoredDirError};
+use node_restore::{FileError, OtherFile, RestoredDir, RestoredDirError};
 use prost::Message as _;
 use raft::eraftpb::ConfState;
 
 use node_core::cluster::{Member, Membership};
 use node_core::kv::{self, Auth, Change, ETCD_BUCKETS, LoadError, RowKey, RowKind, Table};
 use node_core::recover::{self, Options, RecoverError};
-use node_core::storage::{Applied, DataDirectory, Disk, Identity, Put, State, StateError};
+use node_core::storage::{Applied, DataDirectory, Disk, Identity, Put, State, StateError, Wal};
 
 /// Temporary name of etcd's log directory until the state is complete.
 const MOVED_WAL_DIR: &str = "wal.etcd";
@@ -48,14 +48,30 @@ pub enum ImportError {
     Recover(#[from] RecoverError),
     /// There is a database but no log. So it is unknown to which member the database belongs.
     #[error(
-        "{} is etcd's database, and there is neither a log nor a state next to it: was it restored \
-         with --wal-dir? Restore it without this flag, or copy it and restore the copy into a new \
-         directory with `raft-ctl snapshot restore --skip-hash-check`",
+        "{} is etcd's database, and there is neither a log nor a state next to it: it was copied \
+         there, or its log is in a --wal-dir. Restore it into a new directory with `raft-ctl \
+         snapshot restore --skip-hash-check`, without --wal-dir",
         path.display()
     )]
     NoLog {
         /// Database file.
         path: PathBuf,
+    },
+    /// A backup was given, or was put in the place of the database, without a restore.
+    #[error(
+        "{} is {}. Create the data directory from a snapshot with `raft-ctl snapshot restore FILE \
+         --data-dir NEW`",
+        path.display(),
+        match other {
+            Some(other) => format!("neither a data directory nor a snapshot ({other})"),
+            None => "a snapshot, not a data directory".to_owned(),
+        }
+    )]
+    NotRestored {
+        /// The file.
+        path: PathBuf,
+        /// Its kind; `None` for a snapshot.
+        other: Option<OtherFile>,
     },
     /// A row of the key space is damaged.
     #[error("in {}: row {}_{} is damaged: {reason}", path.display(), revision.main, revision.sub)]
@@ -95,6 +111,40 @@ impl From<StateError> for ImportError {
     }
 }
 
+/// Refuses a file in place of a data directory, and the directory of an etcd that has run. Only
+/// reads, so that a refused directory stays as it was.
+///
+/// # Errors
+///
+/// The errors of [`import_restored_snapshot`] that can be found without reading all rows.
+pub fn refuse_foreign_data(
+    disk: &dyn Disk,
+    files: &dyn Files,
+    data_dir: &Path,
+) -> Result<(), ImportError> {
+    let recognize = |path| OtherFile::recognize(files, path).map_err(FileError::of("read", path));
+    if files.is_file(data_dir) {
+        let other = recognize(data_dir)?;
+        return Err(ImportError::NotRestored { path: data_dir.to_path_buf(), other });
+    }
+    let (member_dir, wal_dir) =
+        (DataDirectory::member_dir_of(data_dir), directory::wal_dir(data_dir));
+    let database = directory::database(data_dir);
+    if !files.is_dir(&member_dir)
+        || State::exists(disk, &member_dir)?
+        || files.is_dir(&member_dir.join(MOVED_WAL_DIR))
+        || RestoredDir::read(files, data_dir, &wal_dir)?.is_some()
+        || !files.exists(&database)
+        || files.is_dir(&wal_dir) && Wal::exists(disk, &wal_dir).map_err(RecoverError::from)?
+    {
+        return Ok(());
+    }
+    Err(match recognize(&database)? {
+        None => ImportError::NoLog { path: database.clone() },
+        other => ImportError::NotRestored { path: database.clone(), other },
+    })
+}
+
 /// Creates a state from etcd's files, if they exist and there is no state yet.
 ///
 /// # Errors
@@ -115,9 +165,6 @@ pub fn import_restored_snapshot(
     let was_moved = files.is_dir(&moved_wal_dir);
     let wal_dir = if was_moved { &moved_wal_dir } else { directory.wal_dir() };
     let Some(mut restored_dir) = RestoredDir::read(files, data_dir, wal_dir)? else {
-        if files.exists(&database) && !recover::has_log(disk, directory)? {
-            return Err(ImportError::NoLog { path: database });
-        }
         return Ok(());
     };
     if !was_moved {

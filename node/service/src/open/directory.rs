@@ -36,6 +36,7 @@ pub async fn open(
     peers: &impl Peers,
 ) -> Result<(OpenedFiles, ForceRemovedMembers), OpenError> {
     let MemberStorage { disk, files, options } = storage;
+    import::refuse_foreign_data(&*disk, files, &config.data_dir)?;
     let directory = DataDirectory::lock(&*disk, &config.data_dir).map_err(RecoverError::from)?;
     import::import_restored_snapshot(&disk, files, &config.data_dir, &directory, options)?;
     let was_used = recover::check_used_and_clean_up(&disk, &directory, options)?;
