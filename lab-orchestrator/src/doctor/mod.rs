@@ -18,7 +18,7 @@ mod judge;
 mod machine;
 
 use std::io::{IsTerminal as _, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ use machine::Machine;
 /// Options of `raft-lab doctor`.
 #[derive(Debug, Args)]
 pub struct DoctorArgs {
-    /// A directory on the disk to measure.
+    /// A directory on the disk to measure; if it does not exist yet, its nearest existing parent.
     dir: PathBuf,
     /// Duration of the measurement of the disk, seconds.
     #[arg(long, default_value = "5", value_parser = clap::value_parser!(u64).range(1..=600))]
@@ -60,6 +60,10 @@ struct Report {
 /// If the directory or the machine cannot be examined.
 pub fn doctor(args: &DoctorArgs) -> Result<ExitCode> {
     let DoctorArgs { dir, seconds, json } = args;
+    let dir = &nearest_existing(dir);
+    if *dir != args.dir {
+        eprintln!("{} does not exist; measuring {}", args.dir.display(), dir.display());
+    }
     let shows_progress = std::io::stderr().is_terminal();
     let mut shown_second = u64::MAX;
     let disk = disk::measure(dir, Duration::from_secs(*seconds), |passed| {
@@ -86,6 +90,14 @@ pub fn doctor(args: &DoctorArgs) -> Result<ExitCode> {
     // Ignore an error: the reader of a pipe may have closed it.
     out.write_all(text.as_bytes()).ok();
     Ok(if report.suits.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns `dir` or, if it does not exist, the nearest directory above it that does. A member
+/// creates its data directory there.
+fn nearest_existing(dir: &Path) -> PathBuf {
+    // If a path cannot be examined, the measurement reports the reason.
+    let found = dir.ancestors().find(|path| path.try_exists().unwrap_or(true));
+    found.unwrap_or(Path::new(".")).to_path_buf()
 }
 
 /// Formats the findings as a table, followed by the advice for the property that limits the size.
@@ -144,6 +156,14 @@ mod tests {
         let text = format_report(&report, false);
         assert!(text.contains("suits no production cluster"), "{text}");
         assert!(text.contains("a faster disk") && !text.contains("more memory"), "{text}");
+    }
+
+    #[test]
+    fn a_missing_directory_is_measured_at_its_nearest_parent() {
+        let folder = tempfile::tempdir().expect("a folder");
+        assert_eq!(nearest_existing(folder.path()), folder.path());
+        assert_eq!(nearest_existing(&folder.path().join("var/lib/raft-node")), folder.path());
+        assert_eq!(nearest_existing(Path::new("not/here")), Path::new("."));
     }
 
     #[test]
