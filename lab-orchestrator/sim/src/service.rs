@@ -15,7 +15,7 @@ use node_core::causes::with_causes;
 use node_core::member::MemberParts;
 use node_core::request::Request;
 use node_ctl::{Rpc, RpcAnswer};
-use node_files::Files;
+use node_files::{Files, Readers};
 use node_service::api::{ApiState, ClientError, Credentials, LeaseService};
 use node_service::config::Config;
 use node_service::force_new_cluster::ForceRemovedMembers;
@@ -27,9 +27,11 @@ use tonic::Status;
 use crate::machine::ToolCall;
 use crate::secrets::SimulatedSecrets;
 
-/// Minimum time between two copies of the keys, per byte of the last copy. So a large state is
-/// copied less often, as in `raft-node`.
+/// Minimum time between two copies of the keys, per byte of the last copy. The simulation always
+/// writes the whole file, so it copies a large state less often.
 const COPY_PAUSE_MICROS_PER_BYTE: u64 = 10;
+
+const COPY_DELAY_MICROS: u64 = copy::COPY_DELAY.as_micros() as u64;
 
 /// The tasks of a running member.
 pub(crate) struct Service {
@@ -40,9 +42,10 @@ pub(crate) struct Service {
     calls: Vec<Request<()>>,
     /// Path of the copy of the keys.
     copy_path: PathBuf,
-    entries_between_copies: u64,
-    /// Applied index and time (microseconds) that must both be reached before the next copy.
-    next_copy: (u64, u64),
+    /// Index of the last entry in the copy; `None` without a copy.
+    copied_index: Option<u64>,
+    /// Earliest time of the next copy, microseconds.
+    copy_due_micros: u64,
 }
 
 impl Service {
@@ -51,6 +54,7 @@ impl Service {
         config: &Config,
         force_removed: ForceRemovedMembers,
         files: &dyn Files,
+        now_micros: u64,
     ) -> Self {
         let handle = &member.handle;
         let flush = member.flush_queue.clone();
@@ -69,18 +73,10 @@ impl Service {
             tasks.push(Request::new(handle, |handle| compactor::run(handle, retention)));
         }
         let copy_path = node_restore::directory::database(&config.data_dir);
-        let entries_between_copies = config.snapshot_count;
-        let copied = copy::last_entry_index(files, &copy_path);
-        let next_copy = (copied.map_or(0, |index| index.saturating_add(entries_between_copies)), 0);
-        Self {
-            api,
-            force_removed,
-            tasks,
-            calls: Vec::new(),
-            copy_path,
-            entries_between_copies,
-            next_copy,
-        }
+        let copied_index = copy::last_entry_index(files, &copy_path);
+        let copy_due_micros = copied_index.map_or(0, |_| now_micros + COPY_DELAY_MICROS);
+        let calls = Vec::new();
+        Self { api, force_removed, tasks, calls, copy_path, copied_index, copy_due_micros }
     }
 
     /// Continues all tasks and calls.
@@ -107,21 +103,33 @@ impl Service {
         }
     }
 
-    /// Writes `member/snap/db` if the member started without a valid one, or if enough entries were
-    /// applied and enough time has passed since the last copy.
+    /// Writes `member/snap/db` if it is missing, or some time after a change, as `raft-node` does.
     pub(crate) fn copy_if_due(&mut self, files: &dyn Files, now_micros: u64) {
-        let (index, at_micros) = self.next_copy;
-        if now_micros >= at_micros && self.api.shared().state.applied().index.0 >= index {
+        if self.copied_index == Some(self.api.shared().status.flushed().0) {
+            self.copy_due_micros = self.copy_due_micros.max(now_micros + COPY_DELAY_MICROS);
+        } else if now_micros >= self.copy_due_micros {
             self.copy(files, now_micros);
         }
     }
 
-    /// Writes `member/snap/db`. After an error the old copy stays, as in `raft-node`.
+    /// Writes `member/snap/db`.
     pub(crate) fn copy(&mut self, files: &dyn Files, now_micros: u64) {
         let pinned = self.api.shared().state.pin();
-        let index = pinned.applied().index.0.saturating_add(self.entries_between_copies);
-        let bytes = copy::write_copy(files, pinned, &self.copy_path).unwrap_or(0);
-        self.next_copy = (index, now_micros + bytes * COPY_PAUSE_MICROS_PER_BYTE);
+        self.copied_index = Some(pinned.applied().index.0);
+        let write = || {
+            let image = StateImage::new(pinned).ok()?;
+            let dir = self.copy_path.parent()?;
+            for dir in dir.ancestors().collect::<Vec<_>>().into_iter().rev() {
+                // Most of these directories exist.
+                files.create_dir(dir, Readers::Owner).ok();
+            }
+            let mut file = files.create(&self.copy_path, Readers::Owner).ok()?;
+            image.write(&mut file).ok()?;
+            file.sync_all().and_then(|()| files.sync_dir(dir)).ok().map(|()| image.bytes())
+        };
+        // A member continues without a copy.
+        let pause_micros = write().unwrap_or(0) * COPY_PAUSE_MICROS_PER_BYTE;
+        self.copy_due_micros = now_micros + pause_micros.max(COPY_DELAY_MICROS);
     }
 }
 

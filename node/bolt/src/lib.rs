@@ -19,7 +19,9 @@
 //! bucket's own B+ tree. The leaves of a tree contain the pairs, sorted by key. Branch pages lead
 //! to the leaves. [`format`] describes the fields.
 //!
-//! Left out: changing a file in place, buckets within buckets, the list of free pages (it is empty
+//! A [`GrowingImage`] is a file to which newer pairs can be appended.
+//!
+//! Left out: changing pairs in place, buckets within buckets, the list of free pages (it is empty
 //! in a written image, and a reader does not need it), and the rows in the buckets for alarms,
 //! users and roles.
 
@@ -31,4 +33,4 @@ mod write;
 
 pub use hash::{HASH_BYTES, HashError, SnapshotParts, verify_hash};
 pub use read::{Pair, Pairs, ReadError, Reader};
-pub use write::{Image, Plan, WriteError};
+pub use write::{GrowingImage, Image, Plan, WriteError};

@@ -54,31 +54,16 @@ pub enum ImageError {
 
 /// The state at one moment, with the computed layout of its file.
 pub struct StateImage {
-    pinned: PinnedState,
-    members: Membership,
-    /// Only the rows of [`Table::Meta`] are loaded.
-    metadata: Store,
+    buckets: StateBuckets,
     plan: Plan,
 }
 
 impl StateImage {
     /// Reads all rows once to compute the layout.
     pub fn new(pinned: PinnedState) -> Result<Self, ImageError> {
-        let mut rows = Vec::new();
-        pinned.rows(Table::Members, |key, value| {
-            rows.push((key.to_vec(), value.to_vec()));
-            Ok::<_, ImageError>(())
-        })?;
-        let rows = rows.iter().map(|(key, value)| (key.as_slice(), value.as_slice()));
-        let members = Membership::load(rows)?;
-        let mut loader = Loader::new(Arc::new(MemoryRows::default()));
-        pinned.rows(Table::Meta, |key, value| {
-            Ok::<_, ImageError>(loader.push(Table::Meta, key, value)?)
-        })?;
-        let metadata = loader.finish();
-        let fill = |image: &mut Image<'_>| fill(image, &pinned, &members, &metadata);
-        let plan = Plan::measure(PageSize::default(), fill)?;
-        Ok(Self { pinned, members, metadata, plan })
+        let buckets = StateBuckets::new(pinned)?;
+        let plan = Plan::measure(PageSize::default(), |image| buckets.fill(image))?;
+        Ok(Self { buckets, plan })
     }
 
     /// Length of the file without the hash at its end, in bytes.
@@ -88,14 +73,12 @@ impl StateImage {
 
     /// Reads all rows again and writes the file, without a hash.
     pub fn write(&self, out: &mut dyn Write) -> Result<(), ImageError> {
-        let fill = |image: &mut Image<'_>| fill(image, &self.pinned, &self.members, &self.metadata);
-        self.plan.write(out, fill)
+        self.plan.write(out, |image| self.buckets.fill(image))
     }
 
     /// Reads all rows again and writes the file, followed by its SHA-256 (32 bytes).
     pub fn write_with_hash(&self, out: &mut dyn Write) -> Result<(), ImageError> {
-        let fill = |image: &mut Image<'_>| fill(image, &self.pinned, &self.members, &self.metadata);
-        self.plan.write_with_hash(out, fill)
+        self.plan.write_with_hash(out, |image| self.buckets.fill(image))
     }
 
     /// Reads all rows again and sends the file in parts of 32 KiB, followed by its SHA-256 (32
@@ -118,51 +101,105 @@ impl StateImage {
     }
 }
 
-/// Writes all buckets to `image`. Called twice with the same data: first to compute the layout,
-/// then to write the file.
-fn fill(
-    image: &mut Image<'_>,
-    pinned: &PinnedState,
-    members: &Membership,
-    metadata: &Store,
-) -> Result<(), ImageError> {
-    image.bucket(schema::KEY)?;
-    let damaged = |key: &[u8], reason| LoadError { table: Table::Rows, key: key.to_vec(), reason };
-    pinned.rows(Table::Rows, |key, value| {
-        let row = RowKey::decode(key).ok_or_else(|| damaged(key, "its key is not a revision"))?;
-        let (kind, pair) = RowKind::split(value).ok_or_else(|| damaged(key, "it has no kind"))?;
-        let tombstone = kind == RowKind::Tombstone;
-        let key = RevisionKey { main: row.main, sub: row.sub, tombstone };
-        Ok::<_, ImageError>(image.pair(&key.to_bytes(), pair)?)
-    })?;
-    image.bucket(schema::LEASE)?;
-    pinned.rows(Table::Leases, |id, lease| Ok::<_, ImageError>(image.pair(id, lease)?))?;
-    fill_members(image, members)?;
+/// The state at one moment, as the buckets of etcd's database.
+pub struct StateBuckets {
+    pinned: PinnedState,
+    members: Membership,
+    /// Only the rows of [`Table::Meta`] are loaded.
+    metadata: Store,
+}
 
-    image.bucket(schema::META)?;
-    let compacted = Some(metadata.compact_revision().0).filter(|revision| *revision > 0);
-    // The restored member compacts again, because the compaction may not be finished here.
-    let rows = MetaRows {
-        consistent_index: Some(pinned.applied().index.0),
-        term: Some(pinned.applied().term.0),
-        scheduled_compact: compacted,
-        finished_compact: None,
-    };
-    rows.rows().try_for_each(|(name, value)| image.pair(name, &value))?;
-    image.bucket(schema::ALARM)?;
-    let mut alarms: Vec<_> = metadata.alarms().map(|alarm| alarm.encode_to_vec()).collect();
-    alarms.sort_unstable();
-    alarms.iter().try_for_each(|alarm| image.pair(alarm, &[]))?;
-    // etcd's tools expect all of these buckets, even without users.
-    for bucket in ETCD_BUCKETS {
-        image.bucket(bucket)?;
-        let prefix = etcd_row_key(bucket, b"");
-        pinned.rows(Table::Meta, |key, value| match key.strip_prefix(&*prefix) {
-            Some(key) => Ok::<_, ImageError>(image.pair(key, value)?),
-            None => Ok(()),
+impl StateBuckets {
+    /// Reads the members and the metadata.
+    pub fn new(pinned: PinnedState) -> Result<Self, ImageError> {
+        let mut rows = Vec::new();
+        pinned.rows(Table::Members, |key, value| {
+            rows.push((key.to_vec(), value.to_vec()));
+            Ok::<_, ImageError>(())
         })?;
+        let rows = rows.iter().map(|(key, value)| (key.as_slice(), value.as_slice()));
+        let members = Membership::load(rows)?;
+        let mut loader = Loader::new(Arc::new(MemoryRows::default()));
+        pinned.rows(Table::Meta, |key, value| {
+            Ok::<_, ImageError>(loader.push(Table::Meta, key, value)?)
+        })?;
+        Ok(Self { pinned, members, metadata: loader.finish() })
     }
-    Ok(())
+
+    /// Revision of the last compaction; negative if there was none.
+    pub fn compact_revision(&self) -> i64 {
+        self.metadata.compact_revision().0
+    }
+
+    /// Number of pairs in the bucket `key`.
+    pub fn row_count(&self) -> u64 {
+        self.pinned.row_count(Table::Rows)
+    }
+
+    /// Writes all buckets to `image`.
+    fn fill(&self, image: &mut Image<'_>) -> Result<(), ImageError> {
+        image.bucket(schema::KEY)?;
+        self.pinned.rows(Table::Rows, |key, value| add_row(image, key, value).map(drop))?;
+        self.fill_other_buckets(image)
+    }
+
+    /// Writes the rows after the row `after`, or all rows, to the current bucket of `image`. Calls
+    /// `written` with each.
+    pub fn fill_keys(
+        &self,
+        image: &mut Image<'_>,
+        after: Option<RowKey>,
+        mut written: impl FnMut(RowKey),
+    ) -> Result<(), ImageError> {
+        let add = |key: &[u8], value: &[u8]| add_row(image, key, value).map(&mut written);
+        match after {
+            Some(after) => self.pinned.rows_after(Table::Rows, &after.encode(), add),
+            None => self.pinned.rows(Table::Rows, add),
+        }
+    }
+
+    /// Writes all buckets except `key` to `image`.
+    pub fn fill_other_buckets(&self, image: &mut Image<'_>) -> Result<(), ImageError> {
+        let Self { pinned, members, metadata } = self;
+        image.bucket(schema::LEASE)?;
+        pinned.rows(Table::Leases, |id, lease| Ok::<_, ImageError>(image.pair(id, lease)?))?;
+        fill_members(image, members)?;
+
+        image.bucket(schema::META)?;
+        let compacted = Some(metadata.compact_revision().0).filter(|revision| *revision > 0);
+        // The restored member compacts again, because the compaction may not be finished here.
+        let rows = MetaRows {
+            consistent_index: Some(pinned.applied().index.0),
+            term: Some(pinned.applied().term.0),
+            scheduled_compact: compacted,
+            finished_compact: None,
+        };
+        rows.rows().try_for_each(|(name, value)| image.pair(name, &value))?;
+        image.bucket(schema::ALARM)?;
+        let mut alarms: Vec<_> = metadata.alarms().map(|alarm| alarm.encode_to_vec()).collect();
+        alarms.sort_unstable();
+        alarms.iter().try_for_each(|alarm| image.pair(alarm, &[]))?;
+        // etcd's tools expect all of these buckets, even without users.
+        for bucket in ETCD_BUCKETS {
+            image.bucket(bucket)?;
+            let prefix = etcd_row_key(bucket, b"");
+            pinned.rows(Table::Meta, |key, value| match key.strip_prefix(&*prefix) {
+                Some(key) => Ok::<_, ImageError>(image.pair(key, value)?),
+                None => Ok(()),
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes a row of the state as a pair of the bucket `key`, and returns its decoded key.
+fn add_row(image: &mut Image<'_>, key: &[u8], value: &[u8]) -> Result<RowKey, ImageError> {
+    let damaged = |reason| LoadError { table: Table::Rows, key: key.to_vec(), reason };
+    let row = RowKey::decode(key).ok_or_else(|| damaged("its key is not a revision"))?;
+    let (kind, pair) = RowKind::split(value).ok_or_else(|| damaged("it has no kind"))?;
+    let tombstone = kind == RowKind::Tombstone;
+    image.pair(&RevisionKey { main: row.main, sub: row.sub, tombstone }.to_bytes(), pair)?;
+    Ok(row)
 }
 
 /// Writes the buckets with the members, the ids of removed members, and the cluster version.

@@ -1,105 +1,227 @@
-//! Keeps a copy of the keys in `member/snap/db`, in the format of etcd's database file.
+//! Decides when `member/snap/db`, the copy of the keys in the format of etcd's database file, is
+//! updated.
 //!
 //! If all members have failed, an operator can restore this file with `--skip-hash-check`, as
-//! etcd's guide says. The copy is written at a start if it is missing, after every
-//! `--snapshot-count` applied entries, and at a clean stop. A large state is copied less often: see
-//! [`MIN_INTERVAL_FACTOR`]. The copy has no hash, and lacks the newest changes, which are only in
-//! the log. The member never loads its state from it.
+//! etcd's guide says. The member never loads its state from it.
+//!
+//! [`COPY_DELAY`] after a change, and at a clean stop, the new rows are appended to the file.
+//! Sometimes the whole file must be written again: see [`CopyFile::can_append`]. So the copy lags
+//! by at most 5 s, or by 20 times the time to write the whole file if that is longer. An idle member
+//! writes nothing.
+
+mod file;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use node_files::RealFiles;
 use node_restore::directory;
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
+use file::{CopyError, CopyFile};
 use node_core::causes::with_causes;
+use node_core::kv::Table;
 use node_core::shared::Shared;
-use node_service::copy::{CopyError, last_entry_index, write_copy};
-use node_service::image::ImageError;
+use node_core::storage::PinnedState;
+use node_service::copy::{COPY_DELAY, last_entry_index};
+use node_service::image::{ImageError, StateBuckets};
+
+/// With the value `off`, this variable switches the copy off, to measure what it costs.
+const SWITCH_VARIABLE: &str = "RAFT_NODE_COPY";
+
+/// Interval at which the state is compared with the copy.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Minimum time between the starts of two necessary writes of the whole file, as a multiple of the
+/// time that the earlier one took. The lag is this time and the time of the later write.
+const NECESSARY_REWRITE_FACTOR: u32 = 18;
+
+/// The same for a write that only makes the file smaller.
+const SHRINKING_REWRITE_FACTOR: u32 = 100;
+
+/// Time after which the update at a clean stop is abandoned. The older copy then stays.
+const TIME_AT_STOP: Duration = Duration::from_secs(1);
 
 /// Writes the copies of the keys.
 #[derive(Clone)]
 pub(super) struct CopyWriter {
     shared: Arc<Shared>,
-    /// Path of the copy.
     path: PathBuf,
-    /// Number of entries between two copies.
-    entries_between_copies: u64,
-    /// Index of the last entry in the newest copy; 0 without a copy.
-    last_copied_index: Arc<AtomicU64>,
-    /// Locked while a copy is written, because the member can stop while the periodic copy is still
-    /// being written.
-    writing: Arc<Mutex<()>>,
+    is_on: bool,
+    /// Locked during an update, because the member can stop while an update is running.
+    progress: Arc<Mutex<Progress>>,
 }
 
-/// Minimum interval between the starts of two copies, as a multiple of the time that the earlier
-/// copy took. Copying a large state takes long, and must not slow the member down.
-const MIN_INTERVAL_FACTOR: u32 = 20;
+/// Results of the earlier updates.
+#[derive(Default)]
+struct Progress {
+    /// Version of the state in the file; `None` without a valid file.
+    copied: Option<StateVersion>,
+    /// The file, if this process has written it.
+    file: Option<CopyFile>,
+    /// Start and duration of the last write of the whole file.
+    rewritten: Option<(Instant, Duration)>,
+    /// Whether the last update failed. Only the first failure in a row is logged.
+    is_failing: bool,
+}
+
+/// Numbers that change whenever the state changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct StateVersion {
+    applied_index: u64,
+    /// A compaction removes rows some time after its entry was applied.
+    rows: u64,
+}
+
+impl StateVersion {
+    fn of(pinned: &PinnedState) -> Self {
+        Self { applied_index: pinned.applied().index.0, rows: pinned.row_count(Table::Rows) }
+    }
+}
+
+/// Reason for an update.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    Change,
+    Stop,
+}
 
 impl CopyWriter {
-    pub(super) fn new(shared: Arc<Shared>, data_dir: &Path, entries_between_copies: u64) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, data_dir: &Path, _snapshot_count: u64) -> Self {
         let path = directory::database(data_dir);
-        let last_copied_index =
-            Arc::new(AtomicU64::new(last_entry_index(&RealFiles, &path).unwrap_or_default()));
-        Self { shared, path, entries_between_copies, last_copied_index, writing: Arc::default() }
+        let state = StateVersion::of(&shared.state.pin());
+        let copied = last_entry_index(&RealFiles, &path)
+            .map(|applied_index| StateVersion { applied_index, ..state });
+        let progress = Arc::new(Mutex::new(Progress { copied, ..Progress::default() }));
+        let is_on = std::env::var_os(SWITCH_VARIABLE).is_none_or(|value| value != "off");
+        Self { shared, path, is_on, progress }
     }
 
-    /// Writes a copy if there is none, and then another after every `entries_between_copies`
-    /// applied entries.
+    /// Updates the copy after each change. Dropping the future abandons a running update.
     pub(super) async fn write_periodically(self) {
-        if !self.path.exists() {
-            self.write().await;
+        if !self.is_on {
+            return tracing::warn!(copy = %self.path.display(),
+                "the copy of the keys is not updated, because {SWITCH_VARIABLE} is off");
         }
-        // Real time, not the member's clock, because this limits the load on the disk.
-        let mut not_before = Instant::now();
+        let dropped = CancellationToken::new();
+        let _cancel_on_drop = dropped.clone().drop_guard();
+        // Real time, not the member's clock, because this limits the load on the disk. The first
+        // update is delayed too, so that it does not slow down the start.
+        let mut due = Instant::now() + COPY_DELAY;
+        if self.progress.lock().copied.is_none() && self.state_version().rows == 0 {
+            due = Instant::now();
+        }
         loop {
-            // The size of the state is measured after each flush. Check each time whether a copy is
-            // due.
-            let measured = self.shared.status.size_measured().notified();
-            let last_copied_index = self.last_copied_index.load(Ordering::Relaxed);
-            let started_at = Instant::now();
-            if started_at >= not_before
-                && self.shared.state.applied().index.0
-                    >= last_copied_index.saturating_add(self.entries_between_copies)
-            {
-                self.write().await;
-                not_before = started_at + MIN_INTERVAL_FACTOR * started_at.elapsed();
+            let now = Instant::now();
+            let is_current = self.progress.lock().is_current(self.state_version());
+            if is_current {
+                due = now + COPY_DELAY;
+            } else if now >= due {
+                let dropped = dropped.clone();
+                let postponed = self.update(Occasion::Change, move || dropped.is_cancelled()).await;
+                due = postponed.unwrap_or(now + COPY_DELAY);
             }
-            measured.await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
-    /// Writes a copy if the newest one is out of date. If writing fails, logs a warning and keeps
-    /// the old copy.
+    /// Updates the copy at a clean stop, unless that takes longer than [`TIME_AT_STOP`].
     pub(super) async fn write(&self) {
-        let this = self.clone();
-        // A join error is ignored: the runtime is shutting down.
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || this.replace_copy()).await {
-            if let CopyError::Image(ImageError::State(_) | ImageError::Row(_)) = &error {
-                // The state cannot be read, so this member cannot serve clients either: it stops.
-                self.shared.fail(with_causes(&error));
-            }
-            tracing::warn!(copy = %self.path.display(), error = with_causes(&error),
-                "the copy of the keys was not renewed");
-            // Try again after the usual number of entries.
-            self.last_copied_index.store(self.shared.state.applied().index.0, Ordering::Relaxed);
+        if self.is_on {
+            let deadline = Instant::now() + TIME_AT_STOP;
+            self.update(Occasion::Stop, move || Instant::now() > deadline).await;
         }
     }
 
-    /// Replaces the copy by one of the current state. Does nothing if the copy already contains the
-    /// last applied entry.
-    fn replace_copy(&self) -> Result<(), CopyError> {
-        let _guard = self.writing.lock();
-        let pinned = self.shared.state.pin();
-        let index = pinned.applied().index.0;
-        if self.last_copied_index.load(Ordering::Relaxed) == index && self.path.exists() {
-            return Ok(());
+    fn state_version(&self) -> StateVersion {
+        StateVersion::of(&self.shared.state.pin())
+    }
+
+    /// Updates the copy on another thread. If it is too early for that, returns the earliest time.
+    async fn update(
+        &self,
+        occasion: Occasion,
+        is_abandoned: impl Fn() -> bool + Send + 'static,
+    ) -> Option<Instant> {
+        let this = self.clone();
+        let update = move || {
+            let mut progress = this.progress.lock();
+            let result = progress.update(&this.path, &this.shared, occasion, &is_abandoned);
+            let was_failing = std::mem::replace(&mut progress.is_failing, result.is_err());
+            result.map_err(|error| this.report(&error, was_failing)).ok().flatten()
+        };
+        // A join error is ignored: the runtime is shutting down.
+        tokio::task::spawn_blocking(update).await.ok().flatten()
+    }
+
+    fn report(&self, error: &CopyError, was_failing: bool) {
+        let copy = self.path.display();
+        match error {
+            // The state cannot be read, so this member cannot serve clients either: it stops.
+            CopyError::Image(ImageError::State(_) | ImageError::Row(_)) => {
+                self.shared.fail(with_causes(error));
+            }
+            CopyError::Abandoned => tracing::info!(%copy,
+                "stops without updating the copy of the keys; the log and the state have all writes"),
+            CopyError::Image(_) | CopyError::File(_) if was_failing => {}
+            CopyError::Image(_) | CopyError::File(_) => tracing::warn!(%copy,
+                error = with_causes(error), "the copy of the keys was not renewed"),
         }
-        write_copy(&RealFiles, pinned, &self.path)?;
-        self.last_copied_index.store(index, Ordering::Relaxed);
-        Ok(())
+    }
+}
+
+impl Progress {
+    /// Whether the file has all rows of this version of the state, and no others.
+    fn is_current(&self, version: StateVersion) -> bool {
+        self.copied == Some(version)
+            && !self.file.as_ref().is_some_and(|file| file.has_removed_rows)
+    }
+
+    /// Appends to the file at `path`, or writes it again. If it is too early for that, returns the
+    /// earliest time.
+    fn update(
+        &mut self,
+        path: &Path,
+        shared: &Shared,
+        occasion: Occasion,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<Option<Instant>, CopyError> {
+        let started_at = Instant::now();
+        let pinned = shared.state.pin();
+        let version = StateVersion::of(&pinned);
+        let earliest =
+            |factor: u32| self.rewritten.map_or(started_at, |(at, took)| at + factor * took);
+        // After a failed write, try to append before the next attempt to shrink.
+        let may_shrink = occasion == Occasion::Change
+            && !self.is_failing
+            && started_at >= earliest(SHRINKING_REWRITE_FACTOR);
+        let rewrite_at = earliest(NECESSARY_REWRITE_FACTOR);
+        let is_done =
+            if may_shrink { self.is_current(version) } else { self.copied == Some(version) };
+        if is_done && path.exists() {
+            return Ok(None);
+        }
+        let state = StateBuckets::new(pinned)?;
+        let appendable = self
+            .file
+            .take_if(|file| file.can_append(path, &state) && !(may_shrink && file.is_wasteful()));
+        let is_whole = appendable.is_none();
+        self.file = Some(match appendable {
+            Some(file) => file.append(path, &state, is_abandoned)?,
+            None if occasion == Occasion::Change && started_at < rewrite_at => {
+                return Ok(Some(rewrite_at));
+            }
+            None => {
+                let written = CopyFile::replace(path, &state, is_abandoned);
+                self.rewritten = Some((started_at, started_at.elapsed()));
+                written?
+            }
+        });
+        self.copied = Some(version);
+        let elapsed_millis = started_at.elapsed().as_millis();
+        tracing::debug!(index = version.applied_index, is_whole, elapsed_millis, "copied the keys");
+        Ok(None)
     }
 }

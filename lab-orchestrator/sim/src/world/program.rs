@@ -67,8 +67,13 @@ impl World {
         let settings = MemberSettings { planted, check_quorum, ..config.member_settings() };
         let mut running = self.common.start(opened, clock.clone(), &settings)?;
         running.subscription = Some(running.shared().telemetry.subscribe());
-        running.service =
-            Some(Box::new(Service::start(&running.member, config, force_removed, files)));
+        running.service = Some(Box::new(Service::start(
+            &running.member,
+            config,
+            force_removed,
+            files,
+            self.now(),
+        )));
         Ok(running)
     }
 
@@ -142,6 +147,7 @@ impl World {
         if let Some(service) = self.members[member_index].service() {
             service.poll();
         }
+        self.copy_keys_if_due(member_index);
     }
 
     pub(super) fn copy_keys_if_due(&mut self, member_index: usize) {

@@ -17,9 +17,25 @@ pub struct Image<'a> {
     current_bucket: Option<(Vec<u8>, Tree)>,
     /// Root pages of the finished buckets, by name.
     finished_buckets: BTreeMap<Vec<u8>, u64>,
+    /// Tree of the first bucket just before it was finished, and the number of pages at that time.
+    first_tree: Option<(Tree, u64)>,
 }
 
-impl Image<'_> {
+impl<'a> Image<'a> {
+    /// Returns an image whose current bucket already has pairs.
+    pub(super) fn resume(pages: Pages<'a>, bucket: (Vec<u8>, Tree)) -> Self {
+        Self { current_bucket: Some(bucket), ..Self::new(pages) }
+    }
+
+    fn new(pages: Pages<'a>) -> Self {
+        Self { pages, current_bucket: None, finished_buckets: BTreeMap::new(), first_tree: None }
+    }
+
+    /// Returns the unfinished tree of the first bucket, and the number of pages that it needs.
+    pub(super) fn into_first_tree(self) -> (Tree, u64) {
+        self.first_tree.expect("a resumed image has a bucket, and was finished")
+    }
+
     /// Begins a bucket, to which the following pairs belong. Buckets can come in any order and can
     /// be empty, but each name comes only once.
     ///
@@ -51,6 +67,7 @@ impl Image<'_> {
     /// Writes the rest of the current bucket, if there is one.
     fn finish_bucket(&mut self) -> Result<(), WriteError> {
         if let Some((name, tree)) = self.current_bucket.take() {
+            self.first_tree.get_or_insert_with(|| (tree.clone(), self.pages.len()));
             let root = tree.finish(&mut self.pages)?;
             self.finished_buckets.insert(name, root);
         }
@@ -58,7 +75,7 @@ impl Image<'_> {
     }
 
     /// Writes the root bucket; returns its root page and the number of pages in the image.
-    fn finish(mut self) -> Result<(u64, u64), WriteError> {
+    pub(super) fn finish(&mut self) -> Result<(u64, u64), WriteError> {
         self.finish_bucket()?;
         let mut tree = Tree::new(b"");
         for (name, root) in &self.finished_buckets {
@@ -154,7 +171,7 @@ fn fill_image<E: From<WriteError>>(
     pages: Pages<'_>,
     fill: impl FnOnce(&mut Image<'_>) -> Result<(), E>,
 ) -> Result<(u64, u64), E> {
-    let mut image = Image { pages, current_bucket: None, finished_buckets: BTreeMap::new() };
+    let mut image = Image::new(pages);
     fill(&mut image)?;
     Ok(image.finish()?)
 }

@@ -17,10 +17,12 @@
 //!
 //! For the layout, see [`crate::format`].
 
+mod growing;
 mod image;
 mod pages;
 mod tree;
 
+pub use growing::GrowingImage;
 pub use image::{Image, Plan};
 
 use std::io;

@@ -21,7 +21,7 @@ pub(super) enum Content<'a> {
 
 /// A node that is being filled. It becomes one page, and overflow pages if it is longer than a
 /// page.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Node {
     kind: Kind,
     elements: Vec<Element>,
@@ -29,7 +29,7 @@ pub(super) struct Node {
     body: Vec<u8>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Element {
     /// Offset of its key in the body.
     offset: usize,
@@ -38,7 +38,7 @@ struct Element {
     kind: ElementKind,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum ElementKind {
     Value,
     Bucket,
@@ -145,6 +145,11 @@ impl<'a> Pages<'a> {
         Ok(Self { size: meta.page_size, next: 3, second_pass: Some(second_pass) })
     }
 
+    /// Returns the pages after the first `written` ones of a file. Their number is not planned.
+    pub(super) fn appended(size: PageSize, written: u64, out: &'a mut dyn Write) -> Self {
+        Self { size, next: written, second_pass: Some(SecondPass { out, planned: u64::MAX }) }
+    }
+
     pub(super) fn size(&self) -> PageSize {
         self.size
     }
@@ -171,7 +176,7 @@ impl<'a> Pages<'a> {
 }
 
 /// Writes `parts`, then zeros to the end of the page.
-fn write_padded(out: &mut dyn Write, parts: &[&[u8]], size: PageSize) -> io::Result<()> {
+pub(super) fn write_padded(out: &mut dyn Write, parts: &[&[u8]], size: PageSize) -> io::Result<()> {
     const ZEROS: [u8; 1024] = [0; 1024];
     let mut length = 0;
     for part in parts {

@@ -17,7 +17,7 @@ use super::pages::{Content, Node, Pages};
 /// Minimum number of children of a branch.
 const MIN_CHILDREN: usize = 2;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Tree {
     /// Name of the bucket, for errors.
     name: Vec<u8>,
@@ -28,12 +28,12 @@ pub(super) struct Tree {
 }
 
 /// Children of one level that are not yet in a written branch.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Level {
     children: Vec<Child>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Child {
     first_key: Vec<u8>,
     page: u64,
