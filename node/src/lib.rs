@@ -12,6 +12,7 @@ pub mod config_file;
 pub mod control;
 pub mod corruption;
 pub mod disk;
+pub mod export;
 pub mod host;
 pub mod logging;
 pub mod offline;

@@ -45,8 +45,9 @@ impl EmbeddedCommand {
     ) -> Result<Self, &'static str> {
         let arguments = std::iter::once("raft-ctl".into()).chain(words.iter().map(OsString::from));
         let mut captured = Captured::default();
-        let line = captured
-            .during(|| args::parse(arguments.collect(), |name| variables.get(name).cloned()));
+        let line = captured.during(|| {
+            args::parse(arguments.collect(), |name| variables.get(name).map(OsString::from))
+        });
         if let Ok(Some(line)) = &line
             && let Some(name) = commands::needs_process(line)
         {

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -57,7 +58,7 @@ impl RealMachine {
 
 /// Returns the certificate options among the global options.
 pub(crate) fn tls_options(global: &Global) -> TlsOptions {
-    let path = |text: &String| (!text.is_empty()).then(|| text.into());
+    let path = |text: &OsString| (!text.is_empty()).then(|| text.into());
     TlsOptions {
         cacert: path(&global.cacert),
         cert: path(&global.cert),

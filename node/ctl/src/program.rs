@@ -7,7 +7,7 @@ use crate::{args, commands};
 
 /// Runs the command line of this process, and returns its exit code.
 pub fn main() -> ExitCode {
-    let result = args::parse(std::env::args_os().collect(), |name| std::env::var(name).ok())
+    let result = args::parse(std::env::args_os().collect(), |name| std::env::var_os(name))
         .and_then(|line| line.map_or(Ok(()), run));
     match result {
         Ok(()) => ExitCode::SUCCESS,

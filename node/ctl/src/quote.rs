@@ -107,48 +107,41 @@ fn unescape<'a>(text: &'a str, into: &mut Vec<u8>) -> Option<&'a str> {
 
 /// Splits a line at white space; a part in single or double quotes is one word.
 ///
-/// A word in double quotes may contain Go's escapes; an invalid escape is an error. Words are text:
-/// bytes that are not UTF-8 are replaced.
-pub(crate) fn split_words(line: &str) -> Result<Vec<String>, String> {
+/// A word in double quotes may contain Go's escapes; an invalid escape is an error. As in Go, bytes
+/// that are not UTF-8 are replaced there, and kept in all other words.
+pub(crate) fn split_words(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let mut found = Vec::new();
-    let mut rest = line.trim_start();
-    while let Some(first) = rest.chars().next() {
-        match first {
-            '"' => match quoted_length(rest) {
-                Some(end) => {
-                    let (bytes, _) = unquote(rest).ok_or("bad quoted string")?;
-                    found.push(String::from_utf8_lossy(&bytes).into_owned());
-                    rest = &rest[end..];
-                }
-                // A quote that is never closed is skipped.
-                None => rest = &rest[1..],
-            },
-            '\'' => match rest[1..].split_once('\'') {
-                Some((word, after)) => {
-                    found.push(word.to_owned());
-                    rest = after;
-                }
-                None => rest = &rest[1..],
-            },
-            _ => {
-                let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-                found.push(rest[..end].to_owned());
-                rest = &rest[end..];
+    let mut rest = line.trim_ascii_start();
+    while let Some(first) = rest.first() {
+        let length = match first {
+            b'"' => quoted_length(rest),
+            b'\'' => rest[1..].iter().position(|byte| *byte == b'\'').map(|inside| inside + 2),
+            _ => Some(rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len())),
+        };
+        // A quote that is never closed is skipped.
+        let (word, after) = rest.split_at(length.unwrap_or(1));
+        match word {
+            _ if length.is_none() => {}
+            [b'"', ..] => {
+                let text = String::from_utf8_lossy(word);
+                found.push(unquote(&text).ok_or("bad quoted string")?.0);
             }
+            [b'\'', inside @ .., _] => found.push(inside.to_vec()),
+            _ => found.push(word.to_vec()),
         }
-        rest = rest.trim_start();
+        rest = after.trim_ascii_start();
     }
     Ok(found)
 }
 
 /// Returns the length of the double-quoted string at the start of `text`, with both quotes.
-fn quoted_length(text: &str) -> Option<usize> {
+fn quoted_length(text: &[u8]) -> Option<usize> {
     let mut escaped = false;
-    for (at, letter) in text.char_indices().skip(1) {
-        match letter {
+    for (at, byte) in text.iter().enumerate().skip(1) {
+        match byte {
             _ if escaped => escaped = false,
-            '\\' => escaped = true,
-            '"' => return Some(at + 1),
+            b'\\' => escaped = true,
+            b'"' => return Some(at + 1),
             _ => {}
         }
     }
@@ -235,14 +228,15 @@ mod tests {
     #[test]
     fn a_line_is_split_into_words() {
         let check = |line: &str, expected: &[&str]| {
-            assert_eq!(split_words(line).expect("a line"), expected, "{line}");
+            let expected: Vec<_> = expected.iter().map(|word| word.as_bytes()).collect();
+            assert_eq!(split_words(line.as_bytes()).expect("a line"), expected, "{line}");
         };
         check("put a b", &["put", "a", "b"]);
         check("  put  'a b' \"c\\td\" ", &["put", "a b", "c\td"]);
         check("get a\"b --prefix", &["get", "a\"b", "--prefix"]);
         check("put k ''", &["put", "k", ""]);
         check("", &[]);
-        assert!(split_words(r#"put "\q" 1"#).is_err());
+        assert!(split_words(br#"put "\q" 1"#).is_err());
     }
 
     #[test]

@@ -43,7 +43,8 @@ pub enum ForceNewClusterError {
     /// This member itself was removed, and a removed id cannot be used again.
     #[error(
         "this member {0} was removed from its cluster, --force-new-cluster cannot bring it back: \
-         restore a snapshot, or a copy of its member/snap/db, into a new directory"
+         save its data with `raft-ctl snapshot save --data-dir`, and restore that into a new \
+         directory"
     )]
     Removed(MemberId),
     /// The log contains a membership change that cannot be decoded.

@@ -6,6 +6,7 @@
 //! - [`wal_dir`]: a log outside the data directory.
 
 pub mod fault;
+mod overlay;
 #[cfg(feature = "training")]
 pub mod power;
 pub mod real;
@@ -14,4 +15,5 @@ mod tests;
 pub mod wal_dir;
 
 pub use fault::{DiskFaults, FaultDisk};
+pub use overlay::OverlayDisk;
 pub use real::RealDisk;

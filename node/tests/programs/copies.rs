@@ -1,16 +1,21 @@
-//! Restores a manual copy of `member/snap/db`.
+//! The copy of the keys in `member/snap/db`: when it is updated, and what a restore of it gives.
 
 use std::fs;
 use std::ops::ControlFlow;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use etcd_api::etcdserverpb::kv_client::KvClient;
+use etcd_api::etcdserverpb::{CompactionRequest, DeleteRangeRequest};
 use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
-use node_restore::{Integrity, Restore, RestoreError, Status};
+use node_restore::{Integrity, Restore, RestoreError, Status, directory};
+use node_service::copy::COPY_DELAY;
 
 use super::member::{Member, TIMEOUT, Urls};
+use super::tools::{file_versions, restore_alone, succeed};
 
 /// Restores a copied file as the only member of a new cluster. Without `skip_hash_check` the
 /// restore must be refused.
@@ -63,7 +68,7 @@ async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_st
     for n in 0..WRITTEN {
         member.put(&format!("key{n}"), "value".into()).await;
     }
-    // The member replaces `snap/db` after every ten applied entries, with a short delay.
+    // The member updates `snap/db` some seconds after a write.
     let status = Status::read(&RealFiles, &database).expect("the file is complete at any time");
     assert_eq!(status.integrity, Integrity::Missing);
     let copied = folder.path().join("while-it-runs.db");
@@ -91,4 +96,97 @@ async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_st
     }
     assert_eq!(counts[0], copied_keys, "all keys up to the newest revision of the copy");
     assert_eq!(counts[1], WRITTEN, "after a clean stop the copy has all entries");
+}
+
+/// Waits until the copy in a data directory fulfils a condition.
+async fn await_copy(data_dir: &Path, condition: impl Fn(&Status) -> bool) {
+    let since = Instant::now();
+    loop {
+        let status = Status::read(&RealFiles, &directory::database(data_dir));
+        if status.as_ref().is_ok_and(&condition) {
+            return;
+        }
+        assert!(since.elapsed() < TIMEOUT, "the copy stays at {status:?}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn delete(member: &Member, key: &'static str) {
+    let request = DeleteRangeRequest { key: key.into(), ..DeleteRangeRequest::default() };
+    KvClient::new(member.channel().await).delete_range(request).await.expect("it is deleted");
+}
+
+async fn compact(member: &Member, revision: i64) {
+    let request = CompactionRequest { revision, physical: true };
+    KvClient::new(member.channel().await).compact(request).await.expect("it is compacted");
+}
+
+#[tokio::test]
+async fn a_quiet_member_appends_its_last_write_and_then_writes_nothing() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let (data, urls) = (folder.path().join("data"), Urls::of(1));
+    let database = directory::database(&data);
+    let mut member = urls.start(0, &data);
+    member.put("large", vec![1; 500_000]).await;
+    // The crash comes before the next update, so the restarted member must make up for it.
+    member.crash();
+    let member = urls.start(0, &data);
+    await_copy(&data, |copy| copy.revision == 2).await;
+    // The first update of a process writes the whole file.
+    member.put("first", "value".into()).await;
+    await_copy(&data, |copy| copy.revision == 3).await;
+    let inode = || fs::metadata(&database).expect("a copy").ino();
+    let before = inode();
+    member.put("second", "value".into()).await;
+    await_copy(&data, |copy| copy.revision == 4).await;
+    assert_eq!(inode(), before, "the file is not written again");
+    let idle = file_versions(&directory::snap_dir(&data));
+    tokio::time::sleep(COPY_DELAY + Duration::from_millis(500)).await;
+    assert_eq!(file_versions(&directory::snap_dir(&data)), idle);
+
+    // etcd's own tools accept a file with unused pages.
+    let Some(programs) = node_oracle::Programs::find() else { return };
+    let mut etcdctl = std::process::Command::new(programs.etcdctl);
+    let output = succeed(etcdctl.args(["snapshot", "status", "-w", "json"]).arg(&database)).0;
+    assert!(String::from_utf8_lossy(&output).contains("\"revision\":4"));
+}
+
+#[tokio::test]
+async fn a_deleted_key_does_not_return_if_its_deletion_is_compacted_before_it_is_copied() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let data = folder.path().join("data");
+    let mut member = Member::start(&data);
+    member.put("kept", vec![1; 500_000]).await;
+    member.put("deleted", "value".into()).await;
+    await_copy(&data, |copy| copy.revision == 3).await;
+    delete(&member, "deleted").await;
+    member.put("last", "value".into()).await;
+    compact(&member, 5).await;
+    let (code, log) = member.stop();
+    assert_eq!(code, Some(0), "{log}");
+
+    let (into, urls) = (folder.path().join("restored"), Urls::of(1));
+    succeed(
+        restore_alone(&directory::database(&data), &into, urls.peer(0)).arg("--skip-hash-check"),
+    );
+    let restored = urls.start(0, &into);
+    restored.put("after", "restored".into()).await;
+    assert_eq!(restored.get("deleted").await.expect("an answer"), b"");
+    assert_eq!(restored.get("last").await.expect("an answer"), b"value");
+}
+
+#[tokio::test]
+async fn the_copy_follows_a_received_snapshot() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let (data, urls) = (|n: usize| folder.path().join(format!("m{n}")), Urls::of(3));
+    let mut members: Vec<_> = (0..3).map(|n| urls.start(n, &data(n))).collect();
+    members[2].put("first", "value".into()).await;
+    members[2].crash();
+    // These members keep fewer entries than this.
+    for n in 0..40 {
+        members[0].put(&format!("key{n}"), "value".into()).await;
+    }
+    await_copy(&data(0), |copy| copy.revision >= 42).await;
+    members[2] = urls.start(2, &data(2));
+    await_copy(&data(2), |copy| copy.revision >= 42).await;
 }

@@ -1,5 +1,7 @@
 //! The commands for users, roles and permissions.
 
+use std::ffi::OsString;
+
 use clap::{ArgAction, Args, Subcommand};
 
 use super::commands::Words;
@@ -97,7 +99,7 @@ pub(crate) enum Role {
 pub(crate) struct RolePermission {
     /// The role, the permission (only when granting), KEY, and the exclusive end of a range
     #[arg(value_name = "ROLE [PERMISSION] KEY [RANGE_END]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// All keys that begin with KEY
     #[arg(long)]
     pub(crate) prefix: bool,

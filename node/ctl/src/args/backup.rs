@@ -1,5 +1,6 @@
 //! The flags and the long help text of `backup`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -53,7 +54,7 @@ pub(crate) struct Backup {
     pub(crate) verify: bool,
     /// Directory for the files; created if missing
     #[arg(long, default_value = "backups")]
-    pub(crate) dir: String,
+    pub(crate) dir: PathBuf,
     /// Make one backup and exit
     #[arg(long)]
     pub(crate) once: bool,

@@ -1,7 +1,10 @@
 //! The commands with their flags and examples.
 //!
 //! The field `words` of a command has its positional arguments. The command itself checks their
-//! number and meaning, with etcdctl's error texts.
+//! number and meaning, with etcdctl's error texts. Keys, values and paths are `OsString`, because
+//! they can contain any bytes.
+
+use std::ffi::OsString;
 
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
@@ -100,7 +103,7 @@ pub(crate) struct Words {
 pub(crate) struct Get {
     /// KEY, or KEY and the exclusive end of a range
     #[arg(value_name = "KEY [RANGE_END]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// All keys that begin with KEY
     #[arg(long)]
     pub(crate) prefix: bool,
@@ -146,7 +149,7 @@ pub(crate) struct Get {
 pub(crate) struct Put {
     /// KEY and VALUE; without VALUE, it is read from standard input
     #[arg(value_name = "KEY [VALUE]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// The lease to attach the key to, in hexadecimal
     #[arg(long, default_value = "0", allow_hyphen_values = true)]
     pub(crate) lease: String,
@@ -168,7 +171,7 @@ pub(crate) struct Put {
 pub(crate) struct Del {
     /// KEY, or KEY and the exclusive end of a range
     #[arg(value_name = "KEY [RANGE_END]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// All keys that begin with KEY
     #[arg(long)]
     pub(crate) prefix: bool,
@@ -225,7 +228,7 @@ pub(crate) struct Watch {
     /// KEY, or KEY and the exclusive end of a range; default: the variables ETCDCTL_WATCH_KEY and
     /// ETCDCTL_WATCH_RANGE_END
     #[arg(value_name = "KEY [RANGE_END]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// Read `watch …` and `progress` commands from standard input
     #[arg(long, short)]
     pub(crate) interactive: bool,
@@ -243,7 +246,7 @@ pub(crate) struct Watch {
     pub(crate) progress_notify: bool,
     /// A command to run for each event
     #[arg(last = true, value_name = "COMMAND")]
-    pub(crate) exec: Vec<String>,
+    pub(crate) exec: Vec<OsString>,
 }
 
 /// A line of an interactive watch.
@@ -411,22 +414,41 @@ pub(crate) struct Defrag {
     pub(crate) cluster: bool,
     /// Not supported: to defragment a stopped member, use raft-node defrag
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) data_dir: String,
+    pub(crate) data_dir: OsString,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Snapshot {
     /// Save one member's state to a file, and check the file
-    #[command(
-        after_help = "Example:\n  raft-ctl --endpoints=127.0.0.1:2379 snapshot save backup.db"
-    )]
-    Save(Words),
+    #[command(after_help = SAVE_HELP)]
+    Save(Save),
     /// Print hash, revision, number of keys and size of a snapshot or a copied member/snap/db
     #[command(after_help = "Example:\n  raft-ctl snapshot status backup.db -w table")]
-    Status(Words),
+    Status(SnapshotFile),
     /// Create the data directory of a member of a new cluster from a snapshot
     #[command(after_help = RESTORE_HELP)]
     Restore(Restore),
+}
+
+const SAVE_HELP: &str = "\
+Examples:
+  raft-ctl --endpoints=127.0.0.1:2379 snapshot save backup.db
+  raft-ctl snapshot save --data-dir m1.etcd rescued.db";
+
+#[derive(Debug, Args)]
+pub(crate) struct Save {
+    #[command(flatten)]
+    pub(crate) file: SnapshotFile,
+    /// Save all data of a stopped raft-node, including its log; the directory is not changed
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<OsString>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SnapshotFile {
+    /// The snapshot file
+    #[arg(value_name = "FILE")]
+    pub(crate) words: Vec<OsString>,
 }
 
 const RESTORE_HELP: &str = "\
@@ -448,13 +470,13 @@ The directory has etcd's format, so a real etcd can start from it, too.";
 pub(crate) struct Restore {
     /// The snapshot file
     #[arg(value_name = "FILE")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// The data directory to create; default: NAME.etcd
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) data_dir: String,
+    pub(crate) data_dir: OsString,
     /// The directory for the log; default: in the data directory
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) wal_dir: String,
+    pub(crate) wal_dir: OsString,
     /// The member's name
     #[arg(long, default_value = "default")]
     pub(crate) name: String,
@@ -500,10 +522,10 @@ pub(crate) struct MakeMirror {
     pub(crate) words: Vec<String>,
     /// Mirror only keys that begin with this
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) prefix: String,
+    pub(crate) prefix: OsString,
     /// Prefix at the destination, in place of --prefix
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) dest_prefix: String,
+    pub(crate) dest_prefix: OsString,
     /// Remove the prefix given by --prefix from the keys at the destination
     #[arg(long)]
     pub(crate) no_dest_prefix: bool,
@@ -522,13 +544,13 @@ pub(crate) struct MakeMirror {
     pub(crate) dest_password: String,
     /// File with the CAs to trust at the destination
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) dest_cacert: String,
+    pub(crate) dest_cacert: OsString,
     /// File with the client's certificate for the destination
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) dest_cert: String,
+    pub(crate) dest_cert: OsString,
     /// File with the key of --dest-cert
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub(crate) dest_key: String,
+    pub(crate) dest_key: OsString,
     /// With false, a destination without a scheme uses TLS
     #[arg(long, default_value = "true", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", action = ArgAction::Set, hide_possible_values = true)]
@@ -549,7 +571,7 @@ pub(crate) struct Perf {
     pub(crate) load: String,
     /// Prefix of the written keys
     #[arg(long, default_value = "/etcdctl-check-perf/")]
-    pub(crate) prefix: String,
+    pub(crate) prefix: OsString,
     /// Afterwards, delete the history of all keys
     #[arg(long)]
     pub(crate) auto_compact: bool,
@@ -562,7 +584,7 @@ pub(crate) struct Perf {
 pub(crate) struct Lock {
     /// The lock's name, and the command to run while it is held
     #[arg(value_name = "NAME [COMMAND]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// Seconds until the lock of a dead client is released
     #[arg(long, default_value = "10", value_parser = parse_number)]
     pub(crate) ttl: i64,
@@ -572,7 +594,7 @@ pub(crate) struct Lock {
 pub(crate) struct Elect {
     /// The election's name, and the value to propose
     #[arg(value_name = "NAME [PROPOSAL]")]
-    pub(crate) words: Vec<String>,
+    pub(crate) words: Vec<OsString>,
     /// Do not take part: print the leader, and again after each change
     #[arg(long, short)]
     pub(crate) listen: bool,

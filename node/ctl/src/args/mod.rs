@@ -93,13 +93,13 @@ pub(crate) struct Global {
     pub(crate) debug: bool,
     /// File with the CAs to trust; default: the system's
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
-    pub(crate) cacert: String,
+    pub(crate) cacert: OsString,
     /// File with the client's certificate
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
-    pub(crate) cert: String,
+    pub(crate) cert: OsString,
     /// File with the key of --cert
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
-    pub(crate) key: String,
+    pub(crate) key: OsString,
     /// With false, endpoints without a scheme use TLS, as they do with --cacert or --cert
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", action = ArgAction::Set, hide_possible_values = true)]
@@ -231,7 +231,7 @@ fn with_go_flag_rules(command: Command) -> Command {
 /// If the command line asks for help, prints the help and returns `None`.
 pub(crate) fn parse(
     arguments: Vec<OsString>,
-    variable: impl Fn(&str) -> Option<String>,
+    variable: impl Fn(&str) -> Option<OsString>,
 ) -> Result<Option<CommandLine>, Failure> {
     let mut parser = parser();
     let matches = match parser.try_get_matches_from_mut(&arguments) {
@@ -269,7 +269,11 @@ pub(crate) fn parse(
                      command-line flag (either unset environment variable or disable flag)"
                 )));
             }
-            Some(value) => flags_of_variables.push(OsString::from(format!("--{flag}={value}"))),
+            Some(value) => {
+                let mut argument = OsString::from(format!("--{flag}="));
+                argument.push(value);
+                flags_of_variables.push(argument);
+            }
             None => {}
         }
     }
@@ -301,7 +305,10 @@ pub(crate) fn parse(
 
 /// Parses a line of a transaction or of an interactive watch. Errors have the same texts as in
 /// etcdctl.
-pub(crate) fn parse_words<T: Parser>(words: &[String]) -> Result<T, String> {
+#[cfg(feature = "program")]
+pub(crate) fn parse_words<T: Parser>(words: &[Vec<u8>]) -> Result<T, String> {
+    use std::os::unix::ffi::OsStrExt as _;
+    let words = words.iter().map(|word| std::ffi::OsStr::from_bytes(word));
     let matches = with_go_flag_rules(T::command()).no_binary_name(true).try_get_matches_from(words);
     matches
         .and_then(|matches| T::from_arg_matches(&matches))
@@ -369,6 +376,9 @@ fn clap_error_text(error: &clap::Error) -> String {
                 .map_or_else(|| "invalid syntax".to_owned(), ToString::to_string);
             format!("invalid argument {value:?} for {flag:?} flag: {why}")
         }
+        ErrorKind::InvalidUtf8 => "an argument or an ETCDCTL_ variable is not UTF-8: only keys, \
+            values and paths may contain other bytes"
+            .to_owned(),
         ErrorKind::InvalidValue => {
             format!("flag needs an argument: {}", argument.split(' ').next().unwrap_or_default())
         }
@@ -387,7 +397,7 @@ mod tests {
         let arguments = arguments.split_whitespace().map(OsString::from).collect();
         parse(arguments, |name| {
             let found = variables.iter().find(|(known, _)| *known == name);
-            found.map(|(_, value)| (*value).to_owned())
+            found.map(|(_, value)| OsString::from(value))
         })
     }
 

@@ -1,5 +1,7 @@
 //! The commands for roles and their permissions.
 
+use std::ffi::OsString;
+
 use etcd_api::authpb::Permission;
 use etcd_api::authpb::permission::Type;
 use etcd_api::etcdserverpb as pb;
@@ -56,16 +58,17 @@ async fn grant(context: &Context, args: &RolePermission) -> Result<(), Failure> 
     if keys.is_empty() {
         return Err(Failure::bad_args(GRANT_USAGE));
     }
-    let kind = match kind.to_uppercase().as_str() {
+    let kind = match kind.to_string_lossy().to_uppercase().as_str() {
         "READ" => Type::Read,
         "WRITE" => Type::Write,
         "READWRITE" => Type::Readwrite,
         _ => {
             // `quote` escapes special characters; etcdctl prints the word without quotation marks.
-            let text = format!("invalid permission type: {}", quote(kind.as_bytes()));
+            let text = format!("invalid permission type: {}", quote(kind.as_encoded_bytes()));
             return Err(Failure::bad_args(text.replace('"', "")));
         }
     };
+    let name = role_name(name)?;
     let (key, range_end) = range(keys, args)?;
     let perm = Permission { perm_type: kind.into(), key: key.into(), range_end: range_end.into() };
     let request = pb::AuthRoleGrantPermissionRequest { name: name.clone(), perm: Some(perm) };
@@ -81,6 +84,7 @@ async fn revoke(context: &Context, args: &RolePermission) -> Result<(), Failure>
         return Err(Failure::bad_args(REVOKE_USAGE));
     };
     let Some(key_text) = keys.first() else { return Err(Failure::bad_args(REVOKE_USAGE)) };
+    let (role, key_text) = (role_name(role)?, key_text.display());
     let (key, range_end) = range(keys, args)?;
     let request = pb::AuthRoleRevokePermissionRequest {
         role: role.clone(),
@@ -99,11 +103,16 @@ async fn revoke(context: &Context, args: &RolePermission) -> Result<(), Failure>
 const REVOKE_USAGE: &str =
     "role revoke-permission command requires role name and key [endkey] as its argument";
 
+/// Returns the name of a role, which is text in etcd's API.
+fn role_name(word: &OsString) -> Result<String, Failure> {
+    word.clone().into_string().map_err(|_| Failure::bad_args("the name of a role must be UTF-8"))
+}
+
 /// Returns the key and the range end of a permission; errors have etcdctl's texts.
-fn range(words: &[String], args: &RolePermission) -> Result<(Vec<u8>, Vec<u8>), Failure> {
+fn range(words: &[OsString], args: &RolePermission) -> Result<(Vec<u8>, Vec<u8>), Failure> {
     let RolePermission { words: _, prefix, from_key } = args;
     let bad = |text: &str| Err(Failure::bad_args(text));
-    let key = words[0].clone().into_bytes();
+    let key = words[0].clone().into_encoded_bytes();
     let end = match words.get(1) {
         // If there is also a range end, etcdctl has another error: see the next cases.
         _ if *prefix && *from_key && (key.is_empty() || words.len() == 1) => {
@@ -115,7 +124,7 @@ fn range(words: &[String], args: &RolePermission) -> Result<(Vec<u8>, Vec<u8>), 
         }
         Some(_) if *prefix => return bad("unexpected endkey argument with --prefix flag"),
         Some(_) if *from_key => return bad("unexpected endkey argument with --from-key flag"),
-        Some(end) => end.clone().into_bytes(),
+        Some(end) => end.clone().into_encoded_bytes(),
         None if *prefix => prefix_end(&key),
         None if *from_key => vec![0],
         None => Vec::new(),

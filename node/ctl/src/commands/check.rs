@@ -41,16 +41,16 @@ pub(crate) async fn run(context: &Context, args: &Check) -> Result<(), Failure> 
             return Err(Failure::new(code::BAD_FEATURE, format!("unknown load option {other}")));
         }
     };
-    let first_key = pb::RangeRequest { limit: 1, ..prefix_request(&args.prefix) };
+    let first_key = pb::RangeRequest { limit: 1, ..prefix_request(args.prefix.as_encoded_bytes()) };
     let found = context.client.range(Timeout::Command, first_key).await?;
     if !found.kvs.is_empty() {
-        let prefix = &args.prefix;
-        let shown = quote(prefix.as_bytes());
+        let prefix = args.prefix.display();
+        let shown = quote(args.prefix.as_encoded_bytes());
         let text =
             format!("prefix {shown} has keys. Delete with 'raft-ctl del --prefix {prefix}' first");
         return Err(Failure::new(code::INVALID_INPUT, text));
     }
-    let writing = write_at_rate(context, &args.prefix, target_rate, client_count);
+    let writing = write_at_rate(context, args.prefix.as_encoded_bytes(), target_rate, client_count);
     let outcomes = tokio::select! {
         outcomes = writing => Some(outcomes),
         _ = tokio::signal::ctrl_c() => None,
@@ -62,10 +62,10 @@ pub(crate) async fn run(context: &Context, args: &Check) -> Result<(), Failure> 
     }
 }
 
-fn prefix_request(prefix: &str) -> pb::RangeRequest {
+fn prefix_request(prefix: &[u8]) -> pb::RangeRequest {
     pb::RangeRequest {
         key: prefix.to_owned().into(),
-        range_end: prefix_end(prefix.as_bytes()).into(),
+        range_end: prefix_end(prefix).into(),
         ..Default::default()
     }
 }
@@ -73,7 +73,7 @@ fn prefix_request(prefix: &str) -> pb::RangeRequest {
 /// Writes at the rate `target_rate`, in writes per second, over `client_count` connections.
 async fn write_at_rate(
     context: &Context,
-    prefix: &str,
+    prefix: &[u8],
     target_rate: u32,
     client_count: usize,
 ) -> Vec<Outcome> {
@@ -125,10 +125,10 @@ async fn write_at_rate(
 }
 
 /// Builds a write with a unique key, spread over the prefix.
-fn put_request(prefix: &str, number: u64) -> pb::PutRequest {
+fn put_request(prefix: &[u8], number: u64) -> pb::PutRequest {
     // 2^64 divided by the golden ratio: multiples of it are spread evenly over all 64-bit numbers.
     let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let mut key = prefix.as_bytes().to_vec();
+    let mut key = prefix.to_vec();
     key.extend(format!("{spread:016x}").as_bytes());
     key.resize(prefix.len() + KEY_BYTES, 0);
     pb::PutRequest { key: key.into(), value: vec![0; VALUE_BYTES].into(), ..Default::default() }
@@ -141,7 +141,7 @@ async fn timed_write(client: &Client, request: pb::PutRequest) -> Outcome {
 }
 
 async fn clean_up(context: &Context, args: &Perf) -> Result<(), Failure> {
-    let pb::RangeRequest { key, range_end, .. } = prefix_request(&args.prefix);
+    let pb::RangeRequest { key, range_end, .. } = prefix_request(args.prefix.as_encoded_bytes());
     let request = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
     match context.client.delete(CLEANUP_TIMEOUT, request).await {
         Err(status) => {

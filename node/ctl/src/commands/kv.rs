@@ -1,6 +1,8 @@
 //! The commands `get`, `put`, `del` and `compaction`. `txn` uses the same functions to build its
 //! requests.
 
+use std::ffi::OsString;
+
 use etcd_api::etcdserverpb as pb;
 use pb::range_request::{SortOrder, SortTarget};
 
@@ -17,10 +19,10 @@ const TOO_MANY_ARGUMENTS: &str =
     "too many arguments, only accept one argument when `--prefix` or `--from-key` is set";
 
 /// Returns the key and the range end that a command's arguments and flags select.
-fn range(words: &[String], prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
-    let key = words[0].clone().into_bytes();
+fn range(words: &[OsString], prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
+    let key = words[0].clone().into_encoded_bytes();
     match words.get(1) {
-        Some(end) => (key, end.clone().into_bytes()),
+        Some(end) => (key, end.clone().into_encoded_bytes()),
         // An empty key is not valid in a request, so the range begins at the smallest key, `\0`.
         None if key.is_empty() && (prefix || from_key) => (vec![0], vec![0]),
         None if prefix => {
@@ -106,13 +108,13 @@ pub(crate) fn put_request(
     }
     let value = match put.words.get(1) {
         _ if put.ignore_value => Vec::new(),
-        Some(value) => value.clone().into_bytes(),
+        Some(value) => value.clone().into_encoded_bytes(),
         None => input().filter(|input| !input.is_empty()).ok_or_else(no_value)?,
     };
     let lease = parse_int(&put.lease, 16)
         .map_err(|why| Failure::bad_args(format!("bad lease ID ({why}), expecting ID in Hex")))?;
     Ok(pb::PutRequest {
-        key: key.clone().into(),
+        key: key.clone().into_encoded_bytes().into(),
         value: value.into(),
         lease,
         prev_kv: put.prev_kv,

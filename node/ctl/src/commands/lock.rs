@@ -4,6 +4,8 @@
 //! client whose key was created first holds the lock or leads; every other client waits until all
 //! older keys are deleted.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::pin::Pin;
 use std::process::{ExitStatus, Stdio};
@@ -37,8 +39,8 @@ const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 #[derive(Debug)]
 struct QueueKey<'a> {
     client: &'a Client,
-    prefix: String,
-    key: String,
+    prefix: Vec<u8>,
+    key: Vec<u8>,
     /// Revision at which the key was created.
     created: i64,
     /// Revision of the response that showed that no older key exists.
@@ -47,12 +49,17 @@ struct QueueKey<'a> {
 
 impl<'a> QueueKey<'a> {
     /// Puts this client's key, with a value, under `name`. Keeps the key if it already exists.
-    async fn put(client: &'a Client, name: &str, lease: i64, value: &str) -> Result<Self, Status> {
-        let prefix = format!("{name}/");
-        let key = format!("{prefix}{lease:x}");
+    async fn put(
+        client: &'a Client,
+        name: &OsStr,
+        lease: i64,
+        value: &OsStr,
+    ) -> Result<Self, Status> {
+        let prefix = [name.as_bytes(), b"/"].concat();
+        let key = [prefix.clone(), format!("{lease:x}").into_bytes()].concat();
         let put = pb::PutRequest {
             key: key.clone().into(),
-            value: value.to_owned().into(),
+            value: value.as_bytes().to_vec().into(),
             lease,
             ..Default::default()
         };
@@ -77,7 +84,7 @@ impl<'a> QueueKey<'a> {
         loop {
             let older = pb::RangeRequest {
                 key: self.prefix.clone().into(),
-                range_end: prefix_end(self.prefix.as_bytes()).into(),
+                range_end: prefix_end(&self.prefix).into(),
                 limit: 1,
                 sort_order: SortOrder::Descend.into(),
                 sort_target: SortTarget::Create.into(),
@@ -128,7 +135,7 @@ impl<'a> QueueKey<'a> {
 }
 
 /// Builds the condition that a key was created at `revision`; 0 means that the key does not exist.
-fn create_revision_is(key: &str, revision: i64) -> pb::Compare {
+fn create_revision_is(key: &[u8], revision: i64) -> pb::Compare {
     pb::Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Create.into(),
@@ -162,7 +169,7 @@ pub(crate) async fn lock(context: &Context, args: &Lock) -> Result<(), Failure> 
     let mut stop = StopSignal::listen()?;
     let (lease, renewal) = grant_lease(&context.client, args.ttl).await?;
     let mut renewal = std::pin::pin!(renewal);
-    let mut queue_key = QueueKey::put(&context.client, name, lease, "").await?;
+    let mut queue_key = QueueKey::put(&context.client, name, lease, OsStr::new("")).await?;
     acquire(&mut queue_key, &mut stop, renewal.as_mut()).await?;
     let found = queue_key.read().await?;
     if found.kvs.is_empty() {
@@ -172,7 +179,7 @@ pub(crate) async fn lock(context: &Context, args: &Lock) -> Result<(), Failure> 
         let mut child = Command::new(program);
         child
             .args(arguments)
-            .env("ETCD_LOCK_KEY", &queue_key.key)
+            .env("ETCD_LOCK_KEY", OsStr::from_bytes(&queue_key.key))
             .env("ETCD_LOCK_REV", queue_key.revision.to_string())
             .stdin(Stdio::null());
         let ended = run_with_renewal(child.status(), renewal).await;
@@ -238,7 +245,7 @@ pub(crate) async fn elect(context: &Context, args: &Elect) -> Result<(), Failure
 }
 
 /// Waits until this client is elected, then leads until a signal arrives.
-async fn campaign(context: &Context, name: &str, proposal: &str) -> Result<(), Failure> {
+async fn campaign(context: &Context, name: &OsStr, proposal: &OsStr) -> Result<(), Failure> {
     let mut stop = StopSignal::listen()?;
     let (lease, renewal) = grant_lease(&context.client, ELECTION_TTL).await?;
     let mut renewal = std::pin::pin!(renewal);
@@ -252,7 +259,7 @@ async fn campaign(context: &Context, name: &str, proposal: &str) -> Result<(), F
 }
 
 /// Prints the leaders until a signal arrives.
-async fn observe(context: &Context, name: &str) -> Result<(), Failure> {
+async fn observe(context: &Context, name: &OsStr) -> Result<(), Failure> {
     let mut stop = StopSignal::listen()?;
     tokio::select! {
         () = stop.received() => Ok(()),
@@ -265,9 +272,9 @@ async fn observe(context: &Context, name: &str) -> Result<(), Failure> {
 
 /// Prints the leader now, whenever another client becomes the leader, and whenever the leader
 /// changes the value of its key.
-async fn print_leaders(context: &Context, name: &str) -> Result<(), Failure> {
-    let prefix = format!("{name}/");
-    let range_end = prefix_end(prefix.as_bytes());
+async fn print_leaders(context: &Context, name: &OsStr) -> Result<(), Failure> {
+    let prefix = [name.as_bytes(), b"/"].concat();
+    let range_end = prefix_end(&prefix);
     loop {
         let request = pb::RangeRequest {
             key: prefix.clone().into(),
@@ -336,8 +343,8 @@ pub(crate) fn exit_text(status: ExitStatus) -> String {
 }
 
 /// Describes why a command could not be started, with Go's text.
-pub(crate) fn start_error(program: &str, error: &std::io::Error) -> String {
-    let name = quote(program.as_bytes());
+pub(crate) fn start_error(program: &OsStr, error: &std::io::Error) -> String {
+    let (name, program) = (quote(program.as_bytes()), program.to_string_lossy());
     match error.kind() {
         std::io::ErrorKind::NotFound if !program.contains('/') => {
             format!("exec: {name}: executable file not found in $PATH")

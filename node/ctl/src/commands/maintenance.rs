@@ -43,7 +43,7 @@ pub(crate) async fn defrag(context: &Context, args: &Defrag) -> Result<(), Failu
         return Err(Failure::bad_args(format!(
             "--data-dir is for the member's own program: stop the member and run raft-node defrag \
              --data-dir {}",
-            args.data_dir
+            args.data_dir.display()
         )));
     }
     let mut all_succeeded = true;

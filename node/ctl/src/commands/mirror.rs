@@ -86,11 +86,12 @@ struct KeyMapping {
 
 impl KeyMapping {
     fn of(args: &MakeMirror) -> Self {
-        let dest_prefix = match args.dest_prefix.as_str() {
-            "" if !args.no_dest_prefix => &args.prefix,
+        let prefix = args.prefix.as_encoded_bytes();
+        let dest_prefix = match args.dest_prefix.as_encoded_bytes() {
+            [] if !args.no_dest_prefix => prefix,
             other => other,
         };
-        Self { prefix: args.prefix.clone().into(), dest_prefix: dest_prefix.as_bytes().to_vec() }
+        Self { prefix: prefix.to_vec(), dest_prefix: dest_prefix.to_vec() }
     }
 
     /// Returns the first mirrored key of the source and the end of the range.

@@ -11,6 +11,8 @@ mod certs;
 #[cfg(feature = "program")]
 mod check;
 mod endpoint;
+#[cfg(feature = "program")]
+mod export;
 mod kv;
 mod lease;
 #[cfg(feature = "program")]
@@ -41,7 +43,7 @@ use clap_complete::Shell as CompletionShell;
 use etcd_api::etcdserverpb as pb;
 
 use crate::args::{
-    CommandLine, CtlCommand, Endpoint, EndpointCommand, Global, Lease, Shell, Snapshot,
+    CommandLine, CtlCommand, Endpoint, EndpointCommand, Global, Lease, Save, Shell, Snapshot,
     plain_parser,
 };
 use crate::client::{Client, Timeout};
@@ -113,7 +115,12 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
 fn is_offline(command: &CtlCommand) -> bool {
     matches!(
         command,
-        CtlCommand::Version | CtlCommand::Snapshot(Snapshot::Status(_) | Snapshot::Restore(_))
+        CtlCommand::Version
+            | CtlCommand::Snapshot(
+                Snapshot::Status(_)
+                    | Snapshot::Restore(_)
+                    | Snapshot::Save(Save { data_dir: Some(_), .. })
+            )
     )
 }
 
@@ -176,6 +183,9 @@ pub(crate) fn needs_process(line: &CommandLine) -> Option<&'static str> {
         #[cfg(feature = "program")]
         CtlCommand::Get(crate::args::Get { stream: true, .. }) => Some("get --stream"),
         CtlCommand::Lease(Lease::KeepAlive(_)) => Some("lease keep-alive"),
+        CtlCommand::Snapshot(Snapshot::Save(Save { data_dir: Some(_), .. })) => {
+            Some("snapshot save --data-dir")
+        }
         _ if line.global.uses_tls() && !is_offline(&line.command) => Some("with TLS"),
         CtlCommand::Get(_)
         | CtlCommand::Put(_)
@@ -217,11 +227,11 @@ impl Context {
 }
 
 /// Reads a line from standard input; input without a final newline is the error `EOF`, as in Go.
-fn read_line() -> io::Result<String> {
+fn read_line() -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     io::BufRead::read_until(&mut io::stdin().lock(), b'\n', &mut line)?;
     if line.pop() != Some(b'\n') {
         return Err(io::Error::other("EOF"));
     }
-    Ok(String::from_utf8_lossy(&line).into_owned())
+    Ok(line)
 }

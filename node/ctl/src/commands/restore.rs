@@ -14,27 +14,25 @@ use node_restore::{
 };
 
 use super::Context;
-use crate::args::{Restore as RestoreArgs, Words};
+use crate::args::{Restore as RestoreArgs, SnapshotFile};
 use crate::failure::{Failure, is_terminal, print_error};
 use crate::quote::human_bytes;
 use crate::show::SnapshotStatusOutput;
 
 /// Prints the status of a snapshot file.
-pub(crate) fn status(context: &Context, args: &Words) -> Result<(), Failure> {
+pub(crate) fn status(context: &Context, args: &SnapshotFile) -> Result<(), Failure> {
     let [path] = args.words.as_slice() else {
         return Err(Failure::bad_args("snapshot status requires exactly one argument"));
     };
-    let status = Status::read(context.client.machine.files(), Path::new(path)).map_err(
-        |error| match error {
-            StatusError::Io(error) => Failure::error(format!("stat {path}: {}", go_text(&error))),
-            StatusError::Rows(RowsError::Read(error)) => {
-                Failure::error(format!("invalid database: {path}: {}", with_causes(&error)))
-            }
-            StatusError::Rows(error) => {
-                Failure::error(format!("invalid database: {path}: {error}"))
-            }
-        },
-    )?;
+    let status = Status::read(context.client.machine.files(), Path::new(path));
+    let path = path.display();
+    let status = status.map_err(|error| match error {
+        StatusError::Io(error) => Failure::error(format!("stat {path}: {}", go_text(&error))),
+        StatusError::Rows(RowsError::Read(error)) => {
+            Failure::error(format!("invalid database: {path}: {}", with_causes(&error)))
+        }
+        StatusError::Rows(error) => Failure::error(format!("invalid database: {path}: {error}")),
+    })?;
     context.style.print(&SnapshotStatusOutput(status))?;
     if let Integrity::Wrong { .. } = status.integrity {
         print_error(&format!(
@@ -59,13 +57,13 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
         by => Some(Bump { by: i64::try_from(by).unwrap_or(i64::MAX) }),
     };
     let failure = |error: &dyn std::error::Error| Failure::error(error.to_string());
-    let data_dir = match args.data_dir.as_str() {
-        "" => format!("{}.etcd", args.name),
-        dir => dir.to_owned(),
+    let data_dir = match args.data_dir.is_empty() {
+        true => PathBuf::from(format!("{}.etcd", args.name)),
+        false => PathBuf::from(&args.data_dir),
     };
     let restore = Restore {
         snapshot: PathBuf::from(snapshot),
-        data_dir: PathBuf::from(&data_dir),
+        data_dir,
         wal_dir: Some(&args.wal_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
         name: args.name.clone(),
         initial_cluster: InitialCluster::parse(&args.initial_cluster).map_err(|e| failure(&e))?,
@@ -76,7 +74,8 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
         bump,
     };
     let restored = run_with_progress(&restore, context.client.machine.files());
-    let restored = restored.map_err(|error| restore_failure(&error, snapshot))?;
+    let restored = restored.map_err(|error| restore_failure(&error, &restore.snapshot))?;
+    let (snapshot, data_dir) = (snapshot.display(), restore.data_dir.display());
     let Restored { member, cluster, revision, rows, image_bytes, .. } = restored;
     print_error(&format!(
         "restored {snapshot} into {data_dir}: member {} {member} of the new cluster {cluster}, \
@@ -88,12 +87,10 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
 }
 
 /// Formats an error, with etcd's text where etcd has the same error.
-fn restore_failure(error: &RestoreError, snapshot: &str) -> Failure {
+fn restore_failure(error: &RestoreError, snapshot: &Path) -> Failure {
     match error {
-        RestoreError::File(FileError { operation: "open", path, source })
-            if path == Path::new(snapshot) =>
-        {
-            Failure::error(format!("open {snapshot}: {}", go_text(source)))
+        RestoreError::File(FileError { operation: "open", path, source }) if path == snapshot => {
+            Failure::error(format!("open {}: {}", snapshot.display(), go_text(source)))
         }
         error => Failure::error(with_causes(error)),
     }

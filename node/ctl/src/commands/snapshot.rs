@@ -6,12 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use node_files::{Files, Readers};
+use node_files::{Files, Readers, WriteFile};
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 
 use super::{Context, restore};
-use crate::args::{Snapshot, Words};
+use crate::args::{Save, Snapshot};
 use crate::client::{Client, Timeout};
 use crate::duration;
 use crate::failure::{Failure, code, error_text, print};
@@ -30,37 +30,42 @@ pub(crate) async fn run(context: &Context, args: &Snapshot) -> Result<(), Failur
     }
 }
 
-async fn save_checked(context: &Context, args: &Words) -> Result<(), Failure> {
-    let [path] = args.words.as_slice() else {
+async fn save_checked(context: &Context, args: &Save) -> Result<(), Failure> {
+    let [path] = args.file.words.as_slice() else {
         return Err(Failure::bad_args("snapshot save expects one argument"));
     };
-    if context.client.endpoints().len() != 1 {
+    if args.data_dir.is_none() && context.client.endpoints().len() != 1 {
         let all = context.client.endpoints().join(" ");
         return Err(failed(format!(
             "snapshot must be requested to one selected node, not multiple [{all}]"
         )));
     }
-    let part = format!("{path}.part");
-    let saved =
-        with_command_timeout(context, download_snapshot(&context.client, &part, None)).await;
+    let mut part = path.clone();
+    part.push(".part");
+    let (path, part) = (Path::new(path), Path::new(&part));
+    let saved = match &args.data_dir {
+        #[cfg(feature = "program")]
+        Some(data_dir) => super::export::export_snapshot(Path::new(data_dir), part),
+        _ => with_command_timeout(context, download_snapshot(&context.client, part, None)).await,
+    };
     let files = context.client.machine.files();
-    let saved = saved.and_then(|()| rename_and_sync(files, &part, path));
+    let saved = saved.and_then(|()| rename_and_sync(files, part, path));
     if saved.is_err() {
         // The file may not exist.
-        files.remove_file(Path::new(&part)).ok();
+        files.remove_file(part).ok();
     }
     saved?;
-    print(format!("Snapshot saved at {path}\n"))
+    print(format!("Snapshot saved at {}\n", path.display()))
 }
 
 /// Returns a failure with the exit code that etcdctl uses for all errors of `snapshot save`.
-fn failed(text: impl Into<String>) -> Failure {
+pub(super) fn failed(text: impl Into<String>) -> Failure {
     Failure::new(code::INTERRUPTED, text)
 }
 
 /// Formats a file system error as Go does, with the operation and the path.
-fn go_error(operation: &str, path: &str, error: &io::Error) -> String {
-    format!("{operation} {path}: {}", restore::go_text(error))
+fn go_error(operation: &str, path: &Path, error: &io::Error) -> String {
+    format!("{operation} {}: {}", path.display(), restore::go_text(error))
 }
 
 /// Runs a download. It has no time limit unless `--command-timeout` is given, because its size is
@@ -85,23 +90,48 @@ pub(super) async fn with_command_timeout(
 /// cancellation, an incomplete file may exist; the caller must remove it.
 pub(super) async fn download_snapshot(
     client: &Client,
-    part: &str,
+    part: &Path,
     max_silence: Option<Duration>,
 ) -> Result<(), Failure> {
-    let mut file =
-        client.machine.files().create(Path::new(part), Readers::Owner).map_err(|error| {
-            failed(format!("could not open {part} ({})", go_error("open", part, &error)))
-        })?;
+    let mut file = PartFile::create(client.machine.files(), part)?;
     let connection = client.connect(Timeout::Command).await;
     let connection = connection.map_err(|status| failed(error_text(&status)))?;
     let mut pieces = next_message(client, max_silence, connection.snapshot()).await?;
-    let mut hash = HashCheck::default();
     while let Some(piece) = next_message(client, max_silence, pieces.try_next()).await? {
-        hash.add(&piece);
-        file.write_all(&piece).map_err(|error| failed(go_error("write", part, &error)))?;
+        file.write(&piece)?;
     }
-    hash.check().map_err(failed)?;
-    file.sync_all().map_err(|error| failed(go_error("sync", part, &error)))
+    file.finish()
+}
+
+/// A snapshot file that is being written.
+pub(super) struct PartFile<'a> {
+    path: &'a Path,
+    file: Box<dyn WriteFile>,
+    hash: HashCheck,
+}
+
+impl<'a> PartFile<'a> {
+    pub(super) fn create(files: &dyn Files, path: &'a Path) -> Result<Self, Failure> {
+        let file = files.create(path, Readers::Owner).map_err(|error| {
+            failed(format!(
+                "could not open {} ({})",
+                path.display(),
+                go_error("open", path, &error)
+            ))
+        })?;
+        Ok(Self { path, file, hash: HashCheck::default() })
+    }
+
+    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.hash.add(bytes);
+        self.file.write_all(bytes).map_err(|error| failed(go_error("write", self.path, &error)))
+    }
+
+    /// Checks the hash and syncs the file.
+    pub(super) fn finish(mut self) -> Result<(), Failure> {
+        self.hash.check().map_err(failed)?;
+        self.file.sync_all().map_err(|error| failed(go_error("sync", self.path, &error)))
+    }
 }
 
 /// Waits for the member's next message, at most for the duration `max_silence`.
@@ -120,11 +150,12 @@ async fn next_message<T>(
 }
 
 /// Renames a finished file and syncs the directory, so that the name survives a power loss.
-pub(super) fn rename_and_sync(files: &dyn Files, part: &str, path: &str) -> Result<(), Failure> {
-    files.rename(Path::new(part), Path::new(path)).map_err(|error| {
-        failed(format!("could not rename {part} to {path} ({})", go_error("rename", part, &error)))
+pub(super) fn rename_and_sync(files: &dyn Files, part: &Path, path: &Path) -> Result<(), Failure> {
+    files.rename(part, path).map_err(|error| {
+        let why = go_error("rename", part, &error);
+        failed(format!("could not rename {} to {} ({why})", part.display(), path.display()))
     })?;
-    let folder = Path::new(path).parent().filter(|folder| !folder.as_os_str().is_empty());
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     files
         .sync_dir(folder.unwrap_or(Path::new(".")))
         .map_err(|error| failed(go_error("sync", path, &error)))

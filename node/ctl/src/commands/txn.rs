@@ -17,7 +17,7 @@ pub(crate) async fn run(context: &Context, args: &Txn) -> Result<(), Failure> {
     }
     let prompt = |text: &str| if args.interactive { print(format!("{text}\n")) } else { Ok(()) };
     prompt("compares:")?;
-    let compare = read_block(parse_comparison)?;
+    let compare = read_block(|line| parse_comparison(&String::from_utf8_lossy(line)))?;
     prompt("success requests (get, put, del):")?;
     let success = read_block(parse_operation)?;
     prompt("failure requests (get, put, del):")?;
@@ -28,12 +28,12 @@ pub(crate) async fn run(context: &Context, args: &Txn) -> Result<(), Failure> {
 }
 
 /// Reads and parses lines until an empty line.
-fn read_block<T>(parse: impl Fn(&str) -> Result<T, Failure>) -> Result<Vec<T>, Failure> {
+fn read_block<T>(parse: impl Fn(&[u8]) -> Result<T, Failure>) -> Result<Vec<T>, Failure> {
     let mut found = Vec::new();
     loop {
         let line = read_line().map_err(|error| invalid(error.to_string()))?;
-        match line.trim() {
-            "" => return Ok(found),
+        match line.trim_ascii() {
+            [] => return Ok(found),
             line => found.push(parse(line)?),
         }
     }
@@ -44,8 +44,9 @@ fn invalid(text: impl Into<String>) -> Failure {
 }
 
 /// Parses `put …`, `get …` or `del …`.
-fn parse_operation(line: &str) -> Result<pb::RequestOp, Failure> {
+fn parse_operation(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     let words = split_words(line).map_err(invalid)?;
+    let line = String::from_utf8_lossy(line);
     if words.len() < 2 {
         return Err(invalid(format!("invalid txn compare request: {line}")));
     }
@@ -167,7 +168,8 @@ mod tests {
 
     #[test]
     fn operations_are_parsed() {
-        let read = |line: &str| parse_operation(line).expect(line).request.expect("a request");
+        let read =
+            |line: &str| parse_operation(line.as_bytes()).expect(line).request.expect("a request");
         let Request::RequestPut(put) = read("put 'a b' \"c\\td\" --prev-kv") else {
             panic!("a put");
         };
@@ -188,7 +190,7 @@ mod tests {
     #[test]
     fn invalid_operations_are_errors() {
         let check = |line: &str, code: u8, expected: &str| {
-            let failure = parse_operation(line).expect_err(line);
+            let failure = parse_operation(line.as_bytes()).expect_err(line);
             assert_eq!((failure.code, failure.text.as_str()), (code, expected));
         };
         check("put", 3, "invalid txn compare request: put");

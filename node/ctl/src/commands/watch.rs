@@ -1,5 +1,6 @@
 //! Watches: a single one from the arguments, or several from commands on standard input.
 
+use std::ffi::{OsStr, OsString};
 use std::process::Stdio;
 use std::sync::Arc;
 
@@ -21,12 +22,12 @@ const PROGRESS_REQUEST_CAPACITY: usize = 16;
 const KEY_GIVEN_TWICE: &str = "bad number of arguments (found conflicting environment key)";
 
 pub(crate) async fn run(context: Context, args: Watch) -> Result<(), Failure> {
-    let variable = |name| std::env::var(name).unwrap_or_default();
+    let variable = |name| std::env::var_os(name).unwrap_or_default();
     let (key, end) = (variable("ETCDCTL_WATCH_KEY"), variable("ETCDCTL_WATCH_RANGE_END"));
     if key.is_empty() && !end.is_empty() {
         return Err(Failure::bad_args(format!(
             "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END={}",
-            quote(end.as_bytes())
+            quote(end.as_encoded_bytes())
         )));
     }
     if args.interactive {
@@ -49,8 +50,8 @@ pub(crate) async fn run(context: Context, args: Watch) -> Result<(), Failure> {
 /// error is a range end together with `--prefix`; an interactive watch continues after it.
 fn request(
     args: &Watch,
-    key: &str,
-    end: &str,
+    key: &OsStr,
+    end: &OsStr,
 ) -> Result<Result<pb::WatchCreateRequest, &'static str>, Failure> {
     let mut words = args.words.clone();
     if !key.is_empty() {
@@ -63,13 +64,13 @@ fn request(
     let Some(key) = words.first() else {
         return Err(Failure::bad_args("bad number of arguments"));
     };
-    let mut key = key.clone().into_bytes();
+    let mut key = key.clone().into_encoded_bytes();
     // As in etcdctl, all arguments after the key are ignored if there are more than two in total.
     let range_end = match words.get(1) {
         Some(_) if words.len() == 2 && args.prefix => {
             return Ok(Err("`range_end` and `--prefix` are mutually exclusive"));
         }
-        Some(end) if words.len() == 2 => end.clone().into_bytes(),
+        Some(end) if words.len() == 2 => end.clone().into_encoded_bytes(),
         _ if args.prefix && key.is_empty() => {
             key = vec![0];
             vec![0]
@@ -92,7 +93,7 @@ fn request(
 async fn follow(
     context: &Context,
     request: pb::WatchCreateRequest,
-    exec: &[String],
+    exec: &[OsString],
     mut progress: Option<broadcast::Receiver<()>>,
 ) -> Result<(), Failure> {
     let mut watcher = Watcher::new(&context.client, request, true);
@@ -128,7 +129,7 @@ async fn follow(
 async fn print_response(
     style: Style,
     response: &pb::WatchResponse,
-    exec: &[String],
+    exec: &[OsString],
 ) -> Result<(), Failure> {
     let revision = response.header.map_or(0, |header| header.revision);
     if response.canceled {
@@ -161,7 +162,7 @@ async fn print_response(
             Ok(status) => super::lock::exit_text(status),
             Err(error) => super::lock::start_error(program, &error),
         };
-        let words: Vec<_> = exec.iter().map(|word| quote(word.as_bytes())).collect();
+        let words: Vec<_> = exec.iter().map(|word| quote(word.as_encoded_bytes())).collect();
         print_error(&format!("command [{}] error ({why})", words.join(" ")));
         return Err(Failure::silent(code::ERROR));
     }
@@ -169,7 +170,7 @@ async fn print_response(
 }
 
 /// Reads `watch …` and `progress` commands until the input ends, which is an error as in etcdctl.
-async fn interactive(context: Arc<Context>, key: &str, end: &str) -> Result<(), Failure> {
+async fn interactive(context: Arc<Context>, key: &OsStr, end: &OsStr) -> Result<(), Failure> {
     let (progress, _) = broadcast::channel(PROGRESS_REQUEST_CAPACITY);
     let mut watches = JoinSet::new();
     loop {
@@ -189,12 +190,13 @@ async fn interactive(context: Arc<Context>, key: &str, end: &str) -> Result<(), 
                 Failure::new(code::INVALID_INPUT, text)
             })?;
         let words = split_words(&line).map_err(|why| Failure::new(code::INVALID_INPUT, why))?;
-        match words.first().map(String::as_str) {
+        let line = String::from_utf8_lossy(&line);
+        match words.first().map(Vec::as_slice) {
             None => print_error(&format!("Invalid command: {line} (watch and progress supported)")),
-            Some("watch") if words.len() < 2 && key.is_empty() => print_error(&format!(
+            Some(b"watch") if words.len() < 2 && key.is_empty() => print_error(&format!(
                 "Invalid command {line} (command type or key is not provided)"
             )),
-            Some("watch") => {
+            Some(b"watch") => {
                 let WatchLine { watch } = parse_words(&words[1..]).map_err(Failure::bad_args)?;
                 match request(&watch, key, end)? {
                     Err(why) => print_error(&format!("Invalid command {line} ({why})")),
@@ -206,7 +208,7 @@ async fn interactive(context: Arc<Context>, key: &str, end: &str) -> Result<(), 
                     }
                 }
             }
-            Some("progress") => {
+            Some(b"progress") => {
                 // Without a watch, there is no stream to send the request on.
                 progress.send(()).ok();
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use node_files::RealFiles;
@@ -41,9 +41,9 @@ pub(super) struct BackupDirectory {
 impl BackupDirectory {
     /// Opens the directory, creates it if needed, and removes the incomplete files of a killed
     /// process.
-    pub(super) fn open(dir: &str) -> Result<Self, Failure> {
+    pub(super) fn open(dir: &Path) -> Result<Self, Failure> {
         let open_error = |error: io::Error| {
-            Failure::error(format!("backups cannot be written to {dir}: {error}"))
+            Failure::error(format!("backups cannot be written to {}: {error}", dir.display()))
         };
         let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         created.map_err(|error| match error.kind() {
@@ -120,17 +120,16 @@ impl BackupDirectory {
     }
 
     /// Gives a complete file its final name, which makes it a good backup.
-    pub(super) fn add(&self, part: &str, name: BackupName) -> Result<(), String> {
-        rename_and_sync(&RealFiles, part, &self.path(name).to_string_lossy())
-            .map_err(|failure| failure.text)
+    pub(super) fn add(&self, part: &Path, name: BackupName) -> Result<(), String> {
+        rename_and_sync(&RealFiles, part, &self.path(name)).map_err(|failure| failure.text)
     }
 
     /// Renames a file that cannot be restored to `….damaged`; returns its new path.
-    pub(super) fn mark_damaged(&mut self, file: &str, name: BackupName) -> Result<String, String> {
-        let damaged = format!("{}{DAMAGED}", self.path(name).display());
+    pub(super) fn mark_damaged(&mut self, file: &Path, name: BackupName) -> Result<String, String> {
+        let damaged = self.dir.join(format!("{name}{DAMAGED}"));
         rename_and_sync(&RealFiles, file, &damaged).map_err(|failure| failure.text)?;
         self.tested.remove(&name);
-        Ok(damaged)
+        Ok(damaged.display().to_string())
     }
 
     /// Removes the oldest backups, so that `keep` backups remain. Returns the removed ones.
@@ -268,8 +267,7 @@ mod tests {
     /// Creates a backup directory with empty backups of these seconds.
     fn directory(seconds: &[i64]) -> (tempfile::TempDir, BackupDirectory) {
         let folder = tempfile::tempdir().expect("a folder");
-        let directory = BackupDirectory::open(folder.path().to_str().expect("text"))
-            .expect("a backup directory");
+        let directory = BackupDirectory::open(folder.path()).expect("a backup directory");
         for second in seconds {
             File::create(directory.path(name(*second))).expect("a file");
         }
@@ -319,8 +317,7 @@ mod tests {
         assert_eq!(next_to_test(&directory, 4, None), Some(1));
         assert_eq!(next_to_test(&directory, 1, Some(name(4))), None);
         drop(directory);
-        let directory = BackupDirectory::open(folder.path().to_str().expect("text"))
-            .expect("a backup directory");
+        let directory = BackupDirectory::open(folder.path()).expect("a backup directory");
         assert_eq!(directory.tested, BTreeMap::from([(name(2), at(9)), (name(3), at(10))]));
     }
 
@@ -345,7 +342,7 @@ mod tests {
             fs::create_dir_all(file.parent().expect("above")).expect("a folder");
             File::create(file).expect("a file");
         }
-        BackupDirectory::open(folder.path().to_str().expect("text")).expect("a backup directory");
+        BackupDirectory::open(folder.path()).expect("a backup directory");
         let exists = |file: &&str| folder.path().join(file).exists();
         assert!(other_files.iter().all(exists));
         assert!(!leftovers.iter().any(exists));
@@ -354,7 +351,7 @@ mod tests {
     #[test]
     fn only_one_process_may_use_a_directory() {
         let (folder, directory) = directory(&[]);
-        let again = || BackupDirectory::open(folder.path().to_str().expect("text"));
+        let again = || BackupDirectory::open(folder.path());
         let why = again().expect_err("it is held").text;
         assert!(why.starts_with("another raft-ctl backup uses"), "{why}");
         drop(directory);

@@ -37,7 +37,7 @@ pub(crate) async fn run(context: &Context, args: &BackupArgs) -> Result<(), Fail
     let directory = BackupDirectory::open(&args.dir)?;
     let mut schedule = Schedule { context, args, stop, directory, is_stopped: false };
     if io::stderr().is_terminal() && !args.once {
-        let (every, keep, dir) = (duration::format(args.every), args.keep, &args.dir);
+        let (every, keep, dir) = (duration::format(args.every), args.keep, args.dir.display());
         print_error(&format!(
             "saving a backup every {every} to {dir}, keeping {keep}; press Ctrl-C to stop"
         ));
@@ -192,11 +192,10 @@ impl Schedule<'_> {
         // The snapshot can have a higher revision. The final file name has the snapshot's revision.
         let expected = BackupName { at, revision };
         let part = PartialFile(self.directory.part_path(expected));
-        let path = part.0.to_string_lossy().into_owned();
         let client = self.context.client.for_endpoint(endpoint);
         let fetching = with_command_timeout(
             self.context,
-            download_snapshot(&client, &path, Some(MAX_SILENCE)),
+            download_snapshot(&client, &part.0, Some(MAX_SILENCE)),
         );
         let fetched = self.stop.run_until_signal(fetching).await?;
         fetched.map_err(|failure| TestError::Inconclusive(failure.text))?;
@@ -208,7 +207,7 @@ impl Schedule<'_> {
             Err(error) => return Err(error),
         };
         let name = BackupName { at, revision: status.revision };
-        self.directory.add(&path, name).map_err(TestError::Inconclusive)?;
+        self.directory.add(&part.0, name).map_err(TestError::Inconclusive)?;
         let file = self.directory.path(name);
         let mut verified = false;
         if self.args.verify {
@@ -285,7 +284,7 @@ impl Schedule<'_> {
         period: &mut BackupPeriod,
     ) -> TestError {
         let shown = self.directory.path(name).display().to_string();
-        let text = match self.directory.mark_damaged(&file.to_string_lossy(), name) {
+        let text = match self.directory.mark_damaged(file, name) {
             Ok(renamed) => {
                 let text =
                     format!("{shown} cannot be restored: {why}. It was renamed to {renamed}");

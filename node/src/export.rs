@@ -1,0 +1,187 @@
+//! `raft-node export DIR`: writes everything that a stopped member has to standard output, as a
+//! snapshot. `raft-ctl snapshot save --data-dir` runs this command, because only the member's own
+//! program can read its files.
+//!
+//! ```text
+//!   state ─┐
+//!   log ───┴─► all entries are applied, in RAM ─► etcd's database file, with a hash
+//! ```
+//!
+//! The member's own code opens the files and applies the entries, on an [`OverlayDisk`]. So the
+//! directory is not changed.
+//!
+//! Entries that the member does not know to be committed are applied too. A member learns of a
+//! commit later than the client does, so they can contain acknowledged writes. The others had no
+//! response, so their clients must expect that they took effect.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal as _, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use node_protocol::MemberId;
+use node_restore::directory;
+use raft::eraftpb::{Entry, Message};
+
+use crate::clocks::RealClock;
+use crate::disk::OverlayDisk;
+use node_core::apply::Item;
+use node_core::causes::with_causes;
+use node_core::links::Links;
+use node_core::member::{MemberError, MemberParts, Surroundings};
+use node_core::metrics::Metrics;
+use node_core::packet::Packet;
+use node_core::recover::{self, Options, RecoverError};
+use node_core::replica::SnapshotSender;
+use node_core::settings::MemberSettings;
+use node_core::storage::{DataDirectory, DirectoryError, Disk, State};
+use node_service::image::{ImageError, StateImage};
+
+/// Number of entries that are applied between two flushes.
+const ENTRIES_PER_FLUSH: usize = 10_000;
+
+/// Why a directory cannot be exported.
+#[derive(Debug, thiserror::Error)]
+enum ExportError {
+    #[error(
+        "there is no member's data in {}: give the directory that the member had as --data-dir",
+        .0.display()
+    )]
+    NoData(PathBuf),
+    #[error(
+        "{} has a database in etcd's format, but no state of raft-node. If it is the directory of \
+         an etcd, start that etcd and use `snapshot save` with --endpoints. Otherwise restore the \
+         file {} with --skip-hash-check; it can lack the newest writes",
+        .0.display(), directory::database(.0).display()
+    )]
+    OnlyDatabase(PathBuf),
+    #[error(
+        "a member runs on {}: stop it first, or use `snapshot save` with --endpoints",
+        .0.display()
+    )]
+    InUse(PathBuf),
+    #[error(
+        "the member of {} was added to a cluster, but has not received its keys: use the directory \
+         of another member",
+        .0.display()
+    )]
+    NotJoined(PathBuf),
+    #[error(transparent)]
+    Recover(#[from] RecoverError),
+    #[error("the log and the state do not belong together")]
+    Raft(#[from] raft::Error),
+    #[error(transparent)]
+    Member(#[from] MemberError),
+    #[error(transparent)]
+    Image(#[from] ImageError),
+}
+
+/// Runs the command with the arguments after `export`. Prints what the snapshot contains to
+/// standard error.
+pub fn run(arguments: &[OsString]) -> ExitCode {
+    let ([data_dir], false) = (arguments, io::stdout().is_terminal()) else {
+        eprintln!(
+            "raft-node: use `raft-ctl snapshot save --data-dir DIR FILE`, which runs `export`"
+        );
+        return ExitCode::from(2);
+    };
+    match export(Path::new(data_dir), &mut io::stdout().lock()) {
+        Ok(summary) => {
+            eprintln!("{summary}");
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            eprintln!("raft-node: {}", with_causes(&error));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Writes the snapshot to `out`, and returns a description of its content.
+fn export(data_dir: &Path, out: &mut dyn Write) -> Result<String, ExportError> {
+    let disk: Arc<dyn Disk> = Arc::new(OverlayDisk::default());
+    let directory = lock(&*disk, data_dir)?;
+    let opened = recover::open(&disk, &directory, 0, Options::default())?;
+    let (id, flushed) = (opened.metadata.member_id, opened.recovered.applied.0);
+    let committed = opened.log.hard_state.as_ref().map_or(0, |state| state.commit).max(flushed);
+    let entries = opened.log.entries.iter().filter(|entry| entry.index > flushed);
+    let entries: Vec<Entry> = entries.cloned().collect();
+    let last = entries.last().map_or(flushed, |entry| entry.index);
+    if last == 0 {
+        return Err(ExportError::NotJoined(data_dir.to_path_buf()));
+    }
+    let metrics = Arc::new(Metrics::new(id, opened.metadata.cluster_id));
+    let (settings, clock) = (MemberSettings::default(), Arc::new(RealClock));
+    let mut member = MemberParts::assemble(opened, &settings, clock, metrics, |_| Surroundings {
+        links: Box::new(NoPeers),
+        snapshots: Box::new(NoPeers),
+    })?;
+    for entries in entries.chunks(ENTRIES_PER_FLUSH) {
+        apply_and_flush(&mut member, entries)?;
+    }
+    let shared = member.shared();
+    let pinned = shared.state.pin();
+    let term = pinned.applied().term;
+    StateImage::new(pinned)?.write_with_hash(out)?;
+
+    let name = shared.membership.read().get(id).map(|member| member.name.clone());
+    let revision = shared.store.read().revision();
+    let commits = match last.saturating_sub(committed) {
+        0 => "All entries are committed.".to_owned(),
+        unknown => format!(
+            "Entries that this member did not know to be committed: the last {unknown}. They are \
+             included, because they can contain acknowledged writes."
+        ),
+    };
+    Ok(format!(
+        "Member {id} {}: revision {revision}, last entry {last} of term {term}. Entries that were \
+         only in the log: {}.\n{commits}",
+        name.unwrap_or_default(),
+        entries.len(),
+    ))
+}
+
+/// Checks that a member of this program has used the directory, and excludes its start.
+fn lock(disk: &dyn Disk, data_dir: &Path) -> Result<DataDirectory, ExportError> {
+    let directory = DataDirectory::lock(disk, data_dir).map_err(|error| match error {
+        DirectoryError::InUse { dir } => ExportError::InUse(dir),
+        _ if !data_dir.is_dir() => ExportError::NoData(data_dir.to_path_buf()),
+        error => RecoverError::from(error).into(),
+    })?;
+    if State::exists(disk, directory.member_dir()).map_err(RecoverError::from)? {
+        Ok(directory)
+    } else if directory::database(data_dir).exists() {
+        Err(ExportError::OnlyDatabase(data_dir.to_path_buf()))
+    } else {
+        Err(ExportError::NoData(data_dir.to_path_buf()))
+    }
+}
+
+/// Applies entries, and writes their changes to the state.
+fn apply_and_flush(member: &mut MemberParts, entries: &[Entry]) -> Result<(), MemberError> {
+    let last = entries.last().map_or(0, |entry| entry.index);
+    let mut item = Item::Entries(entries.to_vec());
+    while member.shared().status.applied().0 < last {
+        member.apply.step([item])?;
+        member.flush.step(member.flush_items.try_iter(), 0)?;
+        // A change of members waits for the new Raft configuration. A snapshot does not contain
+        // the configuration, so the old one will do.
+        item = Item::Configured(Box::new(member.shared().state.applied().conf_state));
+    }
+    Ok(member.flush.flush()?)
+}
+
+/// The network of a member whose replica never runs.
+struct NoPeers;
+
+impl Links for NoPeers {
+    fn send(&mut self, _: &mut Vec<(MemberId, Packet)>, _: &mut Vec<MemberId>) {}
+
+    fn set_peers(&mut self, _: &BTreeMap<MemberId, Vec<String>>) {}
+}
+
+impl SnapshotSender for NoPeers {
+    fn send(&mut self, _: Message) {}
+}
