@@ -10,6 +10,7 @@ use etcd_api::etcdserverpb as pb;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use node_files::Files;
+use node_identity::urls::Url;
 use tonic::Status;
 
 /// The machine on which a command runs: a real one, or that of the simulated lab.
@@ -28,6 +29,12 @@ pub trait Machine: Debug + Send + Sync {
         &'a self,
         endpoint: &'a str,
     ) -> BoxFuture<'a, Result<Arc<dyn MemberConnection>, String>>;
+
+    /// Whether both lists mean the same addresses. Blocks while it resolves their names. The default
+    /// is for a network in which each address has only one spelling.
+    fn are_same_urls(&self, urls: &[Url], others: &[Url]) -> bool {
+        urls == others
+    }
 
     /// Logs in as the user of `--user`, and returns a connection that makes its calls as this user.
     /// Without a user, returns `connection` unchanged.

@@ -10,6 +10,8 @@ use etcd_api::etcdserverpb as pb;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_files::{Files, RealFiles};
+use node_identity::resolve;
+use node_identity::urls::Url;
 use node_tls::{ConnectError, TlsOptions, UserConnection, UserPassword};
 use pb::auth_client::AuthClient;
 use pb::cluster_client::ClusterClient;
@@ -79,6 +81,13 @@ impl Machine for RealMachine {
 
     fn sleep_until(&self, at: Duration) -> BoxFuture<'_, ()> {
         Box::pin(tokio::time::sleep_until(self.began + at))
+    }
+
+    fn are_same_urls(&self, urls: &[Url], others: &[Url]) -> bool {
+        let found = resolve::find_same_urls(urls, &[others.to_vec()], |host, error| {
+            print_error(&format!("Warning: cannot resolve {host} yet; tries again: {error}"));
+        });
+        found.is_some()
     }
 
     fn connect<'a>(

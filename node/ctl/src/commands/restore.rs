@@ -61,7 +61,7 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
         true => PathBuf::from(format!("{}.etcd", args.name)),
         false => PathBuf::from(&args.data_dir),
     };
-    let restore = Restore {
+    let mut restore = Restore {
         snapshot: PathBuf::from(snapshot),
         data_dir,
         wal_dir: Some(&args.wal_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
@@ -73,6 +73,16 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
         skip_hash_check: args.skip_hash_check,
         bump,
     };
+    // As in etcd, one flag may have a name where the other has its address.
+    if let Ok(listed) = restore.initial_cluster.urls(&restore.name)
+        && restore
+            .initial_cluster
+            .check_local(&restore.name, &restore.advertised_peer_urls)
+            .is_err()
+        && context.client.machine.are_same_urls(&restore.advertised_peer_urls, listed)
+    {
+        restore.advertised_peer_urls = listed.to_vec();
+    }
     let restored = run_with_progress(&restore, context.client.machine.files());
     let restored = restored.map_err(|error| restore_failure(&error, &restore.snapshot))?;
     let (snapshot, data_dir) = (snapshot.display(), restore.data_dir.display());

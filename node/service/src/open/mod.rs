@@ -2,6 +2,7 @@
 //!
 //! Some starts are unsafe while other members run. The member asks its [`Peers`] to detect them.
 
+mod beginning;
 mod directory;
 mod error;
 mod peers;
