@@ -14,6 +14,7 @@ use node_service::open::{MemberStorage, open};
 use tokio::sync::oneshot;
 
 use super::connections::SimulatedPeers;
+use super::members::REMOVED;
 use super::{Member, Running, ScheduledEvent, World, catch_panic, member_no};
 use crate::service::Service;
 
@@ -90,8 +91,9 @@ impl World {
         let Some(running) = &self.members[member_index].running else { return };
         running.shared().trace(TraceEvent::Fatal { why: why.to_owned() });
         self.record_trace(member_index);
-        self.end_process(member_index, false, Ended::Exit { code: 1 }, false);
-        self.record_exit(member_index, 1, &format!("raft-node: {why}"));
+        let code = if why.contains(REMOVED) { 0 } else { 1 };
+        self.end_process(member_index, false, Ended::Exit { code }, false);
+        self.record_exit(member_index, code, &format!("raft-node: {why}"));
     }
 
     fn record_exit(&mut self, member_index: usize, code: i32, output: &str) {
