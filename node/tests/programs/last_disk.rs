@@ -14,8 +14,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::kv_client::KvClient;
-use etcd_api::etcdserverpb::{PutRequest, RangeRequest};
+use etcd_api::etcdserverpb::{MemberAddRequest, PutRequest, RangeRequest};
 use etcd_api::mvccpb::KeyValue;
 use node_bolt::{Reader, schema};
 use prost::Message as _;
@@ -24,7 +25,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 
-use super::member::TIMEOUT;
+use super::member::{TIMEOUT, Urls, change_members};
 use super::tools::{file_versions, restore_alone, save_directory, succeed};
 
 /// The stated lag of the copy. The states here are so small that 20 times the writing time is less.
@@ -253,4 +254,36 @@ fn the_last_disk_has_all_writes_of_its_member_and_a_recent_copy() {
     );
     assert!(sum(|figures| figures.had) > 0, "no write was acknowledged");
     assert!(rounds.is_none() || longest <= MAX_LAG, "the copy lagged by {longest:?}");
+}
+
+#[tokio::test]
+async fn writes_before_and_after_a_change_of_members_are_saved_from_the_log() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| folder.path().join(name);
+    let (urls, state) = (Urls::of(2), path("data/member/state.redb"));
+    let start = || urls.first(1).start_with(0, &path("data"), &["--snapshot-count", "1000"]);
+    let mut member = start();
+    member.put("flushed", "1".into()).await;
+    member.stop();
+    fs::copy(&state, path("old-state")).expect("a state");
+    let mut member = start();
+    member.put("before", "1".into()).await;
+    let mut cluster = ClusterClient::new(member.channel().await);
+    let mut request = MemberAddRequest { is_learner: true, ..MemberAddRequest::default() };
+    request.peer_urls.push(format!("http://{}", urls.peer(1)));
+    change_members(async || cluster.member_add(request.clone()).await).await;
+    member.put("after", "1".into()).await;
+    member.crash();
+    // With the older state, the directory is that of a member that crashed before its next flush.
+    fs::rename(path("old-state"), &state).expect("it is moved");
+
+    let (_, summary) = succeed(&mut save_directory(&path("data"), &path("saved.db")));
+    assert!(
+        summary.contains("m0: revision 4") && !summary.contains("only in the log: 0"),
+        "{summary}"
+    );
+    assert_eq!(
+        keys_in_file(&path("saved.db")),
+        ["after", "before", "flushed"].map(Vec::from).into()
+    );
 }
