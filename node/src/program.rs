@@ -37,6 +37,10 @@ pub fn run(
     planted: ActiveBug,
     mut host: Host,
 ) -> ExitCode {
+    let mut arguments = arguments.into_iter().peekable();
+    if arguments.next_if(|first| first == "export").is_some() {
+        return crate::export::run(&arguments.collect::<Vec<_>>());
+    }
     let config = match Config::read(arguments, std::env::vars_os()) {
         Ok(Invocation::Run(config)) => *config,
         Ok(Invocation::ReadFile { path, warnings }) => match config_file::read(&path, warnings) {

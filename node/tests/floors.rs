@@ -14,6 +14,7 @@ fn no_import_goes_upward() {
             ("admin", 7),
             ("corruption", 4),
             ("offline", 4),
+            ("export", 4),
             ("host", 3),
             ("transport", 3),
             ("control", 2),
