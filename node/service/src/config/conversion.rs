@@ -324,6 +324,7 @@ impl Config {
             election_ticks: self.election_ticks,
             heartbeat_ticks: self.heartbeat_ticks,
             pre_vote: self.pre_vote,
+            campaign_after_restart: self.initial_election_tick_advance,
             snapshot_count: self.snapshot_count,
             catchup_entries: self.snapshot_catchup_entries,
             strict_reconfig_check: self.strict_reconfig_check,
