@@ -33,7 +33,7 @@ pub enum ConfigFileError {
     /// A key has a value of a wrong form.
     #[error("{0} must be one value, or a list of values")]
     Nested(String),
-    /// The file has more than [`MAX_DEPTH`] levels.
+    /// The file has too many levels, or a value contains itself.
     #[error("it is nested more than {MAX_DEPTH} levels deep")]
     TooDeep,
     /// A setting is invalid.
@@ -111,11 +111,14 @@ fn add_entries(
     items: &[Rc<Node>],
     entries: &mut Vec<(String, String)>,
 ) -> Result<(), ConfigFileError> {
-    for pair in items.chunks_exact(2) {
+    // YAML's merge key inserts the entries of another section. The section's own keys come later,
+    // so that they have priority.
+    let mut pairs: Vec<_> = items.chunks_exact(2).collect();
+    pairs.sort_by_key(|pair| !matches!(&*pair[0], Node::Scalar(name) if name == "<<"));
+    for pair in pairs {
         let Node::Scalar(name) = &*pair[0] else { return Err(ConfigFileError::NoKeys) };
         let key = format!("{prefix}{name}");
         match &*pair[1] {
-            // YAML's merge key inserts the entries of another section.
             Node::Section(items) if name == "<<" => add_entries(prefix, items, entries)?,
             Node::Section(items) if prefix.is_empty() => {
                 add_entries(&format!("{key}."), items, entries)?;
