@@ -145,7 +145,7 @@ impl Server {
         }
 
         // Clients, metrics and telemetry.
-        let copies = CopyWriter::new(shared.clone(), &config.data_dir, config.snapshot_count);
+        let copies = CopyWriter::new(shared.clone(), &config.data_dir);
         let (quota_api, quota_stop) = (api.clone(), stop.clone());
         tasks.spawn(async move { quota_stop.run_until_cancelled(quota_api.guard_quota()).await });
         if let Some(retention) = config.auto_compaction {

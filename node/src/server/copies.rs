@@ -89,7 +89,7 @@ enum Occasion {
 }
 
 impl CopyWriter {
-    pub(super) fn new(shared: Arc<Shared>, data_dir: &Path, _snapshot_count: u64) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, data_dir: &Path) -> Self {
         let path = directory::database(data_dir);
         let state = StateVersion::of(&shared.state.pin());
         let copied = last_entry_index(&RealFiles, &path)
