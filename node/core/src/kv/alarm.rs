@@ -3,7 +3,7 @@
 //! | alarm | raised by | while it is active, on every member |
 //! |---|---|---|
 //! | `NOSPACE` | a member whose state is larger than its quota | puts, transactions with a put and lease grants are refused |
-//! | `CORRUPT` | a client that found different state on two members; members do not raise it themselves | every write is refused |
+//! | `CORRUPT` | the leader, if its checks find different keys on two members; or a client | every write is refused |
 //!
 //! Alarms are part of the replicated state, so all members refuse the same requests. An alarm stays
 //! active until an operator disarms it. Alarm kinds unknown to this version are not raised.

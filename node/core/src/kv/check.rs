@@ -92,7 +92,7 @@ const PUT_COST: usize = 256;
 const LEASE_COST: usize = 64;
 
 /// Upper bound of the bytes an operation can add to the state, estimated as etcd does; 0 if the
-/// operation cannot make the state grow.
+/// operation cannot make the state grow. Unlike in etcd, the puts of nested transactions count.
 pub fn op_cost(op: &Op) -> u64 {
     fn of_put(put: &PutRequest) -> usize {
         PUT_COST + put.key.len() + put.value.len()
@@ -133,13 +133,12 @@ pub fn txn_writes(request: &TxnRequest) -> bool {
     })
 }
 
-/// Whether all ranges of a read-only transaction are serializable. Such a transaction can be
-/// answered from the local store without asking the leader. A nested transaction never is: etcd
-/// sends it through the log, so clients expect a current answer.
+/// Whether a transaction contains only serializable ranges. It can then be answered from the local
+/// store without asking the leader. As in etcd, a nested transaction is always linearizable.
 pub fn txn_is_serializable(request: &TxnRequest) -> bool {
     request.success.iter().chain(&request.failure).all(|op| match &op.request {
         Some(Request::RequestRange(range)) => range.serializable,
-        Some(Request::RequestTxn(_) | Request::RequestPut(_) | Request::RequestDeleteRange(_))
+        Some(Request::RequestPut(_) | Request::RequestDeleteRange(_) | Request::RequestTxn(_))
         | None => false,
     })
 }

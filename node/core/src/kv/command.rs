@@ -105,6 +105,11 @@ pub enum Op {
 }
 
 impl Op {
+    /// Size of the operation in the log, in bytes.
+    pub fn encoded_bytes(&self) -> usize {
+        encode_op(&[], self).len()
+    }
+
     /// Adds the user who has sent the operation, if there is one.
     pub fn by(self, user: Option<User>) -> Self {
         match user {

@@ -191,9 +191,11 @@ impl Store {
         Ok(end + 1)
     }
 
-    /// Adds the previous version of the key, if it is wanted, exists and is not compacted.
+    /// Adds the previous version of the key, if it is wanted, exists and is not compacted. A
+    /// creation has none, even if the same transaction has deleted the key before.
     fn with_previous(&self, filter: &EventFilter, mut event: Event) -> Result<Event, RowsError> {
         if let Some(kv) = event.kv.as_ref().filter(|_| filter.prev_kv)
+            && kv.create_revision != kv.mod_revision
             && let before = kv.mod_revision - 1
             && before >= self.compacted
             && let Some(version) = self.index.get(&kv.key, before)

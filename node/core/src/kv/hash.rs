@@ -2,16 +2,24 @@
 
 use std::collections::HashSet;
 
+use bytes::Bytes;
 use node_protocol::Revision;
 
 use super::change::Change;
 use super::error::{KvError, ReadError, RowsError};
+use super::keys::KeyRange;
 use super::row::{RowKey, RowKind, decode_head};
 use super::rows::GapDetector;
 use super::store::Store;
 
-/// Maximum number of rows per read.
-const PAGE_ROWS: usize = 1000;
+/// Maximum number of keys of the index per step.
+const KEYS_PER_STEP: usize = 1000;
+
+/// Maximum number of rows per step. It is small, because a row can have more than a megabyte.
+const ROWS_PER_STEP: usize = 32;
+
+/// Number of compactions after which a [`Hashing`] does not start again.
+const MAX_RESTARTS: u32 = 8;
 
 /// First input of the hash: the name of the bucket in which etcd stores the rows.
 const BUCKET_NAME: &[u8] = b"key";
@@ -44,68 +52,165 @@ pub(super) fn mix_change(hash: u64, change: &Change) -> u64 {
 }
 
 impl Store {
-    /// Hashes all rows up to `revision` (0: the current one), with the same result as etcd's
-    /// `HashKV`. Members with equal state return equal hashes. It reads every row, so it is slow on
-    /// a large store.
-    ///
-    /// Rows at or below the compact revision are included only if they are visible at `revision`.
-    /// So the hash does not depend on how many superseded rows are already removed.
-    ///
-    /// Source: `etcd-io/etcd server/storage/mvcc/hash.go`.
+    /// Hashes all rows up to `revision` (0: the current one) in one call. A member that serves
+    /// clients uses [`Hashing`] instead.
     pub fn hash_kv(&self, revision: Revision) -> Result<HashKv, ReadError> {
-        let compacted = self.compacted;
-        let at = match revision.0 {
-            0 => self.revision,
-            // No row has a negative revision. The result is the same as in etcd.
-            at @ ..0 => {
-                let hash = crc32c::crc32c(BUCKET_NAME);
-                return Ok(HashKv {
-                    hash,
-                    compact_revision: Revision(compacted),
-                    hash_revision: Revision(at),
-                });
+        let mut hashing = Hashing::new(revision);
+        loop {
+            if let Some(hashed) = hashing.step(self)? {
+                return Ok(hashed);
             }
-            at if at < compacted => return Err(KvError::Compacted.into()),
-            at if at > self.revision => return Err(KvError::FutureRevision.into()),
+        }
+    }
+}
+
+/// Hashes all rows up to a revision, with the same result as etcd's `HashKV`. Members with equal
+/// state get equal hashes.
+///
+/// It reads every row, in short steps. The store can change between two steps, so writes do not
+/// wait for the hash. A write only adds later rows. After a compaction the work starts again.
+///
+/// Rows at or below the compact revision are included only if they are visible at the revision.
+/// So the hash does not depend on how many superseded rows are already removed.
+///
+/// Source: `etcd-io/etcd server/storage/mvcc/hash.go`.
+#[derive(Debug)]
+pub struct Hashing {
+    /// Requested revision; 0 for the current one.
+    revision: Revision,
+    restarts: u32,
+    /// `None` before the first step.
+    pass: Option<Pass>,
+}
+
+impl Hashing {
+    /// Prepares to hash the rows up to `revision` (0: the current one).
+    pub fn new(revision: Revision) -> Self {
+        Self { revision, restarts: 0, pass: None }
+    }
+
+    /// Does the next step. Returns the hash after the last one.
+    ///
+    /// # Errors
+    ///
+    /// [`KvError::Compacted`] also if compactions follow each other faster than the rows are read.
+    pub fn step(&mut self, store: &Store) -> Result<Option<HashKv>, ReadError> {
+        let pass = match &mut self.pass {
+            Some(pass) if pass.compacted == store.compacted => pass,
+            _ if self.restarts > MAX_RESTARTS => return Err(KvError::Compacted.into()),
+            pass => {
+                self.restarts += 1;
+                pass.insert(Pass::new(store, self.revision)?)
+            }
+        };
+        if let Some(from) = pass.next_key.take() {
+            pass.read_index(store, from);
+            return Ok(None);
+        }
+        if pass.read_rows(store)? {
+            return Ok(None);
+        }
+        Ok(self.pass.take().map(|pass| pass.finish(store)).transpose()?)
+    }
+}
+
+/// One pass over the index and then over the rows, at one compact revision.
+#[derive(Debug)]
+struct Pass {
+    /// Last revision that is hashed.
+    at: i64,
+    compacted: i64,
+    /// Revision at which a compacted row must be visible to be included.
+    visible_at: i64,
+    /// Next key of the index; `None` when the index is read.
+    next_key: Option<Bytes>,
+    has_visible_keys: bool,
+    /// Rows up to the compact revision that are included and not hashed yet.
+    kept_rows: HashSet<RowKey>,
+    next_row: RowKey,
+    /// A row that is missing on disk must be an error, not a different hash.
+    gap_detector: GapDetector,
+    hash: u32,
+}
+
+impl Pass {
+    fn new(store: &Store, revision: Revision) -> Result<Self, KvError> {
+        let compacted = store.compacted;
+        let at = match revision.0 {
+            0 => store.revision,
+            // No row has a negative revision. The result is the same as in etcd.
+            at @ ..0 => at,
+            at if at < compacted => return Err(KvError::Compacted),
+            at if at > store.revision => return Err(KvError::FutureRevision),
             at => at,
         };
-        // Of the rows up to the compact revision, only these are included.
-        let mut keep: HashSet<RowKey> = self.index.visible_rows(at).collect();
-        if keep.is_empty() {
-            // No key exists at this revision. etcd then hashes all stored rows, which after a
-            // compaction are the rows visible at the compact revision.
-            keep = self.index.visible_rows(compacted).collect();
-        }
-        let mut hash = crc32c::crc32c(BUCKET_NAME);
-        // A row that is missing on disk must be an error, not a different hash.
-        let mut gap_detector = GapDetector::new(RowKey::MIN.main, compacted);
-        let mut missing: HashSet<RowKey> =
-            keep.iter().copied().filter(|key| key.main <= compacted).collect();
-        let (mut from, to) = (RowKey::MIN, RowKey::first_of(at.saturating_add(1)));
-        loop {
-            let page = self.rows.page(from, to, PAGE_ROWS)?;
-            let Some((last, _)) = page.last() else { break };
-            from = RowKey { main: last.main, sub: last.sub.saturating_add(1) };
-            for (key, row) in page {
-                gap_detector.check(key).map_err(|key| self.rows.missing(key))?;
-                missing.remove(&key);
-                if key.main <= compacted && !keep.contains(&key) {
-                    continue;
-                }
-                let (kind, _) =
-                    decode_head(&row).map_err(|source| RowsError::Damaged { key, source })?;
-                hash = crc32c::crc32c_append(hash, &key.encode());
-                // In etcd, the key of a tombstone ends with this letter.
-                if kind == RowKind::Tombstone {
-                    hash = crc32c::crc32c_append(hash, b"t");
-                }
-                hash = crc32c::crc32c_append(hash, &row[1..]);
+        Ok(Self {
+            at,
+            compacted,
+            visible_at: at,
+            next_key: (at > 0 && compacted > 0).then(Bytes::new),
+            has_visible_keys: false,
+            kept_rows: HashSet::new(),
+            next_row: RowKey::MIN,
+            gap_detector: GapDetector::new(RowKey::MIN.main, compacted),
+            hash: crc32c::crc32c(BUCKET_NAME),
+        })
+    }
+
+    /// Collects the kept rows of some keys, beginning with the key `from`.
+    fn read_index(&mut self, store: &Store, from: Bytes) {
+        let keys = KeyRange::From(from);
+        for (count, (key, version)) in store.index.range(&keys, self.visible_at).enumerate() {
+            if count == KEYS_PER_STEP {
+                self.next_key = Some(key.clone());
+                return;
+            }
+            self.has_visible_keys = true;
+            if version.row.main <= self.compacted {
+                self.kept_rows.insert(version.row);
             }
         }
-        gap_detector.finish(at).map_err(|key| self.rows.missing(key))?;
-        if let Some(first) = missing.into_iter().min() {
-            return Err(self.rows.missing(first).into());
+        if !self.has_visible_keys && self.visible_at > self.compacted {
+            // No key exists at this revision. etcd then hashes all stored rows, which after a
+            // compaction are the rows visible at the compact revision.
+            self.visible_at = self.compacted;
+            self.next_key = Some(Bytes::new());
         }
-        Ok(HashKv { hash, compact_revision: Revision(compacted), hash_revision: Revision(at) })
+    }
+
+    /// Hashes some rows. Returns false if no row was left.
+    fn read_rows(&mut self, store: &Store) -> Result<bool, RowsError> {
+        let end = RowKey::first_of(self.at.saturating_add(1));
+        let page = store.rows.page(self.next_row, end, ROWS_PER_STEP)?;
+        let Some((last, _)) = page.last() else { return Ok(false) };
+        self.next_row = RowKey { main: last.main, sub: last.sub.saturating_add(1) };
+        for (key, row) in page {
+            self.gap_detector.check(key).map_err(|key| store.rows.missing(key))?;
+            if key.main <= self.compacted && !self.kept_rows.remove(&key) {
+                continue;
+            }
+            let (kind, _) =
+                decode_head(&row).map_err(|source| RowsError::Damaged { key, source })?;
+            self.hash = crc32c::crc32c_append(self.hash, &key.encode());
+            // In etcd, the key of a tombstone ends with this letter.
+            if kind == RowKind::Tombstone {
+                self.hash = crc32c::crc32c_append(self.hash, b"t");
+            }
+            self.hash = crc32c::crc32c_append(self.hash, &row[1..]);
+        }
+        Ok(true)
+    }
+
+    /// Returns the result, or an error if a row was missing.
+    fn finish(self, store: &Store) -> Result<HashKv, RowsError> {
+        self.gap_detector.finish(self.at).map_err(|key| store.rows.missing(key))?;
+        if let Some(first) = self.kept_rows.into_iter().min() {
+            return Err(store.rows.missing(first));
+        }
+        Ok(HashKv {
+            hash: self.hash,
+            compact_revision: Revision(self.compacted),
+            hash_revision: Revision(self.at),
+        })
     }
 }

@@ -60,7 +60,7 @@ pub use check::{
 pub use command::{Command, CommandError, CommandId, Op, brief};
 pub use error::{CodeNumber, KvError, LoadError, ReadError, RowsError};
 pub use events::{EventFilter, EventLimits, EventPage};
-pub use hash::HashKv;
+pub use hash::{HashKv, Hashing};
 pub use history::RevisionEvents;
 pub use keys::KeyRange;
 pub use lease::Lease;

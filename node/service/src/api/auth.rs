@@ -276,7 +276,11 @@ impl ApiState {
         from: &Credentials,
         change: AuthChange,
     ) -> Result<Option<ResponseHeader>, ClientError> {
-        let revision = expect_answer!(self.propose_as(from, Op::Auth(change)).await?, Auth);
+        let op = Op::Auth(change);
+        if op.encoded_bytes() > self.limits.max_request_bytes {
+            return Err(ClientError::TooLarge);
+        }
+        let revision = expect_answer!(self.propose_as(from, op).await?, Auth);
         Ok(Some(self.header(revision.0)))
     }
 

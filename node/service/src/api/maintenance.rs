@@ -11,13 +11,13 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::caller::Credentials;
-use super::error::ClientError;
+use super::error::{ClientError, grpc_status};
 use super::kv::expect_answer;
 use super::state::ApiState;
 use node_core::causes::with_causes;
 use node_core::flush::FlushItem;
 use node_core::handle::Refusal;
-use node_core::kv::{self, KvError, Op};
+use node_core::kv::{self, Hashing, KvError, Op};
 use node_core::storage::{State, StateError};
 use node_core::version::ETCD_VERSION;
 
@@ -84,9 +84,7 @@ impl ApiState {
     {
         self.sync_compaction().await?;
         let before = self.shared().state.bytes_on_disk().unwrap_or(0);
-        self.shared().metrics.defragments.inc();
         let done = run(self.shared().state.clone()).await;
-        self.shared().metrics.defragments.dec();
         let status = self.handle.status();
         status.measure(&self.shared().state);
         done?.map_err(|error| Status::unknown(with_causes(&error)))?;
@@ -95,11 +93,24 @@ impl ApiState {
         Ok(DefragmentResponse { header: None })
     }
 
-    /// Hashes all rows. This can block the thread for a long time.
+    /// Hashes all rows. This can block the thread for a long time, but writes continue.
     pub fn hash_kv(&self, request: HashKvRequest) -> Result<HashKvResponse, Status> {
-        let hashed = self.read(|store| store.hash_kv(Revision(request.revision)))?;
+        let mut hashing = Hashing::new(Revision(request.revision));
+        let hashed = loop {
+            if self.stop.is_cancelled() {
+                return Err(grpc_status(Refusal::Stopped));
+            }
+            if let Some(hashed) = self.read(|store| hashing.step(store))? {
+                break hashed;
+            }
+        };
+        // Clients of etcd 3.5 find the hashed revision in the header, if they named none.
+        let header = match request.revision {
+            0 => self.header(hashed.hash_revision.0),
+            _ => self.current_header(),
+        };
         Ok(HashKvResponse {
-            header: Some(self.current_header()),
+            header: Some(header),
             hash: hashed.hash,
             compact_revision: hashed.compact_revision.0,
             hash_revision: hashed.hash_revision.0,

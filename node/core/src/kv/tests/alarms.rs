@@ -38,6 +38,7 @@ fn alarms_refuse_requests_until_they_are_disarmed() {
         [
             (Op::Put(put("a", "2")), true),
             (txn(put("b", "1").op()), true),
+            (txn(txn_of(vec![put("b", "1").op()]).op()), true),
             (Op::LeaseGrant { id: 6, ttl_seconds: 60 }, true),
             (txn(delete("b", "").op()), false),
             (Op::DeleteRange(delete("b", "")), false),

@@ -121,11 +121,26 @@ fn read_only_and_serializable_transactions_are_recognized() {
         (txn_of(vec![range("k", "").op()]), false, false),
         (txn_of(vec![serializable.clone().op()]), false, true),
         (txn_of(vec![txn_of(vec![serializable.clone().op()]).op()]), false, false),
+        (txn_of(vec![txn_of(vec![]).op()]), false, false),
         (TxnRequest { failure: vec![txn_of(vec![]).op()], ..Default::default() }, false, false),
         (txn_of(vec![serializable.op(), range("k", "").op()]), false, false),
         (txn_of(vec![txn_of(vec![put("k", "").op()]).op()]), true, false),
         (TxnRequest { failure: vec![delete("k", "").op()], ..Default::default() }, true, false),
     ] {
         assert_eq!((txn_writes(&txn), txn_is_serializable(&txn)), (writes, local), "{txn:?}");
+    }
+}
+
+#[test]
+fn a_put_counts_against_the_quota_at_every_depth_and_in_both_branches() {
+    let cost = op_cost(&Op::Put(put("key", "value")));
+    let mut op = put("key", "value").op();
+    for depth in 0..4 {
+        let txn = match depth % 2 {
+            0 => txn_of(vec![op]),
+            _ => TxnRequest { failure: vec![op], ..Default::default() },
+        };
+        assert_eq!(op_cost(&Op::Txn(txn.clone())), cost, "depth {depth}");
+        op = txn.op();
     }
 }

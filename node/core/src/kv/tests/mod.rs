@@ -3,6 +3,7 @@
 
 mod alarms;
 mod checks;
+mod hashes;
 mod model;
 mod rules;
 

@@ -203,15 +203,17 @@ fn check_against_model(store: &Store, model: &Model) -> Result<(), TestCaseError
                 (kv.mod_revision, kind, kv.key, kv.value, event.prev_kv)
             }));
         }
-        let all = model.writes.iter().filter(|write| write.revision >= from);
+        let all = model.writes.iter().enumerate().filter(|(_, write)| write.revision >= from);
         let want: Vec<_> = all
-            .filter(|write| range.contains(&write.key))
-            .map(|write| {
+            .filter(|(_, write)| range.contains(&write.key))
+            .map(|(position, write)| {
                 let kind = if write.value.is_some() { EventType::Put } else { EventType::Delete };
                 let value = write.value.clone().map_or(Bytes::new(), |(value, _)| value);
                 let before = write.revision - 1;
                 let previous = model.get(&write.key, before).filter(|_| before >= model.compacted);
-                (write.revision, kind, write.key.clone(), value, previous)
+                let last = model.writes[..position].iter().rfind(|last| last.key == write.key);
+                let creates = last.is_none_or(|last| last.value.is_none());
+                (write.revision, kind, write.key.clone(), value, previous.filter(|_| !creates))
             })
             .collect();
         prop_assert_eq!(got, want);
@@ -261,8 +263,12 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
         prop_assert_eq!(store.leases(), reference.leases());
     }
     check_against_model(&store, &model)?;
-    let hashes = [&store, &reference].map(|store| store.hash_kv(Revision(0)).expect("readable"));
-    prop_assert_eq!(hashes[0], hashes[1]);
+    // A difference here would be a false alarm `CORRUPT`.
+    for at in model.compacted.max(0)..=model.revision {
+        let hashes =
+            [&store, &reference].map(|store| store.hash_kv(Revision(at)).expect("readable"));
+        prop_assert_eq!(hashes[0], hashes[1]);
+    }
     Ok(())
 }
 
