@@ -1,16 +1,68 @@
-//! Consistency check at start: compares the keys of this member with those of the other members,
-//! before it serves clients (`--experimental-initial-corrupt-check`).
+//! Consistency checks: compare the keys of this member with those of the other members.
 //!
-//! Checksums detect data that the disk has changed. This check detects valid rows that are
-//! different from those of the other members. Source: `etcd-io/etcd server/etcdserver/corrupt.go`.
+//! Checksums detect data that the disk has changed. These checks detect valid rows that are
+//! different from those of the other members. One check runs at the start, before the member serves
+//! clients (`--experimental-initial-corrupt-check`). [`LeaderChecks`] repeats others later.
+//!
+//! Source: `etcd-io/etcd server/etcdserver/corrupt.go`.
+
+mod leader;
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
-use node_protocol::MemberId;
+use node_protocol::{MemberId, Revision};
+use tokio_util::sync::CancellationToken;
 
-use crate::transport::bulk::{self, BulkError};
+use crate::transport::bulk::{self, BulkError, Hasher};
 use crate::transport::handshake::{Identity, PeerAddress};
+use node_core::causes::with_causes;
 use node_core::cluster::Membership;
-use node_core::kv::HashKv;
+use node_core::kv::{HashKv, Hashing, ReadError};
+use node_core::shared::Shared;
+
+pub use leader::LeaderChecks;
+
+/// Time that a peer has for its hash while this member waits to start.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Hashes the keys of this member while it serves clients. The store is locked only for short
+/// steps.
+#[derive(Clone, Debug)]
+pub struct KeyHasher {
+    /// The member.
+    pub shared: Arc<Shared>,
+    /// Cancelled when the member stops, which ends the work.
+    pub stop: CancellationToken,
+}
+
+impl Hasher for KeyHasher {
+    fn hash(&self, revision: Revision) -> Result<HashKv, String> {
+        let Shared { store, state, status, .. } = &*self.shared;
+        let mut hashing = Hashing::new(revision);
+        while !self.stop.is_cancelled() {
+            let store = store.read();
+            let hashed = hashing.step(&store);
+            // A snapshot replaces the rows on disk before it replaces the store. In between they do
+            // not belong together.
+            if state.applied().index > status.applied() {
+                return Err("the member is installing a snapshot".to_owned());
+            }
+            match hashed {
+                Ok(None) => {}
+                Ok(Some(hashed)) => return Ok(hashed),
+                Err(error) => {
+                    if let ReadError::Rows(rows) = &error {
+                        self.shared.fail(with_causes(rows));
+                    }
+                    return Err(with_causes(&error));
+                }
+            }
+        }
+        Err("the member stops".to_owned())
+    }
+}
 
 /// Result of comparing the hash of a peer with the hash of this member.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,8 +93,9 @@ pub async fn find_peers_with_different_keys(
 ) -> Vec<MemberId> {
     let (member, revision) = (identity.member, own.hash_revision);
     let peers = other_members(&identity.membership.read(), member, address);
-    let requests =
-        peers.iter().map(|(peer, address)| bulk::fetch_hash(identity, *peer, address, revision));
+    let requests = peers
+        .iter()
+        .map(|(peer, address)| bulk::fetch_hash(identity, *peer, address, revision, START_TIMEOUT));
     let answers = join_all(requests).await;
     peers
         .iter()
@@ -89,8 +142,6 @@ fn has_different_keys(own: HashKv, peer: MemberId, answer: &Result<HashKv, BulkE
 
 #[cfg(test)]
 mod tests {
-    use node_protocol::Revision;
-
     use super::*;
 
     #[test]

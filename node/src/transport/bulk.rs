@@ -73,8 +73,8 @@ pub enum BulkError {
     #[error("{0}")]
     Disk(String),
     /// The other side sent nothing for too long.
-    #[error("no data received for {IDLE_TIMEOUT:?}")]
-    Silent,
+    #[error("no data received for {0:?}")]
+    Silent(Duration),
 }
 
 impl From<std::io::Error> for BulkError {
@@ -97,7 +97,7 @@ pub async fn send_snapshot(
     let mut out = Vec::new();
     // The hello frame was the first one.
     packet::encode_message(message, FIRST_SEQ + 1, &mut out);
-    write_flushed(&mut stream, &out).await?;
+    with_idle_timeout(write_flushed(&mut stream, &out)).await??;
     let (sender, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
     let reading = tokio::task::spawn_blocking(move || read_body(body, &sender));
     let mut seq = FIRST_SEQ + 2;
@@ -111,7 +111,7 @@ pub async fn send_snapshot(
     reading.await.map_err(|error| BulkError::Disk(error.to_string()))?;
     out.clear();
     packet::append_frame(header(FrameKind::SnapshotEnd), seq, |_| {}, &mut out);
-    write_flushed(&mut stream, &out).await?;
+    with_idle_timeout(write_flushed(&mut stream, &out)).await??;
     with_idle_timeout(read_answer(&mut stream)).await??;
     Ok(())
 }
@@ -211,7 +211,7 @@ fn write_body(
 }
 
 async fn with_idle_timeout<T>(work: impl Future<Output = T>) -> Result<T, BulkError> {
-    tokio::time::timeout(IDLE_TIMEOUT, work).await.map_err(|_| BulkError::Silent)
+    tokio::time::timeout(IDLE_TIMEOUT, work).await.map_err(|_| BulkError::Silent(IDLE_TIMEOUT))
 }
 
 /// Encodes the member list for a welcome frame.
@@ -252,17 +252,19 @@ pub async fn fetch_members(address: &PeerAddress) -> Result<(ClusterId, Membersh
     decode_members(welcome).map_err(|error| BulkError::Disk(error.to_string()))
 }
 
-/// Requests the hash of a peer's keys at a revision.
+/// Requests the hash of a peer's keys at a revision. The peer has `time_limit` to compute it.
 pub async fn fetch_hash(
     identity: &Identity,
     to: MemberId,
     address: &PeerAddress,
     revision: Revision,
+    time_limit: Duration,
 ) -> Result<HashKv, BulkError> {
     let hello = Hello { cluster: identity.cluster, purpose: Purpose::Hash(revision) };
     let header = FrameHeader::new(FrameKind::Hello, identity.member, to);
     let (mut stream, _) = address.call(header, hello).await?;
-    let answer = with_idle_timeout(read_answer(&mut stream)).await??;
+    let answer = tokio::time::timeout(time_limit, read_answer(&mut stream)).await;
+    let answer = answer.map_err(|_| BulkError::Silent(time_limit))??;
     decode_hash(answer).ok_or(CallError::from(CodecError::Malformed(FrameKind::Welcome)).into())
 }
 
