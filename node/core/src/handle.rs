@@ -93,7 +93,8 @@ impl Handle {
         match timeout(&*self.shared.clock, self.request_timeout, answer).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(Refusal::Stopped),
-            Err(_) => Err(Refusal::NoLeader),
+            Err(_) if self.status().leader().is_none() => Err(Refusal::NoLeader),
+            Err(_) => Err(Refusal::TimedOut),
         }
     }
 

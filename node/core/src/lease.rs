@@ -68,8 +68,7 @@ pub struct LeaseRequestId {
 /// Response of the lessor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseResponse {
-    /// The lease does not exist. This is also the response to a keep-alive if the lease has
-    /// expired.
+    /// The lease does not exist, and its keys are deleted.
     Unknown,
     /// The lease exists.
     Known {
@@ -194,11 +193,20 @@ impl Lessor {
         self.leading
     }
 
-    /// Renews a lease. An expired lease is not renewed, because its revoke may already be proposed.
-    pub fn renew(&mut self, id: i64, now_micros: u64) -> LeaseResponse {
-        let Some(expiry) = self.leases.get(&id).copied() else { return LeaseResponse::Unknown };
+    /// Time at which a lease expires; `None` if it does not exist or this lessor is not active.
+    pub fn ends_at_micros(&self, id: i64) -> Option<u64> {
+        self.leases.get(&id)?.ends_at_micros
+    }
+
+    /// Renews a lease. Returns `None` if the lease has expired and still exists. It cannot be
+    /// renewed, because its revoke may already be proposed. It is also not gone: its keys exist,
+    /// and a new leader would extend it.
+    pub fn renew(&mut self, id: i64, now_micros: u64) -> Option<LeaseResponse> {
+        let Some(expiry) = self.leases.get(&id).copied() else {
+            return Some(LeaseResponse::Unknown);
+        };
         match expiry.ends_at_micros {
-            Some(ends_at_micros) if ends_at_micros <= now_micros => return LeaseResponse::Unknown,
+            Some(ends_at_micros) if ends_at_micros <= now_micros => return None,
             // A renewal must not shorten the longer time that a new leader has granted.
             Some(ends_at_micros) => {
                 let full = now_micros.saturating_add(expiry.full_micros());
@@ -207,7 +215,7 @@ impl Lessor {
             None => {}
         }
         let granted_seconds = expiry.granted_seconds;
-        LeaseResponse::Known { ttl_seconds: granted_seconds, granted_seconds }
+        Some(LeaseResponse::Known { ttl_seconds: granted_seconds, granted_seconds })
     }
 
     /// Returns the remaining time of a lease.
@@ -301,7 +309,7 @@ mod tests {
         assert!(!lessor.any_expired(2 * S - 1));
         assert!(lessor.any_expired(2 * S));
         assert_eq!(lessor.expired(2 * S), [7]);
-        assert_eq!(lessor.renew(7, 2 * S), LeaseResponse::Unknown);
+        assert_eq!(lessor.renew(7, 2 * S), None);
         assert_eq!(lessor.time_to_live(7, 2 * S), known(0, 2));
         assert_eq!(lessor.expired(2 * S + RETRY_MICROS - 1), [] as [i64; 0]);
         assert_eq!(lessor.expired(2 * S + RETRY_MICROS), [7]);
@@ -313,11 +321,11 @@ mod tests {
     #[test]
     fn a_renewal_gives_the_full_time() {
         let mut lessor = leading_lessor(&[(7, 10)]);
-        assert_eq!(lessor.renew(7, 9 * S), known(10, 10));
+        assert_eq!(lessor.renew(7, 9 * S), Some(known(10, 10)));
         assert_eq!(lessor.time_to_live(7, 9 * S), known(10, 10));
         assert!(!lessor.any_expired(18 * S));
         assert!(lessor.any_expired(19 * S));
-        assert_eq!(lessor.renew(8, 0), LeaseResponse::Unknown);
+        assert_eq!(lessor.renew(8, 0), Some(LeaseResponse::Unknown));
     }
 
     #[test]
@@ -326,7 +334,7 @@ mod tests {
         assert!(!lessor.any_expired(u64::MAX));
         assert_eq!(lessor.time_to_live(7, 99 * S), known(10, 10));
         assert_eq!(lessor.promote(100 * S, S), 2);
-        assert_eq!(lessor.renew(7, 100 * S), known(10, 10));
+        assert_eq!(lessor.renew(7, 100 * S), Some(known(10, 10)));
         assert_eq!(lessor.time_to_live(7, 100 * S), known(11, 10), "a renewal does not shorten it");
         assert!(!lessor.any_expired(111 * S - 1));
         assert_eq!(lessor.expired(111 * S), [7]);

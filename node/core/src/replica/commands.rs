@@ -174,13 +174,13 @@ impl Replica {
     }
 
     /// Returns an error if the cluster could lose its quorum by the change. This is so if too few
-    /// of the future voters have ever started, or if too few of them are connected.
+    /// of the future voters have ever started, or if too few of them are connected. As in etcd, a
+    /// new learner needs as many connected voters as a new voter does.
     fn check_future_quorum(&self, change: &MemberChange) -> Option<ChangeError> {
         let mut voters: BTreeSet<_> =
             self.driver.conf_state().voters.into_iter().map(MemberId).collect();
         let is_single_voter = voters.len() == 1;
         match change {
-            MemberChange::Add(member) if member.learner => return None,
             MemberChange::Add(member) => drop(voters.insert(member.id)),
             MemberChange::Promote(id) => drop(voters.insert(*id)),
             MemberChange::Remove(id) => drop(voters.remove(id)),
@@ -193,10 +193,11 @@ impl Replica {
             *id == self.shared.member
                 || membership.get(*id).is_some_and(|member| !member.name.is_empty())
         };
+        let adds_learner = matches!(change, MemberChange::Add(member) if member.learner);
         // A second member may always join a cluster of one.
         if is_single_voter {
             None
-        } else if voters.iter().filter(|id| has_started(id)).count() < quorum {
+        } else if !adds_learner && voters.iter().filter(|id| has_started(id)).count() < quorum {
             Some(ChangeError::NotEnoughStarted)
         } else if voters.iter().filter(|id| self.is_reachable(**id)).count() < quorum {
             Some(ChangeError::Unhealthy)

@@ -2,6 +2,7 @@
 //! expired ones.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use node_protocol::{MemberId, TraceEvent};
 use tokio::sync::oneshot;
@@ -23,6 +24,17 @@ pub(super) struct LeaseRequests {
     /// Requests that this member will answer after a quorum has confirmed that this member is the
     /// leader.
     unconfirmed: Vec<UnconfirmedRequest>,
+    /// Keep-alives of leases that have expired and are not revoked yet.
+    late: Vec<LateKeepAlive>,
+}
+
+/// A keep-alive that waits until its lease is revoked, or until this member stops leading.
+///
+/// Source: `etcd-io/etcd server/lease/lessor.go`, `Renew`.
+struct LateKeepAlive {
+    lease: i64,
+    requester: Requester,
+    since_micros: u64,
 }
 
 /// A request that waits for the confirmation that this member still leads.
@@ -96,6 +108,7 @@ impl Replica {
 
     /// Answers the confirmed requests.
     pub(super) fn answer_lease_requests(&mut self) {
+        self.continue_late_keep_alives();
         if self.lease_requests.unconfirmed.is_empty() {
             return;
         }
@@ -109,25 +122,58 @@ impl Replica {
                 result => matches!(result, Ok(Ok(()))),
             };
             let UnconfirmedRequest { request, requester, .. } = waiting;
-            let response = (leads && confirmed).then(|| self.lease_response(request));
-            match (requester, response) {
-                // The client may have disconnected.
-                (Requester::Client(answer), Some(response)) => drop(answer.send(Ok(response))),
-                // Leadership was not confirmed: handle the request again from the beginning.
-                (Requester::Client(answer), None) => self.handle_lease_request(request, answer),
-                (Requester::Peer { member, id }, response) => {
-                    self.outgoing.push((member, Packet::LeaseResponse { id, response }));
-                }
+            if leads && confirmed {
+                self.answer_confirmed(request, requester);
+            } else {
+                self.handle_again(request, requester);
             }
         }
     }
 
-    fn lease_response(&self, request: LeaseRequest) -> LeaseResponse {
+    fn answer_confirmed(&mut self, request: LeaseRequest, requester: Requester) {
         let now = self.shared.clock.now_micros();
         let mut lessor = self.shared.lessor.lock();
-        match request {
-            LeaseRequest::KeepAlive { lease } => lessor.renew(lease, now),
+        let response = match request {
+            LeaseRequest::KeepAlive { lease } => match lessor.renew(lease, now) {
+                Some(response) => response,
+                None => {
+                    let late = LateKeepAlive { lease, requester, since_micros: now };
+                    return self.lease_requests.late.push(late);
+                }
+            },
             LeaseRequest::TimeToLive { lease } => lessor.time_to_live(lease, now),
+        };
+        match requester {
+            // The client may have disconnected.
+            Requester::Client(answer) => drop(answer.send(Ok(response))),
+            Requester::Peer { member, id } => {
+                let response = Some(response);
+                self.outgoing.push((member, Packet::LeaseResponse { id, response }));
+            }
+        }
+    }
+
+    /// Handles a request from the beginning. If this member still leads, that includes a new
+    /// confirmation.
+    fn handle_again(&mut self, request: LeaseRequest, requester: Requester) {
+        match requester {
+            Requester::Client(answer) => self.handle_lease_request(request, answer),
+            Requester::Peer { member, id } => self.handle_peer_lease_request(member, id, request),
+        }
+    }
+
+    /// Handles the late keep-alives again whose lease is revoked or no longer timed by this member.
+    /// Drops those whose client has reached its timeout long ago.
+    fn continue_late_keep_alives(&mut self) {
+        for late in std::mem::take(&mut self.lease_requests.late) {
+            let now = self.shared.clock.now_micros();
+            let ends_at_micros = self.shared.lessor.lock().ends_at_micros(late.lease);
+            let waited = Duration::from_micros(now.saturating_sub(late.since_micros));
+            if ends_at_micros.is_none_or(|ends_at_micros| ends_at_micros > now) {
+                self.handle_again(LeaseRequest::KeepAlive { lease: late.lease }, late.requester);
+            } else if waited <= 2 * self.settings.request_timeout {
+                self.lease_requests.late.push(late);
+            }
         }
     }
 

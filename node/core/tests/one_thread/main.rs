@@ -6,6 +6,7 @@
 mod catch_up;
 mod hostile;
 mod known_bugs;
+mod leases;
 
 use node_cluster::Cluster;
 use node_core::cluster::{ChangeError, Member, MemberChange};
@@ -204,6 +205,35 @@ fn a_membership_change_that_could_lose_the_quorum_is_refused() {
     assert_eq!(cluster.voter_count(leader), 3, "nothing has changed");
 }
 
+/// The expected results follow from etcd's rule: a quorum of one more voter must be connected.
+#[test]
+fn a_learner_needs_as_many_connected_voters_as_a_voter() {
+    for (voters, down, is_added) in
+        [(1, 0, true), (3, 0, true), (3, 1, false), (4, 1, true), (5, 1, true), (5, 2, false)]
+    {
+        for learner in [true, false] {
+            let mut cluster = Cluster::new(11, voters);
+            let leader = cluster.await_leader();
+            cluster.put(leader, "before", "x");
+            cluster.converge();
+            (1..=down).for_each(|n| cluster.crash((leader + n) % voters));
+            let added = cluster.try_change(leader, &MemberChange::Add(new_member(learner)));
+            let expected = if is_added { Ok(voters + 1) } else { Err(ChangeError::Unhealthy) };
+            assert_eq!(added, expected, "{down} of {voters} are down; learner: {learner}");
+        }
+    }
+}
+
+fn new_member(learner: bool) -> Member {
+    Member {
+        id: MemberId(99),
+        name: String::new(),
+        peer_urls: vec!["http://new.test:2380".into()],
+        client_urls: Vec::new(),
+        learner,
+    }
+}
+
 #[test]
 fn a_new_configuration_is_reported_only_if_voters_or_learners_change() {
     let mut cluster = Cluster::new(13, 3);
@@ -274,14 +304,8 @@ fn a_learner_cannot_be_promoted_before_it_has_the_log() {
     let mut cluster = Cluster::new(11, 3);
     let leader = cluster.await_leader();
     cluster.put(leader, "before", "x");
-    let id = MemberId(99);
-    let learner = Member {
-        id,
-        name: String::new(),
-        peer_urls: vec!["http://m4.test:2380".into()],
-        client_urls: Vec::new(),
-        learner: true,
-    };
+    let learner = new_member(true);
+    let id = learner.id;
     let receiver = (leader + 1) % 3;
     assert_eq!(cluster.try_change(receiver, &MemberChange::Add(learner)), Ok(4));
     let promoted = cluster.try_change(receiver, &MemberChange::Promote(id));

@@ -2,6 +2,7 @@
 //! from the leader.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use etcd_api::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
@@ -15,11 +16,19 @@ use super::caller::Credentials;
 use super::error::{ClientError, grpc_status};
 use super::kv::expect_answer;
 use super::state::{ApiState, ResponseStream};
+use node_core::clock::sleep;
 use node_core::handle::{LeaseRequest, LeaseResponse, Refusal};
 use node_core::kv::{self, KvError, Op, Right};
 
 /// Maximum number of random ids tried for one grant. Nearly always, the first id is free.
 const ID_TRIES: usize = 3;
+
+/// Maximum number of keep-alives of one stream that are in progress together. They share the round
+/// in which a quorum confirms the leader.
+const KEEP_ALIVES_PER_STREAM: usize = 256;
+
+/// Pause of a keep-alive while the inbox of the replica is full.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The Lease service. It has an `Arc`, because a stream still needs the shared state after the call
 /// that opened the stream has returned.
@@ -80,16 +89,20 @@ impl Lease for LeaseService {
                 }
             }
         };
-        // Requests are answered one by one, in order. An error ends the stream.
-        let answers = stream::unfold(Some((Credentials::split(request), api)), |open| async move {
-            let ((from, mut requests), api) = open?;
-            let answer = match requests.next().await? {
-                Ok(LeaseKeepAliveRequest { id }) => api.keep_alive(&from, id).await,
-                Err(status) => Err(status),
-            };
-            let open = answer.is_ok().then_some(((from, requests), api));
-            Some((answer, open))
+        // The requests wait for the leader together, and are answered in order. The first error
+        // ends the stream.
+        let (from, requests) = Credentials::split(request);
+        let answers = requests.map(move |request| {
+            // Take the header first. Otherwise it could show a renewal at a revision at which the
+            // lease is already revoked.
+            let (api, from, header) = (api.clone(), from.clone(), api.current_header());
+            async move {
+                let LeaseKeepAliveRequest { id } = request?;
+                let ttl = api.keep_alive(&from, id).await?;
+                Ok(LeaseKeepAliveResponse { header: Some(header), id, ttl })
+            }
         });
+        let answers = answers.buffered(KEEP_ALIVES_PER_STREAM);
         Ok(Response::new(until_error(answers.boxed(), error)))
     }
 
@@ -131,28 +144,36 @@ impl Lease for LeaseService {
         let from = Credentials::of(&request);
         let leases = api.read_as(&from, |store, access| {
             access.any_user()?;
-            let listed = |&id| access.lease(Right::Read, id).map(|()| LeaseStatus { id });
-            Ok(store.leases().keys().map(listed).collect::<Result<_, _>>()?)
+            let lessor = api.shared().lessor.lock();
+            let mut leases = Vec::new();
+            for &id in store.leases().keys() {
+                access.lease(Right::Read, id)?;
+                leases.push((lessor.ends_at_micros(id).unwrap_or(u64::MAX), id));
+            }
+            Ok(leases)
         });
-        let leases = leases.await?;
+        // As in etcd, the lease that expires next is first. Only the leader knows these times.
+        let mut leases = leases.await?;
+        leases.sort_unstable();
+        let leases = leases.into_iter().map(|(_, id)| LeaseStatus { id }).collect();
         let header = Some(api.current_header());
         Ok(Response::new(LeaseLeasesResponse { header, leases }))
     }
 }
 
 impl ApiState {
-    async fn keep_alive(
-        &self,
-        from: &Credentials,
-        id: i64,
-    ) -> Result<LeaseKeepAliveResponse, Status> {
+    /// Renews a lease. Returns its time to live in seconds; 0 if it does not exist.
+    async fn keep_alive(&self, from: &Credentials, id: i64) -> Result<i64, ClientError> {
         self.authorize_with_leader(from, |access| access.lease(Right::Write, id)).await?;
-        let response = self.handle.lease_request(LeaseRequest::KeepAlive { lease: id }).await;
-        let ttl = match response.map_err(ClientError::from)? {
-            LeaseResponse::Known { ttl_seconds, .. } => ttl_seconds,
-            LeaseResponse::Unknown => 0,
-        };
-        Ok(LeaseKeepAliveResponse { header: Some(self.current_header()), id, ttl })
+        loop {
+            match self.handle.lease_request(LeaseRequest::KeepAlive { lease: id }).await {
+                Ok(LeaseResponse::Known { ttl_seconds, .. }) => return Ok(ttl_seconds),
+                Ok(LeaseResponse::Unknown) => return Ok(0),
+                // An error would end the stream, and with it the renewal of all its leases.
+                Err(Refusal::TooManyRequests) => sleep(&*self.shared().clock, BUSY_PAUSE).await,
+                Err(refusal) => return Err(refusal.into()),
+            }
+        }
     }
 }
 
