@@ -83,8 +83,18 @@ impl From<std::io::Error> for BulkError {
     }
 }
 
-/// Sends a snapshot. Returns after the receiver has stored it durably.
+/// Sends a snapshot. Returns after the receiver has stored it durably, or has vanished.
 pub async fn send_snapshot(
+    identity: &Identity,
+    address: &PeerAddress,
+    message: &Message,
+    body: Box<dyn OutgoingSnapshot>,
+) -> Result<(), BulkError> {
+    let transfer = transfer_snapshot(identity, address, message, body);
+    address.while_linked(MemberId(message.to), transfer).await
+}
+
+async fn transfer_snapshot(
     identity: &Identity,
     address: &PeerAddress,
     message: &Message,
