@@ -39,16 +39,9 @@ pub struct KeyHasher {
 
 impl Hasher for KeyHasher {
     fn hash(&self, revision: Revision) -> Result<HashKv, String> {
-        let Shared { store, state, status, .. } = &*self.shared;
         let mut hashing = Hashing::new(revision);
         while !self.stop.is_cancelled() {
-            let store = store.read();
-            let hashed = hashing.step(&store);
-            // A snapshot replaces the rows on disk before it replaces the store. In between they do
-            // not belong together.
-            if state.applied().index > status.applied() {
-                return Err("the member is installing a snapshot".to_owned());
-            }
+            let hashed = hashing.step(&self.shared.store.read());
             match hashed {
                 Ok(None) => {}
                 Ok(Some(hashed)) => return Ok(hashed),

@@ -12,7 +12,6 @@
 //! Not implemented: checkpoints of remaining times. Times are microseconds of a monotonic clock.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use crate::kv::LeaseChange;
 
@@ -32,13 +31,6 @@ const EXPIRIES_PER_SECOND: usize = 750;
 const MAX_UNSPREAD: usize = 1000;
 
 const SECOND_MICROS: u64 = 1_000_000;
-
-/// Minimum time to live of a lease: one and a half election timeouts, rounded up to seconds, so
-/// that a lease survives a normal change of leader.
-pub fn min_ttl_seconds(election_timeout: Duration) -> i64 {
-    let millis = (election_timeout.as_millis() * 3).div_ceil(2);
-    i64::try_from(millis.div_ceil(1000)).unwrap_or(i64::MAX).max(1)
-}
 
 /// A lease request that only the leader can answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -293,13 +285,6 @@ mod tests {
 
     fn known(ttl_seconds: i64, granted_seconds: i64) -> LeaseResponse {
         LeaseResponse::Known { ttl_seconds, granted_seconds }
-    }
-
-    #[test]
-    fn the_minimum_ttl_is_one_and_a_half_election_timeouts() {
-        for (millis, seconds) in [(1000, 2), (100, 1), (1334, 3), (1333, 2), (10_000, 15), (1, 1)] {
-            assert_eq!(min_ttl_seconds(Duration::from_millis(millis)), seconds, "{millis} ms");
-        }
     }
 
     #[test]
