@@ -30,6 +30,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::control::{self, Controls};
 use crate::corruption;
+use crate::disk::wal_dir::prepare_wal_dir;
 use crate::host::Host;
 use crate::threads;
 use crate::transport::bulk::{Hasher, SnapshotReceiver};
@@ -101,6 +102,7 @@ impl Server {
         advertised::replace_defaults(&mut config);
         let ports = Ports::bind(&config)?;
         let dialer = peers::dialer(&config, ports.peer_tls.clone());
+        prepare_wal_dir(&config.data_dir, config.wal_dir.as_deref())?;
         let storage = MemberStorage { disk: host.disk, files: &RealFiles, options: host.options };
         let peers = TcpPeers { dialer: &dialer, sockets: &ports.peers };
         let (opened, removed_members) = open(&config, &*clock, storage, &peers).await?;

@@ -4,6 +4,7 @@ use std::io;
 
 use node_protocol::MemberId;
 
+use crate::disk::wal_dir::WalDirError;
 use crate::transport::bind::ListenError;
 use node_core::recover::RecoverError;
 use node_core::replica::Fatal;
@@ -30,6 +31,9 @@ pub enum ServerError {
     /// The data directory cannot be opened or filled.
     #[error(transparent)]
     Open(#[from] OpenError),
+    /// The directory of `--wal-dir` cannot be used.
+    #[error(transparent)]
+    WalDir(#[from] WalDirError),
     /// The key-value data of this member cannot be read.
     #[error("failed to read the key-value data: {0}")]
     Unreadable(String),

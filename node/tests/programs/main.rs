@@ -23,5 +23,6 @@ mod tls_certificates;
 mod tls_guide;
 mod tls_members;
 mod tools;
+mod wal_dir;
 mod wiped;
 mod wrong_url;
