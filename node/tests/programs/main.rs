@@ -10,6 +10,7 @@ mod defrag;
 mod force_new_cluster;
 mod last_disk;
 mod member;
+mod network;
 mod other_files;
 mod released_data;
 mod removed;
