@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::control::{self, Controls};
-use crate::corruption;
+use crate::corruption::{self, KeyHasher, LeaderChecks};
 use crate::disk::wal_dir::prepare_wal_dir;
 use crate::host::Host;
 use crate::threads;
@@ -43,7 +43,6 @@ use node_core::causes::with_causes;
 use node_core::clock::Clock;
 use node_core::handle::Handle;
 use node_core::inbox::Input;
-use node_core::kv::{HashKv, ReadError};
 use node_core::links::LinkStatus;
 use node_core::member::{MemberParts, Surroundings};
 use node_core::metrics::Metrics;
@@ -125,7 +124,8 @@ impl Server {
 
         // Peers.
         let receiver: Arc<dyn SnapshotReceiver> = Arc::new(PeerSnapshotReceiver(shared.clone()));
-        let hasher: Arc<dyn Hasher> = Arc::new(KeyHasher(shared.clone()));
+        let hasher: Arc<dyn Hasher> =
+            Arc::new(KeyHasher { shared: shared.clone(), stop: stop.clone() });
         let force_removed: Arc<dyn ForceRemovedPeers> =
             Arc::new(StopOnContact { removed_members, shared: shared.clone() });
         for port in peer_ports {
@@ -155,6 +155,13 @@ impl Server {
                 (compactor::run(handle.clone(), retention), stop.clone());
             tasks.spawn(async move { compactor_stop.run_until_cancelled(compactor).await });
         }
+        let checks = LeaderChecks {
+            handle: handle.clone(),
+            identity: identity(&shared),
+            dialer: dialer.clone(),
+            stop: stop.clone(),
+        };
+        tasks.spawn(checks.run(config.corrupt_check_interval, config.compact_hash_check_interval));
         clients::serve(ports.clients, &config, &api, &pages, &tasks, &stop);
         let (writing_copies, copies_stop) = (copies.clone().write_periodically(), stop.clone());
         tasks.spawn(async move { copies_stop.run_until_cancelled(writing_copies).await });
@@ -343,21 +350,6 @@ fn start_threads(
         Ok((vec![flush, apply, replica], runtime))
     };
     start().map_err(system_error("start a thread"))
-}
-
-/// Computes hashes for peers that compare their keys with those of this member.
-struct KeyHasher(Arc<Shared>);
-
-impl Hasher for KeyHasher {
-    fn hash(&self, revision: Revision) -> Result<HashKv, String> {
-        let hashed = self.0.store.read().hash_kv(revision);
-        hashed.map_err(|error| {
-            if let ReadError::Rows(rows) = &error {
-                self.0.fail(with_causes(rows));
-            }
-            with_causes(&error)
-        })
-    }
 }
 
 /// Delivers packets from peers to the replica's inbox.
