@@ -253,6 +253,24 @@ fn after_a_clean_shutdown_damage_in_the_last_batch_is_reported_too() {
 }
 
 #[test]
+fn frames_are_found_across_the_reads_of_a_large_segment() {
+    let (memory, disk) = disk();
+    let options = WalOptions::deterministic(1 << 20, 7);
+    let mut wal = Wal::create(&disk, dir(), METADATA, options).unwrap();
+    let lengths = [100_000, 50_000, 300_000, 10];
+    let entries: Vec<Entry> =
+        (1..).zip(lengths).map(|(index, len)| entry(index, 1, &vec![7; len])).collect();
+    for entry in entries.chunks(1) {
+        wal.write_and_sync(batch_of(entry)).unwrap();
+    }
+    drop(wal);
+    assert!(open(&disk).unwrap().1.entries == entries);
+    // Only the last frame shows that the third one was durable.
+    memory.flip(&segments(&*disk)[0], 200_000, 1);
+    assert!(matches!(open(&disk), Err(WalError::Corrupt { .. })));
+}
+
+#[test]
 fn damage_anywhere_in_an_earlier_segment_is_reported() {
     let (memory, disk) = disk();
     let mut wal = create(&disk);
