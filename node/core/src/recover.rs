@@ -148,11 +148,6 @@ pub enum Beginning {
     },
 }
 
-/// Whether a data directory contains a log.
-pub fn has_log(disk: &Arc<dyn Disk>, directory: &DataDirectory) -> Result<bool, RecoverError> {
-    Ok(Wal::exists(&**disk, directory.wal_dir())?)
-}
-
 /// Returns whether a member has used this data directory before. If a first start was interrupted,
 /// deletes its files and returns `false`. This is safe, because that member has not acknowledged
 /// anything.

@@ -251,11 +251,6 @@ impl Index {
             .map(|(key, entry)| (key, entry.lease))
     }
 
-    /// Returns the rows of all versions visible at revision `at`.
-    pub(super) fn visible_rows(&self, at: i64) -> impl Iterator<Item = RowKey> {
-        self.keys.values().filter_map(move |entry| Some(entry.version_at(at)?.row))
-    }
-
     /// Compacts up to `limit` keys that follow `after`, in order. Returns the removed rows and the
     /// last key visited. The key is `None` when all keys are done.
     pub(super) fn compact(
