@@ -30,7 +30,7 @@ const ARCHIVES: [(usize, &[u8], &str, &str); 7] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OtherFile {
     /// A compressed file or an archive.
-    #[error("it is a {format} archive: unpack it with `{command}`, and use the snapshot in it")]
+    #[error("it is an archive ({format}): unpack it with `{command}`, and use the snapshot in it")]
     Archive {
         /// Name of the format.
         format: &'static str,

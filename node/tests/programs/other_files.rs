@@ -28,12 +28,12 @@ fn other_files(snapshot: &[u8]) -> Vec<(Vec<u8>, &'static str)> {
     tar_header[257..262].copy_from_slice(b"ustar");
     let lines: Vec<_> = snapshot.split(|byte| *byte == b'\n').collect();
     vec![
-        (after(b"\x1f\x8b\x08"), "gzip archive: unpack it with `gunzip`"),
-        (after(b"\x28\xb5\x2f\xfd"), "zstd archive"),
-        (after(b"\xfd7zXZ\0"), "xz archive"),
-        (after(b"BZh9"), "bzip2 archive"),
-        (after(b"PK\x03\x04"), "zip archive: unpack it with `unzip`"),
-        (after(&tar_header), "tar archive"),
+        (after(b"\x1f\x8b\x08"), "archive (gzip): unpack it with `gunzip`"),
+        (after(b"\x28\xb5\x2f\xfd"), "archive (zstd)"),
+        (after(b"\xfd7zXZ\0"), "archive (xz)"),
+        (after(b"BZh9"), "archive (bzip2)"),
+        (after(b"PK\x03\x04"), "archive (zip): unpack it with `unzip`"),
+        (after(&tar_header), "archive (tar)"),
         (after(b"Salted__\x01\x02"), "if it is encrypted"),
         (Vec::new(), "it is empty"),
         (snapshot[..snapshot.len() / 2].to_vec(), "it is truncated"),
