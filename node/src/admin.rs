@@ -18,6 +18,9 @@
 //!
 //! Source: etcd-io/etcd `server/etcdserver/api/etcdhttp/{health,version}.go`.
 
+mod process;
+mod scrape;
+
 use std::{collections::BTreeSet, fmt::Write, sync::Arc, time::Duration};
 
 use axum::{
@@ -35,27 +38,34 @@ use http::{
     HeaderMap, StatusCode,
     header::{CONTENT_TYPE, HOST, ORIGIN, X_CONTENT_TYPE_OPTIONS},
 };
+use prometheus::IntCounter;
 use tokio::time::{sleep, timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::telemetry_reader::Reader;
-use node_core::clock;
+use node_core::handle::Refusal;
 use node_core::kv::Store;
-use node_core::metrics::Observed;
+use node_core::metrics::MetricFactory;
 use node_core::telemetry::Telemetry;
 use node_core::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use node_service::api::{ApiState, ClientError};
-
-/// Time limit for the linearizable read of a health check. Same as in etcd.
-const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Time limit for sending the last frames to a telemetry client when the member stops.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Returns the pages of the client and metrics URLs.
+///
+/// # Panics
+/// If it is called twice for one member.
 pub fn pages(api: Arc<ApiState>) -> Router {
+    let factory = MetricFactory(api.shared().metrics.registry());
+    let checks = HealthChecks {
+        api: api.clone(),
+        successes: factory.counter("etcd_server_health_success", "Successful health checks."),
+        failures: factory.counter("etcd_server_health_failures", "Failed health checks."),
+    };
     Router::new()
-        .route("/health", get(health))
+        .route("/health", get(health).with_state(checks))
         .route("/livez", get(livez))
         .route("/livez/{check}", get(livez_one))
         .route("/readyz", get(readyz))
@@ -63,6 +73,14 @@ pub fn pages(api: Arc<ApiState>) -> Router {
         .route("/version", get(version))
         .route("/metrics", get(metrics))
         .with_state(api)
+}
+
+/// State of the page `/health`.
+#[derive(Clone)]
+struct HealthChecks {
+    api: Arc<ApiState>,
+    successes: IntCounter,
+    failures: IntCounter,
 }
 
 /// Why a member is not healthy. The texts are those of etcd.
@@ -82,16 +100,16 @@ enum HealthError {
     Learner,
 }
 
-/// Reads one key as a client would.
+/// Reads one key as a client would, and with the same time limit: 5 s plus two election timeouts,
+/// as in etcd.
 async fn try_read(api: &ApiState, serializable: bool) -> Result<(), HealthError> {
     if !serializable {
-        match clock::timeout(&*api.shared().clock, READ_TIMEOUT, api.handle.read_barrier()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(refusal)) => {
-                return Err(HealthError::Range(ClientError::from(refusal).client_error().1));
+        api.read_barrier().await.map_err(|error| match error {
+            ClientError::Refused(Refusal::TimedOut) => {
+                HealthError::Range("context deadline exceeded")
             }
-            Err(_) => return Err(HealthError::Range("context deadline exceeded")),
-        }
+            error => HealthError::Range(error.client_error().1),
+        })?;
     }
     let request = RangeRequest {
         key: Bytes::from_static(b"\0"),
@@ -123,7 +141,8 @@ fn has_parameter(query: &[(String, String)], name: &str, value: &str) -> bool {
 
 /// The health page. With `?serializable=true`, a local read is enough, and no leader is needed.
 /// With `?exclude=NOSPACE`, the alarm `NOSPACE` is ignored.
-async fn health(State(api): State<Arc<ApiState>>, Query(query): QueryParameters) -> Response {
+async fn health(State(checks): State<HealthChecks>, Query(query): QueryParameters) -> Response {
+    let HealthChecks { api, successes, failures } = checks;
     let serializable = has_parameter(&query, "serializable", "true");
     let result = match check_alarms(&api, &query) {
         Err(error) => Err(error),
@@ -132,7 +151,7 @@ async fn health(State(api): State<Arc<ApiState>>, Query(query): QueryParameters)
         }
         Ok(()) => try_read(&api, serializable).await,
     };
-    api.shared().metrics.count_health_check(result.is_ok());
+    if result.is_ok() { successes } else { failures }.inc();
     let (code, body) = match result {
         Ok(()) => (StatusCode::OK, r#"{"health":"true","reason":""}"#.to_owned()),
         Err(error) => (
@@ -230,32 +249,7 @@ async fn version(State(api): State<Arc<ApiState>>) -> Response {
 }
 
 async fn metrics(State(api): State<Arc<ApiState>>) -> Response {
-    let status = api.handle.status();
-    let leader = status.leader();
-    let (current_revision, compact_revision) = {
-        let store = api.handle.store();
-        (store.revision().0, store.compact_revision().0)
-    };
-    let (watch_streams, watchers) = api.shared().hub.counts();
-    let (resident_bytes, cpu_seconds) = process_usage();
-    let text = api.shared().metrics.render(&Observed {
-        has_leader: leader.is_some(),
-        is_leader: leader == Some(api.shared().member),
-        is_learner: status.is_learner(),
-        leader_changes: status.leader_changes(),
-        committed: status.commit().0,
-        applied: status.applied().0,
-        pending: u64::try_from(api.shared().pending.len()).unwrap_or(u64::MAX),
-        state_bytes: status.state_bytes(),
-        state_bytes_in_use: status.state_bytes_in_use(),
-        quota_bytes: api.limits.quota_bytes,
-        current_revision,
-        compact_revision,
-        watch_streams,
-        watchers,
-        resident_bytes,
-        cpu_seconds,
-    });
+    let text = scrape::render(&api);
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
@@ -352,33 +346,6 @@ async fn send_frames(mut socket: WebSocket, telemetry: &Telemetry, stop: &Cancel
         socket.send(Message::Close(None)).await
     };
     timeout(CLOSE_TIMEOUT, last_frames).await.ok();
-}
-
-/// Returns the resident memory in bytes and the CPU time in seconds of this process, or zeros if
-/// the system does not report them.
-fn process_usage() -> (u64, f64) {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let resident_kib: u64 = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .and_then(|rest| rest.split_whitespace().next()?.parse().ok())
-        .unwrap_or(0);
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // User time and system time are the fields 14 and 15, in units of 1/100 s. The program name is
-    // field 2 and can contain spaces. So only the fields after it are split, beginning with 3.
-    let hundredths: u64 = stat
-        .rsplit_once(')')
-        .map(|(_, rest)| {
-            rest.split_whitespace()
-                .skip(11)
-                .take(2)
-                .filter_map(|word| word.parse::<u64>().ok())
-                .sum()
-        })
-        .unwrap_or(0);
-    #[expect(clippy::cast_precision_loss, reason = "seconds for a dashboard")]
-    let seconds = hundredths as f64 / 100.0;
-    (resident_kib * 1024, seconds)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod planted;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use node_protocol::{Index, MemberId, Term};
@@ -32,9 +33,10 @@ use crate::failpoint::{Failpoint, hit};
 use crate::flush::FlushItem;
 use crate::inbox::Refusal;
 use crate::kv::{
-    Actor, Admission, Change, Command, CommandError, CommandId, Op, RevisionEvents, RowsError,
-    Store, TokenChange, op_cost,
+    Actor, Admission, ApplyResult, Change, Command, CommandError, CommandId, Op, RevisionEvents,
+    RowsError, Store, TokenChange, op_cost,
 };
+use crate::metrics::ApplyDurations;
 use crate::notices::Notice;
 use crate::shared::Shared;
 use crate::storage::ReceivedSnapshot;
@@ -130,6 +132,7 @@ pub struct Apply {
     revision_events: Vec<Arc<RevisionEvents>>,
     /// Answers to this member's clients that are not sent yet.
     answers: Vec<(CommandId, Answer)>,
+    durations: ApplyDurations,
     /// Number of applied puts, counted only for a planted bug; always 0 in `raft-node`.
     planted_puts: u64,
 }
@@ -161,6 +164,7 @@ impl Apply {
             changes: Vec::new(),
             revision_events: Vec::new(),
             answers: Vec::new(),
+            durations: ApplyDurations::default(),
             planted_puts: 0,
         }
     }
@@ -270,8 +274,9 @@ impl Apply {
                 if planted::skips(self, &op) {
                     return Ok(());
                 }
-                let applied =
-                    store.apply(&op).map_err(|source| ApplyError::Read { index, source })?;
+                let applied = self
+                    .execute(store, &op)
+                    .map_err(|source| ApplyError::Read { index, source })?;
                 if applied.result.is_ok() {
                     self.shared.status.add_growth(op_cost(&op));
                 }
@@ -293,6 +298,16 @@ impl Apply {
             self.answers.push((id, answer));
         }
         Ok(())
+    }
+
+    /// Applies an operation to the store and records it in the metrics.
+    fn execute(&mut self, store: &mut Store, op: &Op) -> Result<ApplyResult, RowsError> {
+        let Shared { clock, metrics, .. } = &*self.shared;
+        let started_at = clock.real_micros();
+        let applied = store.apply(op)?;
+        let took = Duration::from_micros(clock.real_micros().saturating_sub(started_at));
+        self.durations.record(&metrics.operations, op, &applied, took);
+        Ok(applied)
     }
 
     /// Starts a configuration change. Returns whether the next entry must wait until the change is

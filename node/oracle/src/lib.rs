@@ -13,6 +13,7 @@ mod certificates;
 mod cluster;
 mod ports;
 mod programs;
+mod scrape;
 mod transport;
 mod workspace;
 
@@ -20,5 +21,6 @@ pub use certificates::Certificates;
 pub use cluster::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 pub use ports::free_ports;
 pub use programs::{Programs, raft_node};
+pub use scrape::{Scrape, Series, http_get};
 pub use transport::Transport;
 pub use workspace::workspace_program;

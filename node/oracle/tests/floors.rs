@@ -13,6 +13,7 @@ fn no_import_goes_upward() {
             ("certificates", 0),
             ("workspace", 0),
             ("ports", 0),
+            ("scrape", 0),
         ],
     );
 }

@@ -343,7 +343,6 @@ mod tests {
 
     use http::{Request, Response};
     use hyper::{body::Incoming, service::service_fn};
-    use node_protocol::{ClusterId, MemberId};
     use proptest::prelude::*;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt, duplex},
@@ -354,8 +353,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::api::{hpack::tests::literal, serve};
-    use node_core::metrics::Metrics;
+    use crate::api::{ConnectionLimits, hpack::tests::literal, serve};
 
     const DATA: u8 = 0x0;
     const RST_STREAM: u8 = 0x3;
@@ -601,13 +599,13 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("is bound");
         let stop = CancellationToken::new();
-        let metrics = Arc::new(Metrics::new(MemberId(1), ClusterId(1)));
+        let limits = ConnectionLimits::default();
         let service = service_fn(async |request: Request<Incoming>| {
             let authority = request.uri().authority().map(ToString::to_string);
             Ok::<_, Infallible>(Response::new(authority.unwrap_or_default()))
         });
         let mut serving = JoinSet::new();
-        serving.spawn(serve(listener, service, metrics, stop.clone(), Duration::from_secs(1)));
+        serving.spawn(serve(listener, service, limits, stop.clone(), Duration::from_secs(1)));
 
         let mut client = TcpStream::connect(address).await.expect("listens");
         let sent = [

@@ -10,6 +10,7 @@ use tonic::{Status, body::Body};
 use tower::Service;
 
 use super::access::Access;
+use super::call_metrics::CallMetrics;
 use super::gateway;
 use super::services::{ResponseFuture, Services};
 use crate::tls::Encrypted;
@@ -37,9 +38,9 @@ enum Protocols {
 impl Dispatch {
     /// Creates the services of a member, with the default settings. `pages` handles the HTTP
     /// requests that are not for the gateway.
-    pub fn new(api: &Arc<ApiState>, pages: axum::Router) -> Self {
+    pub fn new(api: &Arc<ApiState>, pages: axum::Router, metrics: CallMetrics) -> Self {
         Self {
-            services: Arc::new(Services::new(api)),
+            services: Arc::new(Services::new(api, metrics)),
             // Makes cloning the router cheap.
             pages: pages.with_state(()),
             access: Arc::default(),

@@ -3,13 +3,7 @@
 //! Each request of a TLS connection gets the extension [`Encrypted`], and with `--client-cert-auth`
 //! also [`CertificateName`].
 
-use std::{
-    io,
-    pin::{Pin, pin},
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::{pin::pin, time::Duration};
 
 use http::{Request, Response};
 use hyper::body::{Body, Incoming};
@@ -20,7 +14,6 @@ use hyper_util::{
 };
 use rustix::net::sockopt;
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
     net::TcpStream,
     task::JoinSet,
     time::{sleep, timeout},
@@ -29,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::authority::ValidAuthorityStream;
+use super::connection_limits::ConnectionLimits;
 use crate::tls::{Acceptor, Encrypted, Port, Stream};
-use node_core::metrics::Metrics;
 use node_service::api::CertificateName;
 
 /// Flow-control window of a stream, in bytes. The default of 64 KiB would cost a round trip within
@@ -43,15 +36,15 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 /// Maximum size of a frame from a client, in bytes.
 pub(super) const MAX_FRAME_BYTES: u32 = 1024 * 1024;
 
-/// Maximum number of concurrent streams per connection. etcd has no limit, and some clients open
-/// very many watches.
-const MAX_STREAMS: u32 = 1_000_000;
+/// Maximum number of cancelled calls that wait to be accepted. More are a flood, and end the
+/// connection. After a pause, a member finds all calls that timed out meanwhile in its socket. The
+/// socket buffers of Linux hold 10 MiB by default, and a cancelled call needs at least 45 bytes.
+const MAX_WAITING_CANCELLED_CALLS: usize = 250_000;
 
-/// Time without data from a client after which the client is pinged. Same as in etcd.
-const PING_INTERVAL: Duration = Duration::from_secs(2 * 60 * 60);
-
-/// Time limit for the response to a ping. Same as in etcd.
-const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of streams that the server resets in the whole life of a connection, because a
+/// frame has arrived for a closed stream or is invalid. This also happens to correct clients, when
+/// a call is refused before its request has arrived.
+const MAX_RESET_STREAMS: usize = 1_000_000;
 
 /// Time limit for the headers of an HTTP/1.1 request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -67,7 +60,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub async fn serve<S, B>(
     port: impl Into<Port>,
     service: S,
-    metrics: Arc<Metrics>,
+    limits: ConnectionLimits,
     stop: CancellationToken,
     drain: Duration,
 ) where
@@ -86,14 +79,14 @@ pub async fn serve<S, B>(
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
                     set_options(&stream);
-                    let (acceptor, metrics) = (acceptor.clone(), metrics.clone());
+                    let acceptor = acceptor.clone();
                     let (service, stop) = (service.clone(), stop.clone());
                     connections.spawn(async move {
                         let accepted = stop.run_until_cancelled(acceptor.accept(stream, from));
                         let Some(Ok(stream)) = accepted.await else { return };
                         let service = WithTlsExtensions::new(service, &stream, &acceptor);
-                        let stream = Metered { stream, metrics };
-                        if let Err(error) = serve_connection(stream, service, &stop, drain).await {
+                        let served = serve_connection(stream, service, limits, &stop, drain);
+                        if let Err(error) = served.await {
                             debug!(%from, %error, "client connection ended");
                         }
                     });
@@ -114,8 +107,9 @@ pub async fn serve<S, B>(
 /// Serves one connection until the client closes it. When `stop` is cancelled, open requests have
 /// the time `drain` to finish.
 async fn serve_connection<S, B>(
-    stream: Metered,
+    stream: Stream,
     service: S,
+    limits: ConnectionLimits,
     stop: &CancellationToken,
     drain: Duration,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>>
@@ -135,9 +129,11 @@ where
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(MAX_FRAME_BYTES)
-        .max_concurrent_streams(MAX_STREAMS)
-        .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT);
+        .max_concurrent_streams(limits.max_streams)
+        .max_pending_accept_reset_streams(MAX_WAITING_CANCELLED_CALLS)
+        .max_local_error_reset_streams(MAX_RESET_STREAMS)
+        .keep_alive_interval(limits.ping_interval)
+        .keep_alive_timeout(limits.ping_timeout);
     let stream = TokioIo::new(ValidAuthorityStream::new(stream));
     let mut connection = pin!(builder.serve_connection_with_upgrades(stream, service));
     tokio::select! {
@@ -185,68 +181,5 @@ impl<S: Service<Request<Incoming>>> Service<Request<Incoming>> for WithTlsExtens
             request.extensions_mut().insert(name.clone());
         }
         self.service.call(request)
-    }
-}
-
-/// A connection that counts its bytes; with TLS, those inside the encryption.
-struct Metered {
-    stream: Stream,
-    metrics: Arc<Metrics>,
-}
-
-impl AsyncRead for Metered {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        let before = buffer.filled().len();
-        let polled = Pin::new(&mut this.stream).poll_read(context, buffer);
-        this.metrics.client_received_bytes.inc_by((buffer.filled().len() - before) as u64);
-        polled
-    }
-}
-
-impl Metered {
-    fn count_sent(&self, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(bytes)) = &polled {
-            self.metrics.client_sent_bytes.inc_by(*bytes as u64);
-        }
-        polled
-    }
-}
-
-impl AsyncWrite for Metered {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let this = self.get_mut();
-        let polled = Pin::new(&mut this.stream).poll_write(context, bytes);
-        this.count_sent(polled)
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let this = self.get_mut();
-        let polled = Pin::new(&mut this.stream).poll_write_vectored(context, slices);
-        this.count_sent(polled)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
     }
 }

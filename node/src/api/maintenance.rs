@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, async_trait};
 
 use node_core::causes::with_causes;
-use node_core::storage::State;
+use node_core::storage::{State, StateError};
 use node_service::api::{ApiState, Credentials, ResponseStream};
 use node_service::image::{ImageError, StateImage};
 
@@ -53,7 +53,8 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<DefragmentResponse>, Status> {
         self.0.authorize_whole_state(&Credentials::of(&request)).await?;
         let on_thread = |state: Arc<State>| async {
-            let done = tokio::task::spawn_blocking(move || state.defragment()).await;
+            let api = self.0.clone();
+            let done = tokio::task::spawn_blocking(move || defragment(&api, &state)).await;
             done.map_err(|panic| Status::internal(panic.to_string()))
         };
         self.0.defragment(on_thread).await.map(Response::new)
@@ -84,7 +85,9 @@ impl Maintenance for MaintenanceService {
         let pinned = self.0.shared().state.pin();
         let (pieces, received) = mpsc::channel(MAX_QUEUED_PIECES);
         let (size_sender, size_receiver) = oneshot::channel();
+        let timer = self.0.shared().metrics.snapshot_seconds.start_timer();
         let sending = tokio::task::spawn_blocking(move || {
+            let _timer = timer;
             let image = StateImage::new(pinned)?;
             // The client may have disconnected.
             size_sender.send(image.bytes()).ok();
@@ -125,6 +128,16 @@ impl Maintenance for MaintenanceService {
             Err(_) => Status::unknown("etcdserver: unknown method"),
         })
     }
+}
+
+/// Defragments the state and updates the metrics. This continues if the client stops waiting.
+fn defragment(api: &ApiState, state: &State) -> Result<(), StateError> {
+    let metrics = &api.shared().metrics;
+    metrics.defragments.inc();
+    let done = metrics.defragment_seconds.observe_closure_duration(|| state.defragment());
+    api.handle.status().measure(state);
+    metrics.defragments.dec();
+    done
 }
 
 /// Whether a text is a version as parsed by etcd: two numbers, or three with an optional suffix.

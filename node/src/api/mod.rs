@@ -13,7 +13,10 @@
 
 mod access;
 mod authority;
+mod call_metrics;
 mod caller;
+mod connection_limits;
+mod counted_body;
 mod dispatch;
 mod election;
 pub mod gateway;
@@ -21,12 +24,16 @@ mod hpack;
 mod listener;
 mod lock;
 mod maintenance;
+mod methods;
 mod queue;
 mod range_stream;
 mod services;
+mod timeout;
 mod watch;
 
 pub use authority::ValidAuthorityStream;
+pub use call_metrics::CallMetrics;
+pub use connection_limits::ConnectionLimits;
 pub use dispatch::Dispatch;
 pub use listener::serve;
 

@@ -11,7 +11,6 @@ use std::{
     task::{Context, Poll},
 };
 
-use bytes::Bytes;
 use etcd_api::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -24,17 +23,18 @@ use etcd_api::{
 };
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response};
-use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tokio_util::task::TaskTracker;
 use tonic::{Code, Status, body::Body};
 use tower::Service;
 
+use super::call_metrics::{CallGuard, CallMetrics};
+use super::counted_body::{counted, grpc_code};
 use super::maintenance::MaintenanceService;
+use super::methods::{Method, MethodKind};
 use super::queue::Queues;
 use super::range_stream;
 use super::watch::WatchService;
 use node_core::handle::Refusal;
-use node_core::metrics::{Method, MethodKind, Metrics};
 use node_service::api::{ApiState, ClientError, LeaseService, grpc_status};
 
 /// Number of bytes by which a message may exceed `--max-request-bytes`. Larger messages are
@@ -48,6 +48,7 @@ pub(super) struct Services {
     pub(super) tasks: TaskTracker,
     /// Maximum size of one encoded request, in bytes.
     pub(super) max_bytes: usize,
+    metrics: Arc<CallMetrics>,
     kv: KvServer<ApiState>,
     watch: WatchServer<WatchService>,
     lease: LeaseServer<LeaseService>,
@@ -62,7 +63,7 @@ pub(super) struct Services {
 type ServiceResult = Result<Response<Body>, Infallible>;
 
 impl Services {
-    pub(super) fn new(api: &Arc<ApiState>) -> Self {
+    pub(super) fn new(api: &Arc<ApiState>, metrics: CallMetrics) -> Self {
         let max_bytes = api.limits.max_request_bytes.saturating_add(OVERHEAD_BYTES);
         let tasks = TaskTracker::new();
         let queues = Queues { api: api.clone(), tasks: tasks.clone() };
@@ -70,6 +71,7 @@ impl Services {
             api: api.clone(),
             tasks,
             max_bytes,
+            metrics: Arc::new(metrics),
             kv: KvServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
             watch: WatchServer::new(WatchService(api.clone())).max_decoding_message_size(max_bytes),
             lease: LeaseServer::new(LeaseService(api.clone())).max_decoding_message_size(max_bytes),
@@ -88,11 +90,12 @@ impl Services {
         let Some(method) = Method::of(request.uri().path()) else {
             return ResponseFuture::Immediate(ready(Ok(unknown(request.uri().path()).into_http())));
         };
-        let guard = CallGuard::start(&self.api.shared().metrics, method);
+        let guard = CallGuard::start(&self.metrics, method, request.headers());
         if let Some(refused) = self.refuse_early(method, request.headers()) {
             guard.finish(refused.code());
             return ResponseFuture::Immediate(ready(Ok(refused.into_http())));
         }
+        let request = request.map(|body| counted(body, &self.metrics.received_bytes, None));
         ResponseFuture::Grpc { answer: self.call_service(method, request), guard: Some(guard) }
     }
 
@@ -197,88 +200,16 @@ fn with_go_error_text(response: Response<Body>) -> Response<Body> {
 
 /// Counts a complete response now, and a streamed response when its stream ends.
 fn count_response(response: Response<Body>, guard: CallGuard) -> Response<Body> {
-    match grpc_code(response.headers()) {
-        // An error has no body; its status is in the headers.
-        Some(code) => {
-            guard.finish(code);
-            response
-        }
-        None if guard.method.kind() == MethodKind::Unary => {
-            guard.finish(Code::Ok);
-            response
-        }
-        None => response.map(|stream| Body::new(CountedStream { stream, guard: Some(guard) })),
+    // An error has no body; its status is in the headers.
+    if let Some(code) = grpc_code(response.headers()) {
+        guard.finish(code);
+        return response;
     }
-}
-
-fn grpc_code(headers: &HeaderMap) -> Option<Code> {
-    headers.get(Status::GRPC_STATUS).map(|code| Code::from_bytes(code.as_bytes()))
-}
-
-/// A started call. If it is dropped before it finishes, it counts as cancelled by the client.
-pub struct CallGuard {
-    metrics: Arc<Metrics>,
-    method: Method,
-    finished: bool,
-}
-
-impl CallGuard {
-    fn start(metrics: &Arc<Metrics>, method: Method) -> Self {
-        metrics.count_started(method);
-        Self { metrics: metrics.clone(), method, finished: false }
+    if guard.method.kind() == MethodKind::Unary {
+        let response = response.map(|body| counted(body, &guard.metrics.sent_bytes, None));
+        guard.finish(Code::Ok);
+        return response;
     }
-
-    fn finish(mut self, code: Code) {
-        self.finished = true;
-        self.metrics.count_handled(self.method, code);
-    }
-}
-
-impl Drop for CallGuard {
-    fn drop(&mut self) {
-        if !self.finished {
-            self.metrics.count_handled(self.method, Code::Cancelled);
-        }
-    }
-}
-
-/// A streamed response that is counted when it ends.
-struct CountedStream {
-    stream: Body,
-    guard: Option<CallGuard>,
-}
-
-impl HttpBody for CountedStream {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let this = self.get_mut();
-        let frame = Pin::new(&mut this.stream).poll_frame(context);
-        let ended = match &frame {
-            Poll::Ready(Some(Ok(frame))) => {
-                frame.trailers_ref().map(|trailers| grpc_code(trailers).unwrap_or(Code::Ok))
-            }
-            Poll::Ready(Some(Err(status))) => Some(status.code()),
-            Poll::Ready(None) => Some(Code::Ok),
-            Poll::Pending => None,
-        };
-        if let Some(code) = ended
-            && let Some(guard) = this.guard.take()
-        {
-            guard.finish(code);
-        }
-        frame
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.stream.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.stream.size_hint()
-    }
+    let sent_bytes = guard.metrics.sent_bytes.clone();
+    response.map(|body| counted(body, &sent_bytes, Some(guard)))
 }

@@ -34,7 +34,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::{Code, Request, Streaming, transport::Channel};
 
-use super::{Dispatch, serve};
+use super::{CallMetrics, ConnectionLimits, Dispatch, serve};
 use crate::admin;
 use crate::clocks::LabClock;
 use node_core::apply::Apply;
@@ -130,7 +130,7 @@ impl TestServer {
             }
         });
         let stop = CancellationToken::new();
-        let metrics = handle.shared().metrics.clone();
+        let metrics = CallMetrics::new(&handle.shared().metrics, false);
         let api = Arc::new(ApiState {
             secrets: crate::auth::secrets(&Default::default()).expect("the default settings"),
             handle,
@@ -151,10 +151,10 @@ impl TestServer {
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("is bound");
-        let dispatch = Dispatch::new(&api, admin::pages(api.clone()));
+        let dispatch = Dispatch::new(&api, admin::pages(api.clone()), metrics);
         let drain = Duration::from_secs(1);
         let mut serving = JoinSet::new();
-        serving.spawn(serve(listener, dispatch, metrics, stop.clone(), drain));
+        serving.spawn(serve(listener, dispatch, ConnectionLimits::default(), stop.clone(), drain));
         let replica = Some(replica);
         Self { api, clock, address, stop, serving, replica, _apply: apply }
     }
@@ -688,11 +688,10 @@ async fn telemetry_includes_the_last_event_before_the_stop() {
     let (stop, readers) = (CancellationToken::new(), TaskTracker::new());
     let router =
         admin::telemetry(telemetry.clone(), [address.to_string()], stop.clone(), readers.clone());
-    let metrics = Arc::new(Metrics::new(MEMBER, ClusterId(1)));
     let service = hyper_util::service::TowerToHyperService::new(router);
     let drain = Duration::from_secs(1);
     let mut serving = JoinSet::new();
-    serving.spawn(serve(listener, service, metrics, stop.clone(), drain));
+    serving.spawn(serve(listener, service, ConnectionLimits::default(), stop.clone(), drain));
 
     let (_, head) = open_telemetry(address, "origin: http://evil.example\r\n").await;
     assert!(head.starts_with("HTTP/1.1 403"), "{head}");

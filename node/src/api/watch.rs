@@ -101,6 +101,9 @@ impl OpenWatch {
     async fn next(&mut self) -> Option<Result<WatchResponse, Status>> {
         loop {
             if let Some(mut response) = self.ready.pop_front() {
+                let metrics = &self.api.shared().metrics;
+                metrics.pending_events.sub(count_events([&response]));
+                metrics.sent_events.inc_by(response.events.len() as u64);
                 self.api.complete_header(&mut response.header);
                 return Some(Ok(response));
             }
@@ -127,6 +130,8 @@ impl OpenWatch {
                         self.api.read(|store| watches.poll(store).map_err(ReadError::Rows));
                     match polled {
                         Ok(polled) => {
+                            let events = count_events(&polled.responses);
+                            self.api.shared().metrics.pending_events.add(events);
                             self.ready.extend(polled.responses);
                             self.may_have_events = polled.more;
                         }
@@ -141,4 +146,15 @@ impl OpenWatch {
             }
         }
     }
+}
+
+impl Drop for OpenWatch {
+    fn drop(&mut self) {
+        self.api.shared().metrics.pending_events.sub(count_events(&self.ready));
+    }
+}
+
+fn count_events<'a>(responses: impl IntoIterator<Item = &'a WatchResponse>) -> i64 {
+    let events: usize = responses.into_iter().map(|response| response.events.len()).sum();
+    i64::try_from(events).expect("the length of vectors fits")
 }

@@ -8,7 +8,7 @@ use tokio_util::task::TaskTracker;
 
 use super::DRAIN_TIMEOUT;
 use super::ports::ClientPorts;
-use crate::api::{self, Dispatch};
+use crate::api::{self, CallMetrics, ConnectionLimits, Dispatch};
 use node_service::api::ApiState;
 use node_service::config::Config;
 
@@ -21,20 +21,22 @@ pub(super) fn serve(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
-    let (metrics, telemetry) = (&api.shared().metrics, &api.shared().telemetry);
-    let dispatch = Dispatch::new(api, pages.clone()).with_config(config);
+    let (limits, telemetry) = (ConnectionLimits::from(config), &api.shared().telemetry);
+    let metrics = CallMetrics::new(&api.shared().metrics, config.extensive_metrics);
+    let dispatch = Dispatch::new(api, pages.clone(), metrics).with_config(config);
     tasks.spawn(dispatch.wait_for_tasks());
     let for_http = dispatch.clone().only_http();
     let for_api = if ports.http.is_empty() { dispatch } else { dispatch.only_grpc() };
     for (ports, dispatch) in [(ports.api, for_api), (ports.http, for_http)] {
         for port in ports {
             let dispatch = dispatch.clone();
-            tasks.spawn(api::serve(port, dispatch, metrics.clone(), stop.clone(), DRAIN_TIMEOUT));
+            tasks.spawn(api::serve(port, dispatch, limits, stop.clone(), DRAIN_TIMEOUT));
         }
     }
     let serve_pages = |port, router| {
         let router = TowerToHyperService::new(router);
-        tasks.spawn(api::serve(port, router, metrics.clone(), stop.clone(), DRAIN_TIMEOUT));
+        let limits = ConnectionLimits::default();
+        tasks.spawn(api::serve(port, router, limits, stop.clone(), DRAIN_TIMEOUT));
     };
     for port in ports.metrics {
         serve_pages(port, pages.clone());

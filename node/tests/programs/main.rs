@@ -2,6 +2,7 @@
 
 mod auto_compaction;
 mod bad_bytes;
+mod client_connections;
 mod copies;
 mod corruption;
 mod ctl_bytes;
@@ -10,6 +11,7 @@ mod defrag;
 mod force_new_cluster;
 mod last_disk;
 mod member;
+mod metrics;
 mod network;
 mod other_files;
 mod released_data;

@@ -19,6 +19,7 @@ impl Replica {
     /// often.
     pub(super) fn publish(&mut self, tick: bool) {
         self.trace_driver_events();
+        self.shared.metrics.wal_write_bytes.add(self.wal.take_written_bytes().cast_signed());
         // Build a status only at ticks, which are frequent enough for any reader. While the clock
         // is stopped there are no ticks, so build it at every step.
         if !tick && self.shared.clock.speed_permille() > 0 {

@@ -43,6 +43,7 @@ impl Kv for ApiState {
             store.range(&request)
         });
         let mut answer = answer.await?;
+        self.shared().metrics.operations.count_range();
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))
     }
@@ -83,7 +84,9 @@ impl Kv for ApiState {
                 access.txn(&request)?;
                 store.read_txn(&request)
             });
-            answer.await?
+            let answer = answer.await?;
+            self.shared().metrics.operations.count_txn(&request, &answer);
+            answer
         };
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))

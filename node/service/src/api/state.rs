@@ -33,6 +33,10 @@ pub type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 /// requires a leader ends. Same as in etcd.
 const CHECKS_WITHOUT_LEADER: u32 = 3;
 
+/// A linearizable read that waits longer is slow, in microseconds. After this time etcd repeats its
+/// question to the leader.
+const SLOW_READ_MICROS: u64 = 500_000;
+
 /// Limits for clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -196,20 +200,19 @@ impl ApiState {
     /// Replicates a validated operation and returns its result.
     pub(super) async fn propose(&self, op: Op) -> Result<Response, ClientError> {
         self.check_quota(&op).await?;
-        self.handle.propose(op).await.map_err(|refusal| {
-            // A refusal by the state machine is a normal result. All other errors count as failed
-            // proposals.
-            if !matches!(refusal, Refusal::Kv(_)) {
-                self.shared().metrics.proposals_failed.inc();
-            }
-            refusal.into()
-        })
+        let mut proposal = WaitingProposal { shared: self.shared(), failed: true };
+        let result = self.handle.propose(op).await;
+        // A refusal by the state machine is a normal result.
+        proposal.failed = !matches!(result, Ok(_) | Err(Refusal::Kv(_)));
+        Ok(result?)
     }
 
     /// Waits until a linearizable read of the local store is possible.
-    pub(super) async fn read_barrier(&self) -> Result<(), ClientError> {
+    pub async fn read_barrier(&self) -> Result<(), ClientError> {
+        let shared = self.shared();
+        let _read = WaitingRead { shared, since_micros: shared.clock.real_micros() };
         self.handle.read_barrier().await.map_err(|refusal| {
-            self.shared().metrics.read_indexes_failed.inc();
+            shared.metrics.read_indexes_failed.inc();
             refusal.into()
         })
     }
@@ -247,6 +250,35 @@ impl ApiState {
             pause = self.limits.election_timeout;
             let has_leader = self.handle.status().leader().is_some();
             checks_without_leader = if has_leader { 0 } else { checks_without_leader + 1 };
+        }
+    }
+}
+
+/// Counts a failed proposal when it is dropped. As in etcd, a proposal has also failed if its client
+/// stops waiting: most clients have a shorter timeout than the member.
+struct WaitingProposal<'a> {
+    shared: &'a Shared,
+    failed: bool,
+}
+
+impl Drop for WaitingProposal<'_> {
+    fn drop(&mut self) {
+        if self.failed {
+            self.shared.metrics.proposals_failed.inc();
+        }
+    }
+}
+
+/// Counts a slow read when it is dropped, so also if its client stops waiting.
+struct WaitingRead<'a> {
+    shared: &'a Shared,
+    since_micros: u64,
+}
+
+impl Drop for WaitingRead<'_> {
+    fn drop(&mut self) {
+        if self.shared.clock.real_micros().saturating_sub(self.since_micros) > SLOW_READ_MICROS {
+            self.shared.metrics.slow_read_indexes.inc();
         }
     }
 }

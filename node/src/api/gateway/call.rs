@@ -30,6 +30,7 @@ use super::json;
 use super::routes::Route;
 use super::splitter::Splitter;
 use crate::api::services::{ResponseFuture, Services};
+use crate::api::timeout::{GRPC_TIMEOUT, read_timeout};
 use node_service::api::{ResponseStream, until_error};
 
 /// HTTP headers that the services get, with their names as gRPC metadata.
@@ -74,7 +75,7 @@ impl Call {
                 metadata.insert(name, value.clone());
             }
         }
-        let timeout = headers.get("grpc-timeout").map(|value| {
+        let timeout = headers.get(GRPC_TIMEOUT).map(|value| {
             let text = String::from_utf8_lossy(value.as_bytes());
             let invalid = || Status::invalid_argument(format!("invalid grpc-timeout: {text}"));
             read_timeout(&text).ok_or_else(invalid)
@@ -171,21 +172,6 @@ fn answer(response: Result<DynamicMessage, Status>, is_stream: bool, is_first: b
         Err(status) if is_first => Answer { code: status.code(), json: json::error(&status) },
         Err(status) => Answer { code: status.code(), json: json::stream_error(&status) },
     }
-}
-
-/// Reads a timeout in gRPC's format: a number and a letter for the unit.
-fn read_timeout(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let unit = match unit {
-        "H" => Duration::from_secs(3600),
-        "M" => Duration::from_secs(60),
-        "S" => Duration::from_secs(1),
-        "m" => Duration::from_millis(1),
-        "u" => Duration::from_micros(1),
-        "n" => Duration::from_nanos(1),
-        _ => return None,
-    };
-    unit.checked_mul(number.parse().ok()?)
 }
 
 /// The requests of a call.

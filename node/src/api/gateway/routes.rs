@@ -99,8 +99,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::api::range_stream;
-    use node_core::metrics::METHODS;
+    use crate::api::{methods::METHODS, range_stream};
 
     #[test]
     fn every_served_method_of_etcd_3_5_has_a_route() {
