@@ -91,7 +91,9 @@ pub(super) async fn request_change(
     match tokio::time::timeout(DEADLINE, attempts).await {
         Ok(Ok(changed)) => Ok(changed),
         Ok(Err(status)) => Err(match classify(&status) {
-            CallError::Refused { code, message } if may_have_happened(code, &message) => {
+            ref error @ CallError::Refused { code, ref message }
+                if !error.is_certain_failure() && may_have_happened(code, message) =>
+            {
                 format!("{member} says: {message}; the change may still happen")
             }
             CallError::Refused { message, .. } => format!("{member} says: {message}"),

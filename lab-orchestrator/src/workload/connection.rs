@@ -111,6 +111,12 @@ pub enum CallError {
     },
 }
 
+/// Errors that a member sends with the code `Unknown`, although it has not proposed the request.
+const REFUSALS_WITHOUT_CODE: [&str; 2] = [
+    "etcdserver: too many requests",
+    "etcdserver: re-configuration failed due to not enough started members",
+];
+
 impl CallError {
     /// Distinguishes a member's answer from a broken connection.
     pub fn of(status: &Status) -> Self {
@@ -150,6 +156,9 @@ impl CallError {
         match self {
             Self::NotSent(_) => true,
             Self::Lost(_) => false,
+            Self::Refused { code: Code::Unknown, message } => {
+                REFUSALS_WITHOUT_CODE.contains(&message.as_str())
+            }
             Self::Refused { code, .. } => matches!(
                 code,
                 Code::InvalidArgument
@@ -489,6 +498,7 @@ mod tests {
     #[test]
     fn only_final_refusals_are_certain_failures() {
         let refused = |code| CallError::Refused { code, message: String::new() };
+        let unknown = |text: &str| CallError::Refused { code: Code::Unknown, message: text.into() };
         for (error, certain) in [
             (CallError::NotSent(String::new()), true),
             (CallError::Lost(String::new()), false),
@@ -497,6 +507,12 @@ mod tests {
             (refused(Code::Unavailable), false),
             (refused(Code::DeadlineExceeded), false),
             (refused(Code::Unknown), false),
+            (unknown("etcdserver: too many requests"), true),
+            (
+                unknown("etcdserver: re-configuration failed due to not enough started members"),
+                true,
+            ),
+            (unknown("context deadline exceeded"), false),
         ] {
             assert_eq!(error.is_certain_failure(), certain, "{error}");
         }

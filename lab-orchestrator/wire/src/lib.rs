@@ -9,4 +9,4 @@ mod watch;
 
 pub use rows::{range, row, text};
 pub use transaction::{txn_answer, txn_request};
-pub use watch::{progress_request, watch_request, watch_response};
+pub use watch::{cancel_request, progress_request, watch_request, watch_response};

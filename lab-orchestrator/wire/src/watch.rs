@@ -3,7 +3,7 @@
 use etcd_api::etcdserverpb::watch_create_request::FilterType;
 use etcd_api::etcdserverpb::watch_request::RequestUnion;
 use etcd_api::etcdserverpb::{
-    WatchCreateRequest, WatchProgressRequest, WatchRequest as WireRequest,
+    WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest as WireRequest,
     WatchResponse as WireResponse,
 };
 use etcd_api::mvccpb::{Event, event::EventType};
@@ -32,6 +32,13 @@ pub fn watch_request(request: &WatchRequest, start_revision: i64, fragment: bool
         fragment,
     };
     WireRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+}
+
+/// Creates the request that ends the watch with this id on its stream.
+pub fn cancel_request(watch_id: i64) -> WireRequest {
+    WireRequest {
+        request_union: Some(RequestUnion::CancelRequest(WatchCancelRequest { watch_id })),
+    }
 }
 
 /// Creates a request for the progress of all watches of a stream.

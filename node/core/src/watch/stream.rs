@@ -38,6 +38,8 @@ const READS_PER_POLL: usize = 32;
 #[derive(Debug)]
 struct Watch {
     filter: EventFilter,
+    /// Requested start revision; 0 if the watch starts at its creation.
+    start: i64,
     /// First revision that is not sent yet.
     next: i64,
     /// Whether the watch is in the stream's queue.
@@ -211,6 +213,7 @@ impl WatchStream {
         };
         let watch = Watch {
             filter,
+            start: create.start_revision,
             next,
             queued: behind,
             behind: false,
@@ -341,14 +344,19 @@ impl WatchStream {
             watch_id,
             ..WatchResponse::default()
         };
+        // A client resumes its watches after the revision of a progress response. So a watch that
+        // starts at a future revision must not get one. As in etcd, the request is then dropped.
+        let has_started = |watch: &Watch| watch.start <= published;
         // One response answers all requests made so far.
-        if std::mem::take(&mut self.progress_requests) > 0 {
+        if std::mem::take(&mut self.progress_requests) > 0
+            && !self.watches.is_empty()
+            && self.watches.values().all(has_started)
+        {
             responses.push(progress(NO_WATCH));
         }
         if std::mem::take(&mut self.notify_due) {
             for (watch_id, watch) in &mut self.watches {
-                // No progress for a watch that starts at a future revision.
-                let waiting = watch.next > published + 1;
+                let waiting = !has_started(watch) || watch.next > published + 1;
                 if std::mem::replace(&mut watch.quiet, true) && watch.progress_notify && !waiting {
                     responses.push(progress(*watch_id));
                 }

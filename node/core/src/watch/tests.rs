@@ -372,8 +372,8 @@ fn a_progress_response_never_comes_before_its_events() {
     world.put("k", "1");
     let mut stream = world.stream();
     let progress = || RequestUnion::ProgressRequest(WatchProgressRequest {});
-    check(&world.request(&mut stream, progress()), &["-1 @2"]);
     world.watch(&mut stream, watch_from("k", "", 0));
+    check(&world.request(&mut stream, progress()), &["-1 @2"]);
     world.put("k", "2");
     check(&world.request(&mut stream, progress()), &["0 @3 k=2@3", "-1 @3"]);
 
@@ -397,6 +397,35 @@ fn a_progress_response_never_comes_before_its_events() {
     let responses = world.poll(&mut late);
     assert_eq!(responses.len(), 9);
     check(&responses[8..], &["-1 @4"]);
+}
+
+#[test]
+fn there_is_no_progress_without_a_watch_or_before_the_start_of_a_watch() {
+    let progress = || RequestUnion::ProgressRequest(WatchProgressRequest {});
+    for (starts, answer, notifications) in [
+        (&[][..], &[][..], &[][..]),
+        (&[0], &["-1 @2"], &["0 @2"]),
+        (&[2], &["-1 @2"], &["0 @2"]),
+        (&[3], &[], &[]),
+        (&[0, 4], &[], &["0 @2"]),
+    ] {
+        let mut world = World::new();
+        world.put("other", "1");
+        let mut stream = world.stream();
+        for start in starts {
+            let create =
+                WatchCreateRequest { progress_notify: true, ..watch_from("k", "", *start) };
+            world.watch(&mut stream, create);
+        }
+        check(&world.request(&mut stream, progress()), answer);
+        stream.notify_progress();
+        check(&world.poll(&mut stream), notifications);
+        world.put("other", "2");
+        world.put("other", "3");
+        check(&world.poll(&mut stream), &[]);
+        let answer: &[&str] = if starts.is_empty() { &[] } else { &["-1 @4"] };
+        check(&world.request(&mut stream, progress()), answer);
+    }
 }
 
 #[test]

@@ -3,7 +3,9 @@
 //! Clients compare both: clientv3 retries depending on the code, switches to another endpoint on
 //! `no leader`, and converts the texts back to its own errors. So a text must never be extended.
 //!
-//! Source: etcd-io/etcd `api/v3rpc/rpctypes/error.go`.
+//! Source: etcd-io/etcd `api/v3rpc/rpctypes/error.go`. That table has other codes for `too many
+//! requests` and `not enough started members`, but etcd sends both as `Unknown`
+//! (`server/etcdserver/api/v3rpc/util.go`).
 
 use tonic::{Code, Status};
 
@@ -71,7 +73,7 @@ fn refusal_error(refusal: &Refusal) -> (Code, &'static str) {
         ),
         // The only text without etcd's prefix: it comes from Go's standard library.
         Refusal::DeadlineExceeded => (Code::DeadlineExceeded, "context deadline exceeded"),
-        Refusal::TooManyRequests => (Code::ResourceExhausted, "etcdserver: too many requests"),
+        Refusal::TooManyRequests => (Code::Unknown, "etcdserver: too many requests"),
         Refusal::Stopped => (Code::Unavailable, "etcdserver: server stopped"),
     }
 }
@@ -98,10 +100,9 @@ fn change_error(error: ChangeError) -> (Code, &'static str) {
             Code::FailedPrecondition,
             "etcdserver: can only promote a learner member which is in sync with leader",
         ),
-        ChangeError::NotEnoughStarted => (
-            Code::FailedPrecondition,
-            "etcdserver: re-configuration failed due to not enough started members",
-        ),
+        ChangeError::NotEnoughStarted => {
+            (Code::Unknown, "etcdserver: re-configuration failed due to not enough started members")
+        }
         ChangeError::Unhealthy => (Code::Unavailable, "etcdserver: unhealthy cluster"),
     }
 }
@@ -155,7 +156,7 @@ mod tests {
             ),
             (
                 cluster(ChangeError::NotEnoughStarted),
-                9,
+                2,
                 "re-configuration failed due to not enough started members",
             ),
             (cluster(ChangeError::Unhealthy), 14, "unhealthy cluster"),
@@ -169,7 +170,7 @@ mod tests {
                 14,
                 "request timed out, possibly due to previous leader failure",
             ),
-            (refused(Refusal::TooManyRequests), 8, "too many requests"),
+            (refused(Refusal::TooManyRequests), 2, "too many requests"),
             (KvError::NoSpace.into(), 8, "mvcc: database space exceeded"),
             (KvError::Corrupt.into(), 15, "corrupt cluster"),
             (KvError::SortUnknown.into(), 3, "invalid sort option"),

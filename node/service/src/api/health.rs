@@ -9,13 +9,13 @@ use tonic::{Request, Response, Status, async_trait};
 
 use super::state::{ApiState, ResponseStream};
 
-fn serving() -> HealthCheckResponse {
-    HealthCheckResponse { status: ServingStatus::Serving.into() }
+fn response(status: ServingStatus) -> HealthCheckResponse {
+    HealthCheckResponse { status: status.into() }
 }
 
 /// The only known service name is the empty one, which stands for the whole server.
-fn check_name(request: &HealthCheckRequest) -> Result<(), Status> {
-    if request.service.is_empty() { Ok(()) } else { Err(Status::not_found("unknown service")) }
+fn is_known(request: &HealthCheckRequest) -> bool {
+    request.service.is_empty()
 }
 
 #[async_trait]
@@ -24,8 +24,10 @@ impl Health for ApiState {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
-        check_name(request.get_ref())?;
-        Ok(Response::new(serving()))
+        if !is_known(request.get_ref()) {
+            return Err(Status::not_found("unknown service"));
+        }
+        Ok(Response::new(response(ServingStatus::Serving)))
     }
 
     type WatchStream = ResponseStream<HealthCheckResponse>;
@@ -34,13 +36,17 @@ impl Health for ApiState {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        check_name(request.get_ref())?;
+        // An unknown service is no error here: gRPC's protocol lets the client wait for it.
+        let status = match is_known(request.get_ref()) {
+            true => ServingStatus::Serving,
+            false => ServingStatus::ServiceUnknown,
+        };
         // The status changes only when the member stops. The stream stays open until then.
         let stop = self.stop.clone();
-        let first = stream::once(async { Ok(serving()) });
+        let first = stream::once(async move { Ok(response(status)) });
         let last = stream::once(async move {
             stop.cancelled_owned().await;
-            Ok(HealthCheckResponse { status: ServingStatus::NotServing.into() })
+            Ok(response(ServingStatus::NotServing))
         });
         Ok(Response::new(first.chain(last).boxed()))
     }

@@ -513,6 +513,9 @@ impl World {
     /// Makes the client request a progress notification, or the member send one by itself.
     fn request_progress(&mut self, watcher_index: usize, number: u64) {
         let by_client = self.clients.are_ending || self.random.random_bool(0.5);
+        if self.clients.are_ending {
+            self.cancel_waiting_watches(watcher_index);
+        }
         let Some(stream) = self.clients.watchers[watcher_index].stream(number) else { return };
         let Some(running) = &self.members[stream.member].running else { return };
         if by_client {
@@ -522,6 +525,31 @@ impl World {
         }
         self.poll_later(watcher_index);
         self.progress_later(watcher_index, number);
+    }
+
+    /// Cancels the watches that wait for a future revision, if another watch of their stream needs
+    /// a progress response. A member sends none while a watch of the stream has not started.
+    fn cancel_waiting_watches(&mut self, watcher_index: usize) {
+        let Watcher { stream: Some(stream), watches, .. } =
+            &mut self.clients.watchers[watcher_index]
+        else {
+            return;
+        };
+        let Some(running) = &self.members[stream.member].running else { return };
+        let revision = running.shared().store.read().revision().0;
+        let is_waiting = |watch: &Watch| watch.next.is_some_and(|next| next > revision);
+        if watches.iter().all(is_waiting) {
+            return;
+        }
+        let mut canceled = Vec::new();
+        for watch in watches.extract_if(.., |watch| is_waiting(watch)) {
+            let cancel = lab_wire::cancel_request(watch.id_on_stream);
+            stream.server.request(cancel, &running.shared().store.read());
+            canceled.push(watch.id);
+        }
+        for watch in canceled {
+            self.record(Event::WatchClosed { watch, why: "the client stopped watching".into() });
+        }
     }
 
     /// Closes a stream. Responses on their way are lost.
