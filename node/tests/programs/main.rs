@@ -3,6 +3,7 @@
 mod auto_compaction;
 mod bad_bytes;
 mod client_connections;
+mod configurations;
 mod copies;
 mod corruption;
 mod ctl_bytes;
@@ -19,6 +20,7 @@ mod removed;
 mod replaced;
 mod restarted;
 mod secured;
+mod settings;
 mod sizes;
 mod supervised;
 mod tls_access;

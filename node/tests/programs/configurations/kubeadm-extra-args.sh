@@ -1,0 +1,11 @@
+# The pod of kubeadm with the names of etcd 3.5, and with the extra flags of a Cluster API chart.
+# Source: giantswarm/cluster helm/cluster/templates/clusterapi/controlplane/_helpers_clusterconfiguration_etcd.tpl
+exec "$ETCD" --name=cp1 --listen-client-urls=https://10.0.0.1:2379,https://127.0.0.1:2379 \
+  --advertise-client-urls=https://10.0.0.1:2379 --listen-peer-urls=https://10.0.0.1:2380 \
+  --initial-advertise-peer-urls=https://10.0.0.1:2380 --initial-cluster=cp1=https://10.0.0.1:2380 \
+  --data-dir=var/lib/etcd --cert-file=pki/member.pem --key-file=pki/member-key.pem \
+  --trusted-ca-file=pki/ca.pem --peer-cert-file=pki/member.pem --peer-key-file=pki/member-key.pem \
+  --peer-trusted-ca-file=pki/ca.pem --client-cert-auth=true --peer-client-cert-auth=true \
+  --snapshot-count=10000 --listen-metrics-urls=http://0.0.0.0:2381 \
+  --quota-backend-bytes=8589934592 --experimental-initial-corrupt-check=true \
+  --experimental-watch-progress-notify-interval=5s
