@@ -249,17 +249,30 @@ async fn ready_member(clients: &[Client]) -> Option<(Channel, MemberListResponse
     None
 }
 
+/// Repeats a call while it fails because of an election or a slow machine.
+async fn settled<T, E: ToString>(mut call: impl AsyncFnMut() -> Result<T, E>) -> Result<T, E> {
+    let is_temporary = |why: &str| why.contains("timed out") || why.contains("leader");
+    loop {
+        match call().await {
+            Err(error) if is_temporary(&error.to_string()) => {}
+            result => return result,
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 /// Observes the limits of requests, and the election timeout by the shortest lease.
 async fn limits(channel: Channel, script: &Path) -> Vec<String> {
     let lease = LeaseGrantRequest { ttl: 1, ..LeaseGrantRequest::default() };
-    let lease = LeaseClient::new(channel.clone()).lease_grant(lease).await.expect("a lease");
+    let mut leases = LeaseClient::new(channel.clone());
+    let lease = settled(async || leases.lease_grant(lease).await).await.expect("a lease");
     let compare = vec![Compare { key: "key".into(), ..Compare::default() }; 129];
     let long = TxnRequest { compare, ..TxnRequest::default() };
-    let long = KvClient::new(channel.clone()).txn(long).await;
+    let long = settled(async || KvClient::new(channel.clone()).txn(long.clone()).await).await;
     // A large value is slow in a debug build, so it is sent only where a script changes the limit.
     let text = fs::read_to_string(script).unwrap().to_lowercase().replace('_', "-");
     let bytes = if text.contains("max-request-bytes") { 1_600_000 } else { 1 };
-    let written = put_over(channel, "large", vec![0; bytes]).await;
+    let written = settled(async || put_over(channel.clone(), "large", vec![0; bytes]).await).await;
     vec![
         format!("shortest lease: {} s", lease.get_ref().ttl),
         format!("accepts 129 comparisons: {}", long.is_ok()),
@@ -273,7 +286,8 @@ async fn ports(clients: &[Client]) -> Vec<String> {
     let mut facts: Vec<_> = listeners.iter().map(|at| format!("listens on {at}")).collect();
     for address in client_addresses(listeners) {
         for client @ (name, scheme, options) in clients {
-            if put(&format!("{scheme}://{address}"), options, "key").await.is_ok() {
+            let url = format!("{scheme}://{address}");
+            if settled(async || put(&url, options, "key").await).await.is_ok() {
                 facts.push(format!("{address}, {name}: accepts a put"));
             }
             let metrics = metrics(address, client).await.unwrap_or_default();
