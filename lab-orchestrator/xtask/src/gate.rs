@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use crate::command::{PlainCommand, say};
 use crate::running::{RunningLab, is_running, processor_time, send_signal};
 use crate::{
-    breaks, catalogue, crashes, lab, lessons, namespaces, page, places, proofs, second_client,
-    simulated, test, verdict,
+    breaks, catalogue, crashes, lab, lessons, member_gates, namespaces, page, places, proofs,
+    second_client, simulated, test, verdict,
 };
 
 /// A gate: its name, what it shows, and the function that runs it.
@@ -80,7 +80,27 @@ const GATES: &[Gate] = &[
     Gate {
         name: "migration",
         shows: "an etcd with users, leases and 100,000 keys moves to raft-node by snapshot, and back",
-        run: migration,
+        run: member_gates::migration,
+    },
+    Gate {
+        name: "vanish",
+        shows: "50 machines vanish for two minutes: each is healthy within ten seconds of its return",
+        run: member_gates::vanish,
+    },
+    Gate {
+        name: "last-disk",
+        shows: "all members are killed 100 times: one disk has its writes, and a copy at most 5 s old",
+        run: member_gates::last_disk,
+    },
+    Gate {
+        name: "replace",
+        shows: "a member with 1 GB is replaced under steady writes, and needs only one snapshot",
+        run: member_gates::replace,
+    },
+    Gate {
+        name: "alerts",
+        shows: "etcd's alerts fire in trouble only (needs promtool, jsonnet; arguments: etcd's sources)",
+        run: member_gates::alerts,
     },
     Gate {
         name: "crash-all",
@@ -361,16 +381,6 @@ fn restore(arguments: &[String]) -> Result<()> {
     let example =
         PlainCommand::cargo("run --release --package node-restore --example million_keys --");
     example.with(programs).with(arguments.iter().cloned()).run()
-}
-
-/// Runs the test of a migration with many keys. `RAFTLAB_ETCD` names the folder of another etcd.
-fn migration(_: &[String]) -> Result<()> {
-    lab::build_programs()?;
-    PlainCommand::cargo("build --workspace --bin raft-ctl").run()?;
-    PlainCommand::cargo("test --workspace --test etcd migration -- --nocapture")
-        .env("RAFTLAB_NODE", &places::release("raft-node").display().to_string())
-        .env("RAFTLAB_MIGRATION_KEYS", "100000")
-        .run()
 }
 
 /// Performs a scenario on members with a planted bug. At least one check must fail.

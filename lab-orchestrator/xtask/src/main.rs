@@ -35,6 +35,7 @@ mod gate;
 mod lab;
 mod lessons;
 mod licence;
+mod member_gates;
 mod messages;
 mod namespaces;
 mod page;
