@@ -22,6 +22,9 @@ use node_core::causes::with_causes;
 use node_core::training::ActiveBug;
 use node_service::config::{Config, Invocation};
 
+/// Time for which a start may still wait for peers or names after a stop was requested.
+const START_AFTER_STOP: Duration = Duration::from_secs(2);
+
 /// Number of threads of the runtime that serves clients: half of the cores, because consensus,
 /// state and disk have their own threads. More threads cost throughput: on two cores, two threads
 /// instead of one reduced the throughput of three members by a quarter (`raft-lab bench --clients
@@ -94,8 +97,15 @@ pub fn run(
             () = wait_for_addresses(&config) => {}
             () = &mut stop => return Ok(()),
         }
-        let server = Server::start(config, planted, host).await?;
-        server.run(stop).await
+        let mut start = pin!(Server::start(config, planted, host));
+        tokio::select! {
+            biased;
+            server = &mut start => server?.run(stop).await,
+            () = &mut stop => match tokio::time::timeout(START_AFTER_STOP, start).await {
+                Ok(server) => server?.run(async {}).await,
+                Err(_) => Ok(()),
+            },
+        }
     });
     // The thread that reads standard input cannot be interrupted, so do not wait for its end.
     runtime.shutdown_timeout(Duration::from_millis(100));
