@@ -41,7 +41,7 @@ pub(super) const LEASE: i64 = 7;
 const MISSING: &str = "missing";
 
 /// Single keys. Here and in the next two lists, the first entry is the one for [`Targets::First`].
-const KEYS: &[&str] = &["b", "a", "b/7", "c", "d"];
+pub(super) const KEYS: &[&str] = &["b", "a", "b/7", "c", "d"];
 
 /// Ranges: name, first key and end.
 const RANGES: &[(&str, &str, &str)] = &[
@@ -89,12 +89,28 @@ pub(super) struct Call {
     pub(super) rpc: &'static str,
     /// Description of its key, range or lease; can be empty.
     pub(super) target: String,
-    /// If present, [`LEASE`] must exist with these keys before the call, and is revoked after it.
+    /// If present, [`LEASE`] must exist with these keys before the call; otherwise it must not exist.
     pub(super) leased_keys: Option<&'static [&'static str]>,
     pub(super) send: Sender,
 }
 
 impl Call {
+    /// Whether the call can be sent together with others. Members change one at a time, and the
+    /// other exceptions need or change a state.
+    pub(super) fn is_independent(&self) -> bool {
+        let is_alone = matches!(
+            self.rpc,
+            "member add"
+                | "member remove"
+                | "member update"
+                | "member promote"
+                | "defragment"
+                | "auth enable"
+                | "auth disable"
+        );
+        self.leased_keys.is_none() && !is_alone
+    }
+
     /// Whether the call can change keys.
     pub(super) fn writes(&self) -> bool {
         let words = ["put", "delete", "lease revoke", "lock", "campaign", "proclaim", "resign"];

@@ -6,6 +6,9 @@ use super::callers::Token;
 use super::calls::OK;
 use super::table::Cell;
 
+/// The answer of etcd to a call for which [`is_too_slow`] is true.
+pub(super) const NOT_SENT: &str = "not sent";
+
 /// A reason for different answers.
 struct Difference {
     /// A version of etcd that is known to answer as `raft-node` does.
@@ -103,11 +106,7 @@ const DIFFERENCES: &[Difference] = &[
     Difference {
         equal_in: "3.5.30",
         reason: "a follower of etcd forwards a promotion without the token",
-        explains: |cell, etcd| {
-            cell.rpc == "member promote"
-                && cell.token == Token::SentToFollower
-                && etcd.ends_with("request timed out")
-        },
+        explains: |_, etcd| etcd == NOT_SENT,
     },
 ];
 
@@ -115,4 +114,12 @@ const DIFFERENCES: &[Difference] = &[
 pub(super) fn reason(programs: &Programs, cell: &Cell, etcd: &str) -> Option<&'static str> {
     let mut known = DIFFERENCES.iter().filter(|known| !programs.is_since(known.equal_in));
     known.find(|known| (known.explains)(cell, etcd)).map(|known| known.reason)
+}
+
+/// Whether the tested etcd would keep a processor busy with this call, until it times out.
+pub(super) fn is_too_slow(programs: &Programs, cell: &Cell) -> bool {
+    !programs.is_since("3.5.30")
+        && cell.rpc == "member promote"
+        && cell.token == Token::SentToFollower
+        && cell.user == "administrator"
 }

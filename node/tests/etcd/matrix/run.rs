@@ -1,17 +1,24 @@
 //! Makes all calls of a matrix on one cluster.
+//!
+//! Calls that do not depend on each other are sent together. They share packets and log entries,
+//! which needs much less processor time.
 
 use std::time::Duration;
 
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::lease_client::LeaseClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_api::etcdserverpb::request_op::Request as Op;
 use etcd_api::etcdserverpb::{
-    LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, StatusRequest,
+    LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, StatusRequest,
+    TxnRequest,
 };
+use futures_util::{StreamExt as _, stream};
 use node_oracle::Cluster;
 
 use super::callers::{Token, USERS, User};
-use super::calls::{self, Call, LEASE, OK, Targets};
+use super::calls::{self, Call, KEYS, LEASE, OK, Targets};
+use super::differences::NOT_SENT;
 use super::table::Cell;
 use crate::grpc::{Client, PASSWORD, Root, as_root, block_on};
 
@@ -22,16 +29,25 @@ pub(super) const SHORT_LIFETIME_SECONDS: u64 = 2;
 /// cannot poll, because each use renews a simple token.
 const EXPIRY: Duration = Duration::from_secs(SHORT_LIFETIME_SECONDS + 3);
 
+/// Maximum number of calls in progress.
+const PARALLEL_CALLS: usize = 64;
+
 /// Returns the answer to each call for each user of each group, user by user. Calls only the first
-/// two members.
+/// two members. The cells for which `skips` is true get the answer [`NOT_SENT`].
 pub(super) fn answers(
     cluster: &Cluster<'_>,
     groups: &[(Token, &'static [User])],
     targets: Targets,
+    skips: impl Fn(&Cell) -> bool,
 ) -> Vec<(Cell, String)> {
     block_on(Box::pin(async {
         let members: Vec<_> = cluster.client_urls[..2].iter().map(|url| Client::new(url)).collect();
-        let mut run = Run { root: Root { client: members[0].clone() }, members };
+        let mut run = Run {
+            root: Root { client: members[0].clone() },
+            members,
+            leased_keys: None,
+            revision: None,
+        };
         for user in USERS {
             for (name, grants) in user.role_names().iter().zip(user.roles) {
                 run.root.add_role(name, grants).await;
@@ -47,10 +63,18 @@ pub(super) fn answers(
                 // `too_many_data_frames`.
                 client.reconnect();
                 run.root.client.reconnect();
+                let mut together = run.answer_together(&calls, user, &client).await.into_iter();
                 for call in &calls {
                     let cell =
                         Cell { rpc: call.rpc, target: call.target.clone(), token, user: user.name };
-                    answers.push((cell, run.answer(call, token, user, &client).await));
+                    let answer = if call.is_independent() {
+                        together.next().expect("an answer for each call")
+                    } else if skips(&cell) {
+                        NOT_SENT.to_owned()
+                    } else {
+                        run.answer(call, token, user, &client).await
+                    };
+                    answers.push((cell, answer));
                 }
             }
             run.root.set_authentication(true).await;
@@ -68,6 +92,10 @@ struct Run {
     members: Vec<Client>,
     /// Calls the same member as the users, so that this member has applied its changes.
     root: Root,
+    /// Keys of [`LEASE`], if it exists and no call can have changed it.
+    leased_keys: Option<&'static [&'static str]>,
+    /// Current revision, if it is known.
+    revision: Option<i64>,
 }
 
 impl Run {
@@ -145,6 +173,38 @@ impl Run {
         (leader.expect("a leader"), follower.expect("a follower"))
     }
 
+    /// Makes all independent calls, and returns their answers in order.
+    async fn answer_together(
+        &mut self,
+        calls: &[Call],
+        user: &'static User,
+        client: &Client,
+    ) -> Vec<String> {
+        let calls: Vec<_> = calls.iter().filter(|call| call.is_independent()).collect();
+        let send_all = async |calls: Vec<&Call>| -> Vec<String> {
+            let sent = stream::iter(calls).map(|call| (call.send)(client.clone(), user));
+            sent.buffered(PARALLEL_CALLS).collect().await
+        };
+        let mut answers = send_all(calls.clone()).await;
+        // Send the refused writes again without the permitted ones: they must not change a key.
+        let refused: Vec<_> =
+            (0..calls.len()).filter(|at| calls[*at].writes() && answers[*at] != OK).collect();
+        self.revision = None;
+        if refused.is_empty() {
+            return answers;
+        }
+        self.put_keys(KEYS, 0).await;
+        let before = self.revision().await;
+        send_all(refused.iter().map(|at| calls[*at]).collect()).await;
+        self.revision = None;
+        if self.revision().await != before {
+            for at in refused {
+                answers[at].push_str(", but one of the refused calls has changed a key");
+            }
+        }
+        answers
+    }
+
     /// Makes one call. The answer also says if a call that failed has changed a key.
     async fn answer(
         &mut self,
@@ -153,17 +213,18 @@ impl Run {
         user: &'static User,
         client: &Client,
     ) -> String {
-        if let Some(keys) = call.leased_keys {
-            self.grant_lease(keys).await;
-        }
+        self.prepare_lease(call.leased_keys).await;
         let before = if call.writes() { Some(self.revision().await) } else { None };
         let mut answer = (call.send)(client.clone(), user).await;
-        if answer != OK && before.is_some() && before != Some(self.revision().await) {
-            answer.push_str(", but a key has changed");
-        }
-        if call.leased_keys.is_some() {
-            // The call itself may have revoked the lease.
-            as_root!(self.root, LeaseClient.lease_revoke, LeaseRevokeRequest { id: LEASE }).ok();
+        if before.is_some() {
+            self.revision = None;
+            if answer == OK || before != Some(self.revision().await) {
+                // The call may have changed the keys of the lease, or revoked it.
+                self.prepare_lease(None).await;
+                if answer != OK {
+                    answer.push_str(", but a key has changed");
+                }
+            }
         }
         let is_switch = matches!(call.rpc, "auth enable" | "auth disable");
         if is_switch && answer == OK {
@@ -172,19 +233,41 @@ impl Run {
         answer
     }
 
-    async fn grant_lease(&mut self, keys: &[&'static str]) {
-        let request = LeaseGrantRequest { id: LEASE, ttl: 600 };
-        as_root!(self.root, LeaseClient.lease_grant, request).expect("a lease");
-        for key in keys {
-            let put = PutRequest { key: (*key).into(), lease: LEASE, ..PutRequest::default() };
-            as_root!(self.root, KvClient.put, put.clone()).expect("a put");
+    /// Makes [`LEASE`] exist with these keys, or not exist.
+    async fn prepare_lease(&mut self, keys: Option<&'static [&'static str]>) {
+        if self.leased_keys == keys {
+            return;
+        }
+        self.revision = None;
+        if std::mem::replace(&mut self.leased_keys, keys).is_some() {
+            // A call may have revoked it already.
+            as_root!(self.root, LeaseClient.lease_revoke, LeaseRevokeRequest { id: LEASE }).ok();
+        }
+        if let Some(keys) = keys {
+            let request = LeaseGrantRequest { id: LEASE, ttl: 600 };
+            as_root!(self.root, LeaseClient.lease_grant, request).expect("a lease");
+            if !keys.is_empty() {
+                self.put_keys(keys, LEASE).await;
+            }
         }
     }
 
+    async fn put_keys(&mut self, keys: &[&'static str], lease: i64) {
+        let put =
+            |key: &&'static str| PutRequest { key: (*key).into(), lease, ..Default::default() };
+        let puts = keys.iter().map(|key| RequestOp { request: Some(Op::RequestPut(put(key))) });
+        let request = TxnRequest { success: puts.collect(), ..TxnRequest::default() };
+        let response = as_root!(self.root, KvClient.txn, request.clone()).expect("the puts");
+        self.revision = response.header.map(|header| header.revision);
+    }
+
     async fn revision(&mut self) -> i64 {
-        let read = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
-        let response = as_root!(self.root, KvClient.range, read.clone()).expect("a read");
-        response.header.expect("a header").revision
+        if self.revision.is_none() {
+            let read = RangeRequest { key: "a".into(), serializable: true, ..Default::default() };
+            let response = as_root!(self.root, KvClient.range, read.clone()).expect("a read");
+            self.revision = response.header.map(|header| header.revision);
+        }
+        self.revision.expect("a response has a header")
     }
 }
 

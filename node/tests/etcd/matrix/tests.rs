@@ -12,12 +12,13 @@ use super::run::{self, SHORT_LIFETIME_SECONDS};
 use super::table::{self, Cell};
 
 /// Flags of all members. The calls are quick, and the leader stays the same on a busy machine.
-const FLAGS: [&str; 5] = [
+const FLAGS: [&str; 6] = [
     "--strict-reconfig-check=false",
     "--log-level=error",
     "--bcrypt-cost=4",
     "--unsafe-no-fsync",
     "--election-timeout=3000",
+    "--heartbeat-interval=300",
 ];
 
 /// Flag for simple tokens that outlast a test, even on a busy machine.
@@ -77,7 +78,8 @@ fn on_both(
         // A leader and one follower are enough, and need less processor time.
         cluster.crash(3);
         cluster.await_answer("a leader", &["get", "first"]);
-        run::answers(&cluster, groups, targets)
+        let skips = |cell: &Cell| kind == Kind::Etcd && differences::is_too_slow(programs, cell);
+        run::answers(&cluster, groups, targets, skips)
     };
     std::thread::scope(|scope| {
         let threads = [Kind::Etcd, crate::ours()].map(|kind| scope.spawn(move || run(kind)));
