@@ -6,7 +6,7 @@
 //! Only values that can differ between two runs (times, terms, sizes, the responding member) are
 //! replaced before the texts are compared. The package `node-oracle` finds the etcd programs.
 //!
-//! `raw` and `matrix` compare calls by gRPC. `migration` moves a cluster with users by snapshot.
+//! `raw`, `raw_rules` and `matrix` compare calls by gRPC. `migration` moves a cluster with users by snapshot.
 
 mod grpc;
 mod matrix;
@@ -14,6 +14,7 @@ mod migration;
 mod normalizer;
 mod play;
 mod raw;
+mod raw_rules;
 mod script;
 mod users;
 
@@ -39,8 +40,9 @@ fn ours() -> Kind<'static> {
 }
 
 /// Generates the keys for JSON Web Tokens: `RS256.pem` and `ES256.pem`, each with a public key such
-/// as `RS256.pub`. Uses the commands that an operator would use.
-fn generate_token_keys(files: &Certificates) {
+/// as `RS256.pub`. Uses the commands that an operator would use. Prints a message and returns false
+/// if `openssl` is missing.
+fn generate_token_keys(files: &Certificates) -> bool {
     for arguments in [
         "genrsa -out RS256.pem 2048",
         "rsa -in RS256.pem -pubout -out RS256.pub",
@@ -49,9 +51,14 @@ fn generate_token_keys(files: &Certificates) {
     ] {
         let mut command = Command::new("openssl");
         let output = command.args(arguments.split(' ')).current_dir(files.folder()).output();
-        let output = output.expect("openssl is installed");
+        let Ok(output) = output else {
+            assert!(std::env::var_os("CI").is_none(), "CI must have openssl");
+            eprintln!("NOT RUN: install openssl");
+            return false;
+        };
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
+    true
 }
 
 /// Runs a transcript on both kinds of cluster. Returns the number of compared calls and the
@@ -70,7 +77,7 @@ fn compare(programs: &Programs, files: &Certificates, path: &Path) -> (usize, St
     };
     let outputs = [Kind::Etcd, ours()].map(|kind| {
         let cluster = Cluster::start_with(programs, kind, &ports, &flags, transport);
-        play::run_script(&script, cluster, &folder)
+        play::run_script(&script, cluster, kind, &folder)
     });
     let [theirs, ours] = &outputs;
     assert_eq!(ours.len(), theirs.len(), "both clusters got the same calls");
@@ -111,9 +118,15 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
         .map(|entry| entry.expect("a directory can be read").path())
         .filter(|path| only.as_ref().is_none_or(|only| path.file_stem() == Some(only.as_ref())))
         .collect();
-    paths.sort();
+    // Start with the transcripts that wait longest, so that none of them runs alone at the end.
+    paths.sort_by_key(|path| {
+        let text = std::fs::read_to_string(path).expect("a transcript is text");
+        (text.matches(".sleep").count() + text.matches("--command-timeout").count(), path.clone())
+    });
     let files = Certificates::generate();
-    generate_token_keys(&files);
+    if !generate_token_keys(&files) {
+        return;
+    }
     // Most of the time is spent waiting for members, so several transcripts run in parallel.
     let paths = Mutex::new(paths);
     let next = || paths.lock().expect("no thread panics while it holds the lock").pop();
@@ -143,8 +156,8 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
 fn raw_grpc_calls_get_the_same_responses_as_from_etcd() {
     let Some(programs) = Programs::find() else { return };
     let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
-    // Without this flag, etcd refuses all membership changes in its first five seconds.
-    let flags = ["--strict-reconfig-check=false".to_owned()];
+    // The first member must stay the leader, also on a busy machine.
+    let flags = ["--election-timeout=2000".to_owned()];
     let [theirs, ours] = [Kind::Etcd, ours()]
         .map(|kind| raw::send_all(&Cluster::start(&programs, kind, &ports, &flags)));
     let mut differing = String::new();

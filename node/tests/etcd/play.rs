@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::process::{Child, Stdio};
 use std::time::Instant;
 
-use node_oracle::{Cluster, FIRST_MEMBERS, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
+use node_oracle::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::normalizer::{Names, comparable_status, first_id, without_member_names};
@@ -42,6 +42,7 @@ struct Play<'a> {
     /// Dropped before the cluster, because a call may need the members in order to end.
     watches: BTreeMap<String, Watch>,
     cluster: Cluster<'a>,
+    kind: Kind<'a>,
     names: Names,
     /// Values of the variables in the transcript, such as `$m1`.
     variables: BTreeMap<String, String>,
@@ -49,7 +50,12 @@ struct Play<'a> {
 }
 
 /// Runs all steps. Returns the output of every call. `files` is the value of `$files`.
-pub(crate) fn run_script(script: &Script, cluster: Cluster<'_>, files: &str) -> Vec<CallOutput> {
+pub(crate) fn run_script<'a>(
+    script: &Script,
+    cluster: Cluster<'a>,
+    kind: Kind<'a>,
+    files: &str,
+) -> Vec<CallOutput> {
     let mut variables = BTreeMap::from([("files".to_owned(), files.to_owned())]);
     let mut names = Names::default();
     for member in 1..=MAX_MEMBERS {
@@ -64,7 +70,7 @@ pub(crate) fn run_script(script: &Script, cluster: Cluster<'_>, files: &str) -> 
         }
     }
     let mut play =
-        Play { cluster, names, variables, watches: BTreeMap::new(), outputs: Vec::new() };
+        Play { cluster, kind, names, variables, watches: BTreeMap::new(), outputs: Vec::new() };
     (1..=FIRST_MEMBERS).for_each(|member| play.await_member(member));
     for step in &script.steps {
         play.step(step);
@@ -97,6 +103,13 @@ impl Play<'_> {
                 self.watches.insert(name.clone(), Watch { process, command });
             }
             Action::ReadOutput { name, lines } => self.record(*line, name, *lines),
+            Action::Waits(name) => {
+                let Watch { process, command } =
+                    self.watches.get_mut(name).expect("the transcript opened it");
+                let text = format!("exit: {:?}", process.try_wait().expect("it is our child"));
+                let (line, command) = (*line, command.clone());
+                self.outputs.push(CallOutput { line, command, text, difference: None });
+            }
             Action::Stop(name) => {
                 drop(self.watches.remove(name).expect("the transcript opened it"))
             }
@@ -106,7 +119,8 @@ impl Play<'_> {
             Action::Resume(member) => self.cluster.signal(*member, Signal::CONT),
             Action::AwaitLeader => self.cluster.await_answer("a leader", &["get", "first"]),
             Action::AwaitStarted(member) => self.await_member(*member),
-            Action::Sleep(time) => std::thread::sleep(*time),
+            Action::Sleep { only_on_etcd: true, .. } if self.kind != Kind::Etcd => {}
+            Action::Sleep { time, .. } => std::thread::sleep(*time),
         }
     }
 
@@ -120,14 +134,7 @@ impl Play<'_> {
     /// Returns the arguments of a call, with the values of its variables and placeholders.
     fn words(&self, call: &Call, attempt: usize) -> Vec<String> {
         let word = |word: &String| {
-            let mut word = word.replace("{n}", &attempt.to_string());
-            // `{64k}` stands for a text of 64 KiB.
-            if let Some((before, size)) = word.split_once('{')
-                && let Some((kibibytes, after)) = size.split_once("k}")
-                && let Ok(kibibytes) = kibibytes.parse::<usize>()
-            {
-                word = [before, &"x".repeat(kibibytes * 1024), after].concat();
-            }
+            let mut word = with_long_text(&word.replace("{n}", &attempt.to_string()));
             // In reverse order, so that `$m10` is replaced before `$m1`.
             for (name, id) in self.variables.iter().rev() {
                 word = word.replace(&format!("${name}"), id);
@@ -139,10 +146,10 @@ impl Play<'_> {
 
     fn call(&mut self, line: usize, call: &Call) {
         let since = Instant::now();
-        let mut attempt = 0;
+        let (mut attempt, input) = (0, with_long_text(&call.input));
         let output = loop {
             attempt += 1;
-            let output = self.cluster.call(&call.members, &self.words(call, attempt), &call.input);
+            let output = self.cluster.call(&call.members, &self.words(call, attempt), &input);
             let must_repeat = match (&call.until, &call.retry) {
                 (Some(until), _) => !output.contains(until) && attempt < MAX_ATTEMPTS,
                 (None, Some(retry)) => output.contains(retry) && since.elapsed() < TIMEOUT,
@@ -195,4 +202,15 @@ impl Play<'_> {
         let text = self.names.replace_in(&output);
         self.outputs.push(CallOutput { line, command, text, difference: None });
     }
+}
+
+/// Replaces `{64k}` by a text of 64 KiB, and likewise for other numbers.
+fn with_long_text(text: &str) -> String {
+    if let Some((before, size)) = text.split_once('{')
+        && let Some((kibibytes, after)) = size.split_once("k}")
+        && let Ok(kibibytes) = kibibytes.parse::<usize>()
+    {
+        return [before, &"x".repeat(kibibytes * 1024), after].concat();
+    }
+    text.to_owned()
 }

@@ -31,9 +31,10 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status, Streaming};
 
 use crate::grpc::{block_on, error_text};
+use crate::raw_rules;
 
 /// Time without a new message after which a stream is considered complete.
-const IDLE_TIMEOUT: Duration = Duration::from_millis(300);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Patterns of values that can differ between two clusters.
 static VARYING_VALUES: LazyLock<[(Regex, &str); 3]> = LazyLock::new(|| {
@@ -54,15 +55,15 @@ pub(crate) struct CallOutput {
     pub(crate) answer: String,
 }
 
-struct RawClient {
-    channel: Channel,
+pub(crate) struct RawClient {
+    pub(crate) channel: Channel,
     /// Whether the tested etcd is version 3.5 or later.
     since_3_5: bool,
     outputs: Vec<CallOutput>,
 }
 
 impl RawClient {
-    fn record_text(&mut self, request_name: &'static str, answer: &str) {
+    pub(crate) fn record_text(&mut self, request_name: &'static str, answer: &str) {
         let mut answer = answer.to_owned();
         for (pattern, name) in VARYING_VALUES.iter() {
             answer = pattern.replace_all(&answer, *name).into_owned();
@@ -70,7 +71,7 @@ impl RawClient {
         self.outputs.push(CallOutput { request_name, answer });
     }
 
-    fn record<T: Debug>(
+    pub(crate) fn record<T: Debug>(
         &mut self,
         request_name: &'static str,
         answer: Result<Response<T>, Status>,
@@ -82,7 +83,7 @@ impl RawClient {
     }
 
     /// Records the messages of a stream until no new one arrives for [`IDLE_TIMEOUT`].
-    async fn record_stream<T: Debug>(
+    pub(crate) async fn record_stream<T: Debug>(
         &mut self,
         request_name: &'static str,
         answer: Result<Response<Streaming<T>>, Status>,
@@ -104,19 +105,19 @@ impl RawClient {
     }
 }
 
-fn bytes(text: &'static str) -> Bytes {
+pub(crate) fn bytes(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-fn put(key: &'static str, value: &'static str) -> PutRequest {
+pub(crate) fn put(key: &'static str, value: &'static str) -> PutRequest {
     PutRequest { key: bytes(key), value: bytes(value), ..PutRequest::default() }
 }
 
-fn get(key: &'static str) -> RangeRequest {
+pub(crate) fn get(key: &'static str) -> RangeRequest {
     RangeRequest { key: bytes(key), ..RangeRequest::default() }
 }
 
-fn op(request: OpRequest) -> RequestOp {
+pub(crate) fn op(request: OpRequest) -> RequestOp {
     RequestOp { request: Some(request) }
 }
 
@@ -132,6 +133,7 @@ pub(crate) fn send_all(cluster: &Cluster<'_>) -> Vec<CallOutput> {
         send_transactions(&mut raw).await;
         send_watch_requests(&mut raw).await;
         send_lease_requests(&mut raw).await;
+        raw_rules::send_all(&mut raw, cluster.programs).await;
         send_member_requests(&mut raw).await;
         send_maintenance_requests(&mut raw).await;
         if since_3_5 {
@@ -141,6 +143,7 @@ pub(crate) fn send_all(cluster: &Cluster<'_>) -> Vec<CallOutput> {
             send_downgrade_requests(&mut raw).await;
         }
         send_requests_during_corrupt_alarm(&mut raw).await;
+        raw_rules::lose_the_quorum(&mut raw, cluster).await;
         raw.outputs
     })
 }
@@ -365,7 +368,9 @@ async fn send_lease_requests(raw: &mut RawClient) {
     let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
     let answer = lease.lease_keep_alive(requests).await;
     raw.record_stream("keep-alive of unknown leases", answer).await;
-    raw.record("revoke", lease.lease_revoke(LeaseRevokeRequest { id: 14 }).await);
+    for id in [11, 12, 14] {
+        raw.record("revoke", lease.lease_revoke(LeaseRevokeRequest { id }).await);
+    }
     raw.record("leases", lease.lease_leases(LeaseLeasesRequest {}).await);
 }
 
@@ -392,7 +397,17 @@ async fn send_member_requests(raw: &mut RawClient) {
         raw.record(request_name, cluster.member_add(request).await);
     }
     let request = MemberAddRequest { peer_urls: known.clone(), is_learner: false };
-    raw.record("add a member with the URLs of another", cluster.member_add(request).await);
+    // etcd refuses all membership changes in its first five seconds.
+    let since = Instant::now();
+    let added = loop {
+        match cluster.member_add(request.clone()).await {
+            Err(status) if status.message().contains("unhealthy") && since.elapsed() < TIMEOUT => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            added => break added,
+        }
+    };
+    raw.record("add a member with the URLs of another", added);
     let request = MemberUpdateRequest { id: listed[1].id, peer_urls: known };
     raw.record("update a member to the URLs of another", cluster.member_update(request).await);
     for (request_name, id) in [("remove member 0", 0), ("remove an unknown member", 99)] {

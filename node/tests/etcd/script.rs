@@ -20,12 +20,14 @@
 //!  .use m1                         the following calls go to this member, unless they name others
 //!  .watch w watch foo              a background call, named w
 //!  .heard w 3                      compare the next three lines of the output of w
+//!  .waits w                        compare whether w still runs
 //!  .stop w                         end w with SIGTERM, and wait for it
 //!  .crash m3  .start m3            kill or start a member; m4 and m5 join the cluster
 //!  .pause m3  .resume m3           SIGSTOP and SIGCONT
 //!  .await leader                   wait until a read succeeds
 //!  .await started m4               wait until the member has published its name
-//!  .sleep 6s                       for rules of etcd that depend on time
+//!  .sleep 3s                       for rules that depend on time
+//!  .sleep 6s on etcd               for such a rule that only etcd has
 //! ```
 //!
 //! `$m1` is the id of a member, `$client1` and `$peer1` are its URLs, `$clientport1` is its port,
@@ -74,6 +76,7 @@ pub(crate) enum Action {
     Call(Call),
     Watch { name: String, call: Call },
     ReadOutput { name: String, lines: usize },
+    Waits(String),
     Stop(String),
     Crash(usize),
     Start(usize),
@@ -81,7 +84,7 @@ pub(crate) enum Action {
     Resume(usize),
     AwaitLeader,
     AwaitStarted(usize),
-    Sleep(Duration),
+    Sleep { time: Duration, only_on_etcd: bool },
 }
 
 /// One call of `etcdctl`.
@@ -149,6 +152,7 @@ impl Script {
                         self.used_member = Some(member_number(member)?);
                         return Ok(());
                     }
+                    ("waits", name) => Action::Waits(name.into()),
                     ("stop", name) => Action::Stop(name.into()),
                     ("watch", rest) => {
                         let (name, call) =
@@ -173,9 +177,11 @@ impl Script {
                         Action::AwaitStarted(member_number(member)?)
                     }
                     ("sleep", time) => {
+                        let only_on_etcd = time.ends_with(" on etcd");
+                        let time = time.trim_end_matches(" on etcd");
                         let seconds = time.strip_suffix('s').and_then(|time| time.parse().ok());
                         let seconds = seconds.ok_or("`.sleep` needs seconds, such as 6s")?;
-                        Action::Sleep(Duration::from_secs(seconds))
+                        Action::Sleep { time: Duration::from_secs(seconds), only_on_etcd }
                     }
                     _ => return Err(format!("`.{verb}` is not known here")),
                 }
