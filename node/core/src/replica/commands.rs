@@ -206,14 +206,6 @@ impl Replica {
         }
     }
 
-    /// Returns the connected voter with the most complete log, except this member.
-    fn successor(&self) -> Option<MemberId> {
-        let voters = self.driver.conf_state().voters.into_iter().map(MemberId);
-        voters
-            .filter(|id| *id != self.shared.member && self.connected.contains(id))
-            .max_by_key(|id| self.driver.match_index(*id))
-    }
-
     /// Proposes a change of members. A refused change is proposed as a plain command, so that the
     /// member that requested it finds the refusal in the log.
     pub(super) fn propose_change(&mut self, change: &Bytes, command: &Bytes) {

@@ -24,7 +24,7 @@ impl Replica {
             self.handover = None;
         } else if self.driver.is_leader()
             && !self.driver.is_transferring()
-            && let Some(to) = self.best_successor()
+            && let Some(to) = self.successor()
         {
             tracing::info!(%to, "transfers leadership before it stops");
             self.driver.transfer_leader(to);
@@ -33,7 +33,7 @@ impl Replica {
 
     /// Returns the connected voter with the most complete log. A voter that has answered recently
     /// is preferred.
-    pub(super) fn best_successor(&self) -> Option<MemberId> {
+    pub(super) fn successor(&self) -> Option<MemberId> {
         self.other_connected_voters()
             .max_by_key(|id| (self.driver.has_answered(*id), self.driver.match_index(*id)))
     }
