@@ -80,6 +80,8 @@ fn a_second_client_changes_keys_and_no_verdict() {
     assert!(page.contains("--seed 7 --second-client"), "{page}");
 
     let reserved = "[only_the_lab]\nwrites = \"the scenario counts revisions\"\n";
-    let (_, changes) = perform(folder.path(), "reserved", reserved);
-    assert_eq!(changes, [Vec::<String>::new(), Vec::new()]);
+    let (_, [put, deleted]) = perform(folder.path(), "reserved", reserved);
+    // A put of the lab is unexplained too, if its answer was lost in the crash.
+    assert!(put.iter().all(|key| key.starts_with("w/")), "{put:?}");
+    assert_eq!(deleted, Vec::<String>::new());
 }
