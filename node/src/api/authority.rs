@@ -339,7 +339,7 @@ impl Head {
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+    use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
     use http::{Request, Response};
     use hyper::{body::Incoming, service::service_fn};

@@ -109,7 +109,7 @@ impl Cluster {
             "--peer-client-cert-auth {} {} {}",
             write("cert", &issued.certificate_pem),
             write("key", &issued.key_pem),
-            write("trusted-ca", &ca.certificate_pem()[..]),
+            write("trusted-ca", ca.certificate_pem()),
         )
     }
 
