@@ -42,6 +42,7 @@ fn no_import_of_xtask_goes_upward() {
             ("second_client", 4),
             ("simulated", 4),
             ("lessons", 4),
+            ("member_gates", 4),
             ("crashes", 3),
             ("proofs", 3),
             ("drills", 3),

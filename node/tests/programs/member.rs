@@ -1,7 +1,6 @@
 //! Starts members as processes of `raft-node`, and calls them.
 
 use std::io::Read;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -33,13 +32,9 @@ impl Drop for Member {
 pub(crate) struct Urls(Vec<[String; 2]>);
 
 impl Urls {
-    /// Chooses free ports. Each is reserved until all are chosen.
+    /// Chooses ports that stay free while a member is down.
     pub(crate) fn of(members: usize) -> Self {
-        let socket = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let sockets: Vec<_> = (0..members).map(|_| [socket(), socket()]).collect();
-        let url =
-            |socket: &TcpListener| format!("http://{}", socket.local_addr().expect("it is bound"));
-        Self(sockets.iter().map(|[client, peer]| [url(client), url(peer)]).collect())
+        Self::at(node_oracle::free_ports(2 * members).as_chunks().0)
     }
 
     /// Returns URLs with fixed ports. Each member has one port for clients and one for peers.

@@ -31,9 +31,10 @@ const RUST: [(&str, &str); 13] = [
 ];
 
 /// Files of which only some literals are shown: area, file, and the code before each literal.
-const CALLS: [(&str, &str, &str); 4] = [
+const CALLS: [(&str, &str, &str); 5] = [
     ("glossary", "lab-ui/src/language/glossary.js", "translate(\""),
     ("story", "node/core/src/replica/mod.rs", "campaign(\""),
+    ("story", "node/core/src/replica/first_election.rs", "campaign(\""),
     ("model", "node/core/src/kv/command.rs", "=> format!(\""),
     ("model", "node/core/src/kv/command.rs", "=> \""),
 ];

@@ -3,5 +3,9 @@
 
 #[test]
 fn no_import_goes_upward() {
-    floors::check(env!("CARGO_MANIFEST_DIR"), "node_cluster", &[("agreement", 1), ("faults", 1)]);
+    floors::check(
+        env!("CARGO_MANIFEST_DIR"),
+        "node_cluster",
+        &[("agreement", 1), ("faults", 1), ("slow_snapshot", 1)],
+    );
 }

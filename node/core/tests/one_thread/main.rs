@@ -283,12 +283,16 @@ fn a_read_returns_every_write_acknowledged_before_it() {
 /// another leader had granted it. It also renewed leases that another leader managed.
 #[test]
 fn an_isolated_leader_does_not_answer_requests_about_leases() {
-    let mut cluster = Cluster::new(12, 3);
-    let old = cluster.await_leader();
-    cluster.isolate(old);
-    let new = cluster.await_leader_other_than(old);
-    cluster.grant(new, 77, 60);
-    assert!(cluster.believes_it_leads(old), "the old leader has not noticed yet");
+    // It depends on the seed whether the old leader steps down before the new one is elected.
+    let with_two_leaders = |seed| {
+        let mut cluster = Cluster::new(seed, 3);
+        let old = cluster.await_leader();
+        cluster.isolate(old);
+        let new = cluster.await_leader_other_than(old);
+        cluster.grant(new, 77, 60);
+        cluster.believes_it_leads(old).then_some((cluster, old))
+    };
+    let (mut cluster, old) = (1..20).find_map(with_two_leaders).expect("a seed with two leaders");
     let mut waiting = cluster.begin_time_to_live(old, 77);
     cluster.run_millis(50);
     assert!(!cluster.has_answer(&mut waiting), "an isolated leader must not answer");
