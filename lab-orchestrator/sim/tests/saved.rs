@@ -105,7 +105,10 @@ fn a_shrunk_and_saved_lifetime_breaks_the_same_rule_again() {
 
     let settings =
         Settings { members: 3, planted: ActiveBug::new(Some(PlantedBug::WinWithoutMajority)) };
-    let broken = run(1, settings);
+    let has_two_leaders = |outcome: &lab_sim::Outcome| {
+        outcome.violation().is_some_and(|why| why.starts_with("election_safety: "))
+    };
+    let broken = (1..=20).map(|seed| run(seed, settings)).find(has_two_leaders).expect("a seed");
     let actions = broken.plan.actions.len();
     let short = lab_sim::shrink(broken, settings);
     assert!(short.plan.actions.len() < actions, "{:?}", short.plan);
