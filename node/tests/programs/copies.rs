@@ -127,18 +127,22 @@ async fn a_quiet_member_appends_its_last_write_and_then_writes_nothing() {
     let (data, urls) = (folder.path().join("data"), Urls::of(1));
     let database = directory::database(&data);
     let mut member = urls.start(0, &data);
-    member.put("large", vec![1; 500_000]).await;
+    // Each update writes the last rows again. They must be a small part of the file, or the member
+    // replaces the file to make it smaller.
+    for n in 0..20 {
+        member.put(&format!("key{n}"), vec![1; 25_000]).await;
+    }
     // The crash comes before the next update, so the restarted member must make up for it.
     member.crash();
     let member = urls.start(0, &data);
-    await_copy(&data, |copy| copy.revision == 2).await;
+    await_copy(&data, |copy| copy.revision == 21).await;
     // The first update of a process writes the whole file.
     member.put("first", "value".into()).await;
-    await_copy(&data, |copy| copy.revision == 3).await;
+    await_copy(&data, |copy| copy.revision == 22).await;
     let inode = || fs::metadata(&database).expect("a copy").ino();
     let before = inode();
     member.put("second", "value".into()).await;
-    await_copy(&data, |copy| copy.revision == 4).await;
+    await_copy(&data, |copy| copy.revision == 23).await;
     assert_eq!(inode(), before, "the file is not written again");
     let idle = file_versions(&directory::snap_dir(&data));
     tokio::time::sleep(COPY_DELAY + Duration::from_millis(500)).await;
@@ -148,7 +152,7 @@ async fn a_quiet_member_appends_its_last_write_and_then_writes_nothing() {
     let Some(programs) = node_oracle::Programs::find() else { return };
     let mut etcdctl = std::process::Command::new(programs.etcdctl);
     let output = succeed(etcdctl.args(["snapshot", "status", "-w", "json"]).arg(&database)).0;
-    assert!(String::from_utf8_lossy(&output).contains("\"revision\":4"));
+    assert!(String::from_utf8_lossy(&output).contains("\"revision\":23"));
 }
 
 #[tokio::test]

@@ -1,7 +1,8 @@
 //! A member that is replaced under steady writes catches up by one snapshot, although the log is
-//! short.
+//! short. Then all members stop in order, and start again with the same keys.
 //!
-//! `RAFTLAB_REPLACED_MEGABYTES` sets the size of the state, and `RAFTLAB_NODE` the program.
+//! `RAFTLAB_REPLACED_MEGABYTES` sets the size of the state and turns on the time limit of a stop.
+//! `RAFTLAB_NODE` names the program.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -16,6 +17,7 @@ use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_api::etcdserverpb::{
     HashKvRequest, MemberAddRequest, MemberRemoveRequest, PutRequest, StatusRequest, StatusResponse,
 };
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 use tonic::transport::{Channel, Endpoint};
 
@@ -29,6 +31,9 @@ const WRITERS: u64 = 8;
 
 /// Entries between two compactions of the log, and entries that a compaction keeps.
 const LOG_ENTRIES: u64 = 10;
+
+/// Time limit of a clean stop.
+const STOP_LIMIT: Duration = Duration::from_secs(5);
 
 /// A member as a process, with its log in a file.
 struct LoggingMember {
@@ -89,6 +94,16 @@ impl LoggingMember {
     async fn status(&self) -> StatusResponse {
         self.await_status(TIMEOUT, |status| status.leader != 0).await
     }
+
+    /// Sends SIGTERM, and returns the time until the process has ended.
+    fn stop(mut self) -> Duration {
+        // `wait` would close the standard input, which also stops the member.
+        let _input = self.process.stdin.take();
+        let since = Instant::now();
+        kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it runs");
+        assert!(self.process.wait().expect("it is our child").success());
+        since.elapsed()
+    }
 }
 
 /// Starts clients that make `puts` puts in all. Also returns the number of acknowledged puts.
@@ -115,6 +130,7 @@ fn write(channel: &Channel, puts: u64, value_bytes: u64) -> (JoinSet<()>, Arc<At
 #[tokio::test]
 async fn a_member_that_is_replaced_under_writes_needs_one_snapshot() {
     let megabytes = std::env::var("RAFTLAB_REPLACED_MEGABYTES");
+    let is_timed = megabytes.is_ok();
     let megabytes: u64 = megabytes.map_or(4, |text| text.parse().expect("a number"));
     let folder = tempfile::tempdir().expect("a directory");
     let urls = Urls::of(4);
@@ -164,5 +180,16 @@ async fn a_member_that_is_replaced_under_writes_needs_one_snapshot() {
         let mut client = MaintenanceClient::new(channel.clone());
         client.hash_kv(HashKvRequest { revision }).await.expect("a hash").into_inner().hash
     };
-    assert_eq!(hash(&new.channel).await, hash(&channel).await);
+    let expected = hash(&channel).await;
+    assert_eq!(hash(&new.channel).await, expected);
+
+    members.remove(lost);
+    members.push(new);
+    let stops: Vec<_> = members.into_iter().map(LoggingMember::stop).collect();
+    println!("clean stops took {stops:.1?}");
+    assert!(!is_timed || stops.iter().all(|time| *time <= STOP_LIMIT), "a stop was too slow");
+    for member in &[leader, stays].map(|n| start(n, [0, 1, 2])) {
+        member.await_status(limit, |status| status.raft_applied_index >= leading.raft_index).await;
+        assert_eq!(hash(&member.channel).await, expected);
+    }
 }

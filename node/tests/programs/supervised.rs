@@ -124,3 +124,20 @@ async fn only_damage_has_the_exit_code_that_the_supervisor_chose() {
     assert_eq!(code, Some(65), "{log}");
     assert_eq!(urls.start(0, folder.path()).wait_for_exit().0, Some(1));
 }
+
+#[test]
+fn the_unit_restarts_a_member_always_except_after_removal_or_damage() {
+    let unit = include_str!("../../../contrib/raft-node.service");
+    let values = |name: &str| -> Vec<&str> {
+        unit.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('=')).collect()
+    };
+    assert_eq!(values("Type"), ["notify"]);
+    assert_eq!(values("TimeoutStartSec"), ["infinity"], "the other members can be late");
+    assert_eq!(values("Restart"), ["on-failure"], "a removed member exits with 0");
+    assert_eq!(values("StartLimitIntervalSec"), ["0"], "the network can be late");
+    let damage = values("Environment=RAFT_NODE_DAMAGE_EXIT_CODE");
+    assert_eq!((damage.len(), damage), (1, values("RestartPreventExitStatus")));
+    // A flag would win over its variable in the operator's file.
+    assert!(matches!(values("ExecStart")[..], [program] if program.ends_with("/raft-node")));
+    assert_eq!(values("Documentation"), ["https://etcd.io/docs/v3.5/op-guide/"]);
+}

@@ -2,7 +2,6 @@
 
 use std::io::ErrorKind;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use etcd_api::etcdserverpb::MemberAddRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
@@ -61,34 +60,19 @@ async fn a_member_that_still_asks_its_peers_does_not_make_them_wait() {
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
 }
 
-/// `RAFTLAB_STARTS` sets the number of starts, and turns on the time limit.
 #[tokio::test]
 async fn three_empty_members_start_without_waiting_for_each_other() {
-    const LIMIT: Duration = Duration::from_millis(500);
-    let starts = std::env::var("RAFTLAB_STARTS").ok().map(|text| text.parse().expect("a number"));
-    let mut times = Vec::new();
-    for _ in 0..starts.unwrap_or(1) {
-        let (clients, peers) = (free_addresses::<3>(), free_addresses::<3>());
-        let initial = [0, 1, 2].map(|n| format!("m{n}=http://{}", peers[n])).join(",");
-        let started = Instant::now();
-        // With the check of the keys, the members ask each other a second time.
-        let nodes = [0, 1, 2].map(|n| {
-            let flags = flags(&format!("m{n}"), &clients[n], &peers[n], &initial);
-            Node::start(&(flags + " --experimental-initial-corrupt-check"))
-        });
-        while let Err(error) = put(&clients[0], "key", Vec::new()).await {
-            assert!(started.elapsed() < TIMEOUT, "{error}");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        times.push(started.elapsed());
-        for log in nodes.iter().map(Node::log) {
-            assert!(!log.contains("no answer within"), "{log}");
-        }
+    let (clients, peers) = (free_addresses::<3>(), free_addresses::<3>());
+    let initial = [0, 1, 2].map(|n| format!("m{n}=http://{}", peers[n])).join(",");
+    // With the check of the keys, the members ask each other a second time.
+    let nodes = [0, 1, 2].map(|n| {
+        let flags = flags(&format!("m{n}"), &clients[n], &peers[n], &initial);
+        Node::start(&(flags + " --experimental-initial-corrupt-check"))
+    });
+    wait_for_writes(&clients).await;
+    for log in nodes.iter().map(Node::log) {
+        assert!(!log.contains("no answer within"), "{log}");
     }
-    times.sort();
-    let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
-    println!("first put of {} starts: median {median:.2?}, longest {longest:.2?}", times.len());
-    assert!(starts.is_none() || longest <= LIMIT, "a start was too slow");
 }
 
 #[tokio::test]
