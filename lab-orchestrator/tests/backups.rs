@@ -52,7 +52,7 @@ fn a_lab_takes_backups_until_it_is_killed() {
     let lab = Path::new(env!("CARGO_BIN_EXE_raft-lab"));
     for program in ["raft-node", "raft-ctl"] {
         let beside = lab.with_file_name(program);
-        let how = "cargo build -p node -p node-ctl";
+        let how = "cargo build -p raft-node -p raft-ctl";
         assert!(beside.is_file(), "{} is missing: {how}", beside.display());
     }
     let folder = tempfile::tempdir().expect("a folder");

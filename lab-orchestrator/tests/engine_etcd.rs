@@ -470,7 +470,7 @@ async fn an_etcd_cluster_can_be_observed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_raft_node_cluster_can_be_observed() {
     let node = Path::new(env!("CARGO_BIN_EXE_raft-lab")).with_file_name("raft-node");
-    assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+    assert!(node.is_file(), "{} is missing: cargo build -p raft-node", node.display());
     let cluster = TestCluster::new(EngineName::RaftNode, node).await;
     check_observation(&cluster).await;
     cluster.lab.shutdown().await;

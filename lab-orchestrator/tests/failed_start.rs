@@ -88,7 +88,7 @@ fn a_lab_runs_in_a_directory_with_a_long_path() {
     fs::create_dir(&deep).expect("made");
     let program = Path::new(env!("CARGO_BIN_EXE_raft-lab"));
     let node = program.with_file_name("raft-node");
-    assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+    assert!(node.is_file(), "{} is missing: cargo build -p raft-node", node.display());
     let run = raft_lab(&deep).arg("run").arg(scenario(&deep)).arg("--node").arg(node).output();
     let run = run.expect("it runs");
     let errors = String::from_utf8_lossy(&run.stderr);

@@ -36,7 +36,7 @@ impl TestFolder {
     fn lab(&self, command: &str, file: &Path, more: &[&str]) -> Output {
         let lab = Path::new(env!("CARGO_BIN_EXE_raft-lab"));
         let node = lab.with_file_name("raft-node");
-        assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+        assert!(node.is_file(), "{} is missing: cargo build -p raft-node", node.display());
         let runs = self.folder.path().join("runs");
         let mut program = Command::new(lab);
         program.arg(command).arg(file).arg("--runs").arg(runs).arg("--json").args(more);

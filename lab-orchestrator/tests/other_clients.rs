@@ -19,7 +19,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Returns the path of a program in the folder of `raft-lab`.
 fn program_path(name: &str) -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_raft-lab")).with_file_name(name);
-    assert!(program.is_file(), "{} is missing: cargo build -p node -p node-ctl", program.display());
+    assert!(
+        program.is_file(),
+        "{} is missing: cargo build -p raft-node -p raft-ctl",
+        program.display()
+    );
     program
 }
 

@@ -167,7 +167,7 @@ impl SharedCluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proofs_on_raft_node_are_valid_and_delete_their_keys() {
     let node = Path::new(env!("CARGO_BIN_EXE_raft-lab")).with_file_name("raft-node");
-    assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+    assert!(node.is_file(), "{} is missing: cargo build -p raft-node", node.display());
     let cluster = SharedCluster::start(EngineName::RaftNode, node).await;
     cluster.assert_proofs_are_valid().await;
 

@@ -20,7 +20,7 @@ const MOCK: &str = "#!/bin/sh\necho \"$*\"\nenv | grep ETCDCTL_ | sort\n";
 /// Returns the path of a program in the folder of `raft-lab`.
 fn program_path(name: &str) -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_raft-lab")).with_file_name(name);
-    let how = "cargo build -p node -p node-ctl";
+    let how = "cargo build -p raft-node -p raft-ctl";
     assert!(program.is_file(), "{} is missing: {how}", program.display());
     program
 }

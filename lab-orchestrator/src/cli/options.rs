@@ -68,7 +68,7 @@ impl NodeChoice {
         anyhow::ensure!(
             training.is_file(),
             "find the training program {}, which this scenario needs: `cargo build --release -p \
-             node --features training --bin {NAME}` builds it",
+             raft-node --features training --bin {NAME}` builds it",
             training.display()
         );
         Ok(training)

@@ -63,7 +63,7 @@ pub enum Engine {
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// The file does not exist.
-    #[error("there is no node program at {}; build it (cargo build -p node) or give --node", .0.display())]
+    #[error("there is no node program at {}; build it (cargo build -p raft-node) or give --node", .0.display())]
     Missing(PathBuf),
     /// etcd was not found.
     #[error(

@@ -5,6 +5,6 @@ use std::path::{Path, PathBuf};
 /// Returns the path of `raft-node`, which is built beside `raft-lab`.
 pub(crate) fn node() -> PathBuf {
     let node = Path::new(env!("CARGO_BIN_EXE_raft-lab")).with_file_name("raft-node");
-    assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+    assert!(node.is_file(), "{} is missing: cargo build -p raft-node", node.display());
     node
 }

@@ -37,7 +37,7 @@ impl Up {
         let program =
             PathBuf::from(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_raft-lab").into()));
         let node = program.with_file_name("raft-node");
-        assert!(node.is_file(), "{} is missing: cargo build -p node", node.display());
+        assert!(node.is_file(), "{} is missing: cargo build -p raft-node", node.display());
         let mut process = Command::new(program)
             .args(["up", "--no-open", "--port=0", "--node"])
             .arg(node)

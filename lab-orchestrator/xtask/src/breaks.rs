@@ -141,7 +141,7 @@ pub(crate) fn measure(results: &mut ResultTable) {
 /// neither build repeats the work of the other.
 pub(crate) fn build() -> Result<()> {
     lab::build_programs()?;
-    let training = "--features node/training --bin raft-node-training";
+    let training = "--features raft-node/training --bin raft-node-training";
     PlainCommand::cargo(&format!("build --release {} {training}", lab::PACKAGES)).run()
 }
 

@@ -267,8 +267,8 @@ mod tests {
         let shown = PlainCommand::new("sh", ["-c", "echo it's $HOME"]).env("A", "b c").shell_text();
         assert_eq!(shown, r"A='b c' sh -c 'echo it'\''s $HOME'");
         assert_eq!(
-            PlainCommand::cargo("build -p node").with(["--locked"]).shell_text(),
-            "cargo build -p node --locked"
+            PlainCommand::cargo("build -p raft-node").with(["--locked"]).shell_text(),
+            "cargo build -p raft-node --locked"
         );
     }
 

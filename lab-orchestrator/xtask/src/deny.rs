@@ -44,12 +44,12 @@ const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
 
 /// Forbidden dependencies: the first package must never depend on the second.
 const FORBIDDEN: [(&str, &str); 6] = [
-    ("lab-orchestrator", "node"),
-    ("lab-protocol", "lab-orchestrator"),
-    ("lab-ui", "lab-orchestrator"),
+    ("raft-lab", "raft-node"),
+    ("lab-protocol", "raft-lab"),
+    ("lab-ui", "raft-lab"),
     ("lab-ui", "etcd-api"),
-    ("node", "lab-protocol"),
-    ("node", "lab-orchestrator"),
+    ("raft-node", "lab-protocol"),
+    ("raft-node", "raft-lab"),
 ];
 
 /// The settings of `deny.toml` that are checked here.
@@ -284,7 +284,7 @@ mod tests {
     fn forbidden_dependencies_are_errors() {
         let ours = BTreeMap::from([
             ("node-protocol".to_owned(), ["tokio".to_owned()].into()),
-            ("lab-orchestrator".to_owned(), ["node".to_owned()].into()),
+            ("raft-lab".to_owned(), ["raft-node".to_owned()].into()),
         ]);
         assert_eq!(dependency_errors(&ours).len(), 2);
     }

@@ -374,7 +374,7 @@ fn rules(arguments: &[String]) -> Result<()> {
 /// Saves, restores and serves many keys. Arguments are passed to the example `million_keys` of
 /// `node-restore`.
 fn restore(arguments: &[String]) -> Result<()> {
-    PlainCommand::cargo("build --release -p node -p node-ctl --bin raft-node --bin raft-ctl")
+    PlainCommand::cargo("build --release -p raft-node -p raft-ctl --bin raft-node --bin raft-ctl")
         .run()?;
     let programs =
         ["raft-node", "raft-ctl"].map(|name| places::release(name).display().to_string());

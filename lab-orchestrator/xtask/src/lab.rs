@@ -12,7 +12,7 @@ use crate::{book, page, places};
 /// The packages of the release programs. Every release build selects all of them, even if it needs
 /// only one program. Then the dependencies have the same features in each build, and cargo builds
 /// them only once.
-pub(crate) const PACKAGES: &str = "-p node -p node-ctl -p lab-orchestrator";
+pub(crate) const PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab";
 
 /// Builds the release programs and nothing else.
 pub(crate) fn build_programs() -> Result<()> {

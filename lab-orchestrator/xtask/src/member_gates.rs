@@ -1,4 +1,4 @@
-//! Gates that run a test of the package `node` in its full size, on the release programs.
+//! Gates that run a test of the package `raft-node` in its full size, on the release programs.
 
 use anyhow::Result;
 

@@ -115,7 +115,7 @@ fn environment() -> Result<Environment> {
     let program = variable("RAFTLAB_PROGRAM")?;
     ensure!(
         program.is_file(),
-        "find {}: `cargo build --release -p lab-orchestrator` builds it",
+        "find {}: `cargo build --release -p raft-lab` builds it",
         program.display()
     );
     let screenshots = variable("RAFTLAB_PICTURES")?;

@@ -192,7 +192,7 @@ fn backups_of_raft_node() {
     let beside = Path::new(env!("CARGO_BIN_EXE_raft-ctl")).with_file_name("raft-node");
     let raft_node = std::env::var_os("RAFTLAB_NODE").map_or(beside, PathBuf::from);
     if !raft_node.exists() {
-        eprintln!("NOT RUN: {} is not built: cargo build -p node", raft_node.display());
+        eprintln!("NOT RUN: {} is not built: cargo build -p raft-node", raft_node.display());
         return;
     }
     let raft_node = raft_node.to_str().expect("text");

@@ -17,7 +17,7 @@ pub fn workspace_program(program: &str) -> PathBuf {
     let path = folder.join(program);
     assert!(
         path.is_file(),
-        "{} is not built: `cargo build -p node -p node-ctl` first, or `cargo test` for all",
+        "{} is not built: `cargo build -p raft-node -p raft-ctl` first, or `cargo test` for all",
         path.display()
     );
     path

@@ -132,7 +132,7 @@ pub fn planted_bug(name: &str) -> Result<ActiveBug, String> {
 pub fn planted_bug(name: &str) -> Result<ActiveBug, String> {
     Err(format!(
         "this program has no planted bugs, such as `{name}`; `cargo run --release -p \
-         lab-orchestrator --features training -- run --simulated FILE` has them"
+         raft-lab --features training -- run --simulated FILE` has them"
     ))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   line ─► lab-terminal ─┬─► built-in ──────────────► SimulatedFiles
-//!                         ├─► raft-ctl (node-ctl) ───► SimulatedMachine ─► a member's Service
+//!                         ├─► raft-ctl ──────────────► SimulatedMachine ─► a member's Service
 //!                         └─► raft-node ─► flags ────► World::launch
 //! ```
 //!

@@ -95,7 +95,7 @@ pub async fn curves(args: CurvesArgs) -> Result<ExitCode> {
     };
     anyhow::ensure!(
         node.is_file(),
-        "find the node program {}: `cargo build --release -p node` builds it",
+        "find the node program {}: `cargo build --release -p raft-node` builds it",
         node.display()
     );
     let duration = Duration::from_secs(args.seconds);

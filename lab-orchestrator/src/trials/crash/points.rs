@@ -68,7 +68,7 @@ pub(super) async fn points_of(program: &Path) -> Result<Vec<Point>> {
         .with_context(|| format!("ask {} for its failpoints", program.display()))?;
     ensure!(
         output.status.success(),
-        "read the failpoints of {}: it is not raft-node-training (cargo build --release -p node \
+        "read the failpoints of {}: it is not raft-node-training (cargo build --release -p raft-node \
          --features training)",
         program.display()
     );
