@@ -111,11 +111,14 @@ impl Published {
                 demands.push((vec![test(&expr, Some(severities))], format!("{alert} fires")));
             }
         }
+        // The comparison removes the value NaN.
+        let has_value = |query: &str| test(&format!("count(({query}) >= 0) > bool 0"), Some(1));
         if scene.fills_dashboards && !self.queries.is_empty() {
-            // The comparison removes the value NaN.
-            let has_value = |query| test(&format!("count(({query}) >= 0) > bool 0"), Some(1));
-            let tests = self.queries.iter().map(has_value).collect();
+            let tests = self.queries.iter().map(|query| has_value(query)).collect();
             demands.push((tests, format!("{} queries have values", self.queries.len())));
+        }
+        for query in scene.queries.iter().filter(|_| !self.groups.is_empty()) {
+            demands.push((vec![has_value(query)], format!("{query} has a value")));
         }
         demands
     }

@@ -20,6 +20,8 @@ pub(crate) struct Scene {
     /// Alerts that must fire with each severity, in the versions that have them. If the list is
     /// empty, no alert may fire.
     pub(crate) fires: &'static [&'static str],
+    /// More queries that must have a value at the end.
+    pub(crate) queries: &'static [&'static str],
     /// Whether each query of the dashboards must have a value at the end.
     pub(crate) fills_dashboards: bool,
 }
@@ -32,6 +34,7 @@ const HEALTHY: Scene = Scene {
     minutes: 25,
     stretch: 20,
     fires: &[],
+    queries: &[],
     fills_dashboards: true,
 };
 
@@ -48,7 +51,10 @@ pub(crate) const SCENES: [Scene; 9] = [
         name: "member-unreachable",
         trouble: Trouble::MemberUnreachable,
         stretch: 40,
-        fires: &["etcdMembersDown"],
+        fires: &["etcdNoLeader"],
+        // `etcdMembersDown` also counts failed sends. But its `or` drops that count when `up` has the
+        // same labels, as in one scrape job. So the count is tested alone.
+        queries: &["sum by (To) (rate(etcd_network_peer_sent_failures_total[2m])) > 0.01"],
         ..HEALTHY
     },
     Scene {

@@ -8,7 +8,7 @@ use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use node_oracle::{Programs, free_ports};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::node::{Node, call, client_flags, put, wait_for_writes};
+use super::node::{Node, call, client_flags, wait_for_writes};
 use crate::member::TIMEOUT;
 use crate::secured::eventually;
 
