@@ -19,6 +19,6 @@ try {
   root.dataset.broken = "";
   const words = document.createElement("p");
   words.className = "boot-failed";
-  words.textContent = `The page could not start: ${error}. Reload it; if it stays so, stop the lab and run cargo lab again.`;
+  words.textContent = `The page could not start: ${error}. Reload it; if it stays so, stop the lab and start it again.`;
   document.body.append(words);
 }

@@ -1,4 +1,5 @@
-//! `raft-lab list`: the scenarios, lessons and drills of a folder, and the recorded runs.
+//! `raft-lab list`: the scenarios, lessons and drills of a folder or of this program, and the
+//! recorded runs.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -7,22 +8,27 @@ use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use lab_protocol::Verdict;
 use lab_protocol::recording::{ABOUT_FILE, About, VERDICT_FILE};
+use lab_scenario::Scenario;
 use serde::Serialize;
 
 use crate::cli::judgement_word;
-use crate::scenario::read_scenario;
+use crate::scenario::{BuiltIn, FOLDER, read_built_in, read_scenario};
+use crate::supervisor::quoted;
 
 /// Folder in which commands record their runs by default.
 const RUNS: &str = "runs";
+
+/// The word for the newest run.
+pub const LAST_RUN: &str = "last";
 
 /// A kind of things to list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
     /// All scenario files.
     Scenarios,
-    /// Scenarios that ask for predictions: `raft-lab up --lesson FILE`.
+    /// Scenarios that ask for predictions: `raft-lab lesson NAME`.
     Lessons,
-    /// Scenarios in which a person recovers the cluster: `raft-lab up --drill FILE`.
+    /// Scenarios in which a person recovers the cluster: `raft-lab drill NAME`.
     Drills,
     /// Recorded runs, newest first: `raft-lab replay RUN`.
     Runs,
@@ -37,6 +43,9 @@ pub struct ListArgs {
     /// Folder to search, with the folders in it; by default `scenarios`, for runs `runs`.
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
+    /// List the scenarios that are in this program; the default without a folder `scenarios`.
+    #[arg(long, conflicts_with = "dir")]
+    pub built_in: bool,
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
@@ -45,10 +54,18 @@ pub struct ListArgs {
 /// A scenario file.
 #[derive(Debug, Serialize)]
 struct Listed {
+    /// The path, or the name of a built-in scenario.
     file: PathBuf,
     title: String,
     lesson: bool,
     drill: bool,
+}
+
+impl Listed {
+    fn new(file: PathBuf, scenario: Scenario) -> Self {
+        let (lesson, drill) = (scenario.learn.is_some(), scenario.drill.is_some());
+        Self { file, title: scenario.title, lesson, drill }
+    }
 }
 
 /// A recorded run.
@@ -68,14 +85,15 @@ struct Run {
 /// # Errors
 /// The folder cannot be read, or has nothing of this kind.
 pub fn list(args: &ListArgs) -> Result<()> {
-    let ListArgs { kind, dir, json } = args;
-    let default = if *kind == Kind::Runs { RUNS } else { "scenarios" };
+    let ListArgs { kind, dir, built_in, json } = args;
+    let built_in = *built_in || (dir.is_none() && !Path::new(FOLDER).is_dir());
+    let default = if *kind == Kind::Runs { RUNS } else { FOLDER };
     let dir = dir.as_deref().unwrap_or(Path::new(default));
     let text = if *kind == Kind::Runs {
         let runs = read_runs(dir)?;
         if *json { serde_json::to_string_pretty(&runs)? + "\n" } else { table_of_runs(&runs) }
     } else {
-        let mut found = read_scenarios(dir)?;
+        let mut found = if built_in { built_in_scenarios()? } else { read_scenarios(dir)? };
         found.retain(|listed| match kind {
             Kind::Lessons => listed.lesson,
             Kind::Drills => listed.drill,
@@ -92,13 +110,24 @@ pub fn list(args: &ListArgs) -> Result<()> {
     Ok(())
 }
 
-/// Returns the folder of the newest run in `runs`.
+/// Returns the folder of a run. The word `last` means the newest run in `runs`.
 ///
 /// # Errors
-/// There is none.
-pub fn newest_run() -> Result<PathBuf> {
-    let runs = read_runs(Path::new(RUNS)).context("find the newest run; name another with RUN")?;
+/// There is no run in `runs`.
+pub fn run_folder(argument: PathBuf) -> Result<PathBuf> {
+    if argument != Path::new(LAST_RUN) || argument.exists() {
+        return Ok(argument);
+    }
+    let runs = read_runs(Path::new(RUNS))
+        .context("find the newest run; `raft-lab run leader-failure` records one")?;
     Ok(runs.into_iter().next().expect("a list of runs is never empty").folder)
+}
+
+/// Reads the titles of the built-in scenarios, in the order of [`read_scenarios`].
+fn built_in_scenarios() -> Result<Vec<Listed>> {
+    let mut all = BuiltIn::all();
+    all.sort_by_key(|scenario| scenario.path().components().count());
+    all.iter().map(|it| Ok(Listed::new(it.name().into(), read_built_in(it)?))).collect()
 }
 
 /// Reads the titles of all scenario files in a folder and in the folders below it, by path.
@@ -111,12 +140,7 @@ fn read_scenarios(dir: &Path) -> Result<Vec<Listed>> {
                 folders.push(path);
             } else if path.extension().is_some_and(|ending| ending == "toml") {
                 match read_scenario(&path) {
-                    Ok((_, scenario)) => found.push(Listed {
-                        title: scenario.title,
-                        lesson: scenario.learn.is_some(),
-                        drill: scenario.drill.is_some(),
-                        file: path,
-                    }),
+                    Ok((_, scenario)) => found.push(Listed::new(path, scenario)),
                     Err(error) => eprintln!("skipped: {:#}", anyhow::Error::from(error)),
                 }
             }
@@ -168,11 +192,14 @@ fn table_of_scenarios(found: &[Listed], kind: Kind) -> String {
         };
         text.push_str(&format!("{:<width$}  {title}{mark}\n", file.display().to_string()));
     }
-    text.push_str(match kind {
-        Kind::Lessons => "\nTake one:  raft-lab up --lesson FILE\n",
-        Kind::Drills => "\nPlay one:  raft-lab up --drill FILE\n",
-        Kind::Scenarios | Kind::Runs => "\nRun one:  raft-lab run FILE\n",
-    });
+    let start = match kind {
+        Kind::Lessons => "Take one:  raft-lab lesson",
+        Kind::Drills => "Play one:  raft-lab up --drill",
+        Kind::Scenarios | Kind::Runs => "Run one:  raft-lab run",
+    };
+    if let Some(first) = found.first() {
+        text.push_str(&format!("\n{start} {}\n", quoted(&first.file)));
+    }
     text
 }
 
@@ -205,7 +232,7 @@ mod tests {
         assert!(lesson.lesson && !lesson.drill);
         assert!(listed("drills/DR-02-two-disks.toml").drill);
         let text = table_of_scenarios(&found[..1], Kind::Scenarios);
-        assert!(text.contains(&found[0].title) && text.contains("raft-lab run FILE"), "{text}");
+        assert!(text.contains(&found[0].title) && text.contains("raft-lab run "), "{text}");
     }
 
     #[test]

@@ -7,5 +7,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    lab_orchestrator::program::main()
+    lab_orchestrator::program::main(option_env!("RAFTLAB_COMMIT"))
 }

@@ -35,10 +35,12 @@ fn runtime_threads() -> usize {
 
 /// Does what the arguments request: usually, runs a member until it stops. Returns the exit code.
 /// `planted` is a deliberate bug for tests of the lab; the program `raft-node` never has one.
+/// `commit` is that of the build.
 pub fn run(
     arguments: impl IntoIterator<Item = OsString>,
     planted: ActiveBug,
     mut host: Host,
+    commit: Option<&str>,
 ) -> ExitCode {
     let mut arguments = arguments.into_iter().peekable();
     if arguments.next_if(|first| first == "export").is_some() {
@@ -53,10 +55,9 @@ pub fn run(
                 return ExitCode::FAILURE;
             }
         },
-        Ok(Invocation::Print(text)) => {
-            // The reader may have closed the pipe, as `raft-node --version | head -1` does.
-            io::stdout().write_all(text.as_bytes()).ok();
-            return ExitCode::SUCCESS;
+        Ok(Invocation::Print(text)) => return print(&text),
+        Ok(Invocation::PrintVersion(text)) => {
+            return print(&format!("{text}Git SHA: {}\n", commit.unwrap_or("unknown")));
         }
         Ok(Invocation::Defragment(data_dir)) => return defragment(&host, &data_dir),
         Err(error) => {
@@ -116,6 +117,12 @@ pub fn run(
             ExitCode::from(error.exit_code())
         }
     }
+}
+
+fn print(text: &str) -> ExitCode {
+    // The reader may have closed the pipe, as `raft-node --version | head -1` does.
+    io::stdout().write_all(text.as_bytes()).ok();
+    ExitCode::SUCCESS
 }
 
 /// Defragments a data directory on which no member runs; returns the exit code.

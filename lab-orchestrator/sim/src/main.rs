@@ -152,7 +152,7 @@ fn save_with_recording(
     let (plan, dir) = (dir.join(PLAN_FILE), dir.display());
     let plan = plan.display();
     println!("saved in {dir}");
-    println!("  watch it    target/release/raft-lab replay {dir}");
+    println!("  watch it    raft-lab replay {dir}");
     println!("  repeat it   cargo sim --plan {plan}{}", arguments.planted_flag());
     if broken {
         println!("  test it     cp {plan} lab-orchestrator/sim/tests/plans/NAME-OF-THE-BUG.json");

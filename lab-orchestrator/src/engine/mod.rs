@@ -63,7 +63,11 @@ pub enum Engine {
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// The file does not exist.
-    #[error("there is no node program at {}; build it (cargo build -p raft-node) or give --node", .0.display())]
+    #[error(
+        "there is no node program at {}; give --node, or repeat your `cargo install` or `cargo \
+         build -p` for the packages raft-node and raft-ctl",
+        .0.display()
+    )]
     Missing(PathBuf),
     /// etcd was not found.
     #[error(

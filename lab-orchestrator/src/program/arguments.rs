@@ -1,8 +1,9 @@
 //! The commands of `raft-lab` and their options.
 
 use std::ffi::OsString;
+use std::io::{IsTerminal as _, Write as _};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -14,8 +15,8 @@ use crate::bench::{BenchArgs, CurvesArgs};
 use crate::cli::NodeChoice;
 use crate::doctor::DoctorArgs;
 use crate::http::ClassOptions;
-use crate::list::ListArgs;
-use crate::scenario::{CheckFileArgs, LanguageArgs, MatrixArgs, RunArgs};
+use crate::list::{LAST_RUN, ListArgs};
+use crate::scenario::{BuiltIn, CheckFileArgs, Group, LanguageArgs, MatrixArgs, RunArgs};
 use crate::security::SecurityArgs;
 use crate::trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 use crate::up::PageOptions;
@@ -34,6 +35,8 @@ pub(super) enum Command {
     /// Start a cluster and its page; play a drill or take a lesson.
     #[command(aliases = ["start", "serve"])]
     Up(Box<Up>),
+    /// Take a lesson on the page: predict a failure, then watch it.
+    Lesson(Box<Lesson>),
     /// Print the addresses of a running lab for a shell: eval "$(raft-lab env)".
     Env(Env),
     /// Show an existing cluster on the page without changing it.
@@ -42,6 +45,9 @@ pub(super) enum Command {
     #[command(alias = "open")]
     Replay(Replay),
     /// Perform scenarios on real processes and judge them.
+    ///
+    /// `raft-lab drill` is the same command, with one exception: at a terminal, `raft-lab drill NAME`
+    /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.
     #[command(aliases = ["drill", "test"])]
     Run(RunArgs),
     /// Perform many scenarios, each in all its variants and with several seeds.
@@ -72,6 +78,11 @@ pub(super) enum Command {
     Curves(CurvesArgs),
     /// Say for which cluster size this machine and its disk are good enough.
     Doctor(DoctorArgs),
+    /// Print a completion script for a shell.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
 }
 
 /// Options of the commands that serve the page.
@@ -115,12 +126,12 @@ pub(super) struct Up {
     /// Start without clients; they can be started on the page.
     #[arg(long)]
     pub(super) no_workload: bool,
-    /// Play this drill, such as scenarios/drills/DR-02-two-disks.toml: something happens to the
+    /// Play this drill, a file or a name such as two-disks: something happens to the
     /// cluster, and you recover it, on the page or with commands of your own. If it has questions,
     /// Enter skips them; without a terminal, they are skipped unless a page connects within 10 s.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["members", "workload"])]
     pub(super) drill: Option<PathBuf>,
-    /// Take this lesson, such as scenarios/lessons/leader-dies.toml: predict on the page what will
+    /// Take this lesson, a file or a name such as leader-dies: predict on the page what will
     /// happen, watch it happen, and see which predictions were right.
     #[arg(
         long,
@@ -136,6 +147,48 @@ pub(super) struct Up {
     pub(super) runs: Option<PathBuf>,
     #[command(flatten)]
     pub(super) class: ClassArgs,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Lesson {
+    /// A name from `raft-lab list lessons`, or a file; by default the first lesson of the course.
+    #[arg(default_value = "leader-dies")]
+    name: PathBuf,
+    #[command(flatten)]
+    page: Page,
+    #[command(flatten)]
+    node: NodeChoice,
+    #[command(flatten)]
+    security: SecurityArgs,
+    /// Seed of all random choices of the lab; drawn by default.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Record each run in a new folder below this one.
+    #[arg(long, value_name = "DIR")]
+    runs: Option<PathBuf>,
+    #[command(flatten)]
+    class: ClassArgs,
+}
+
+impl From<Lesson> for Up {
+    fn from(Lesson { name, page, node, security, seed, runs, class }: Lesson) -> Self {
+        Self {
+            members: None,
+            page,
+            dir: None,
+            fresh: false,
+            node,
+            security,
+            seed,
+            workload: false,
+            no_workload: false,
+            drill: None,
+            lesson: Some(name),
+            backups: None,
+            runs,
+            class,
+        }
+    }
 }
 
 /// Options that open the lab to a class.
@@ -189,8 +242,9 @@ pub(super) struct Attach {
 
 #[derive(Debug, Args)]
 pub(super) struct Replay {
-    /// Folder of the run; by default the newest one in `runs`.
-    pub(super) run: Option<PathBuf>,
+    /// Folder of the run; `last` is the newest one in `runs`.
+    #[arg(default_value = LAST_RUN)]
+    pub(super) run: PathBuf,
     #[command(flatten)]
     pub(super) page: Page,
 }
@@ -207,7 +261,7 @@ pub(super) struct Env {
 
 #[derive(Debug, Args)]
 pub(super) struct Check {
-    /// Folder of a run, or a file with the history of any cluster's clients: Jepsen's EDN or log,
+    /// Folder of a run, `last`, or a file with the history of any cluster's clients: Jepsen's EDN or log,
     /// Porcupine's form, or the `history.jsonl` of a run. Registers, sets and lists are judged.
     pub(super) run: PathBuf,
     /// Judge by this scenario instead of the one that was performed.
@@ -230,22 +284,43 @@ impl From<Page> for PageOptions {
 
 /// Reads the command line of this process. If it asks for help or has a mistake, prints the help or
 /// the error and exits.
-pub(super) fn read() -> Command {
-    parse(std::env::args_os()).unwrap_or_else(|mistake| match mistake {
-        Mistake::UnknownCommand(text) => {
+pub(super) fn read(commit: Option<&str>) -> Command {
+    let words: Vec<_> = std::env::args_os().collect();
+    let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+    if let Some(command) = drill_to_play(&words).filter(|_| is_terminal) {
+        return command;
+    }
+    parse(words).unwrap_or_else(|mistake| match mistake {
+        Mistake::NoCommand(text) => {
             eprintln!("{text}");
             // The exit code that clap has for every other mistake.
             std::process::exit(2);
+        }
+        Mistake::Other(error) if error.kind() == ErrorKind::DisplayVersion => {
+            // A closed pipe is not an error.
+            writeln!(std::io::stdout(), "{error}Git SHA: {}", commit.unwrap_or("unknown")).ok();
+            std::process::exit(0);
         }
         Mistake::Other(error) => error.exit(),
     })
 }
 
+/// Reads `drill NAME …` as `up --drill NAME …`, if NAME is a built-in drill and `up` has the options.
+fn drill_to_play(words: &[OsString]) -> Option<Command> {
+    let [program, command, name, options @ ..] = words else { return None };
+    // A path is a file, and files are performed with their solution.
+    let is_name = command == "drill" && Path::new(name).extension().is_none();
+    let drill = BuiltIn::meant_by(Path::new(name), Some(Group::Drills))?.ok();
+    drill.filter(|drill| is_name && drill.is_in(Group::Drills))?;
+    let up = [program.clone(), "up".into(), "--drill".into(), name.clone()];
+    parse(up.into_iter().chain(options.iter().cloned())).ok()
+}
+
 /// Why no command is run.
 #[derive(Debug)]
 enum Mistake {
-    /// There is no such command; the message says what to type instead.
-    UnknownCommand(String),
+    /// The command is missing or unknown; the message says what to type.
+    NoCommand(String),
     /// Help was asked for, or an option is wrong.
     Other(clap::Error),
 }
@@ -256,16 +331,25 @@ pub(super) fn program() -> clap::Command {
 }
 
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Command, Mistake> {
+    let words: Vec<_> = words.into_iter().collect();
+    let Some(typed) = words.get(1) else { return Err(Mistake::NoCommand(help::first_steps())) };
+    let prefers_drills = typed == "drill";
     let mut program = help::with_topics(program());
     let matches = program.try_get_matches_from_mut(words).map_err(|error| {
         match (error.kind(), error.get(ContextKind::InvalidSubcommand)) {
             (ErrorKind::InvalidSubcommand, Some(ContextValue::String(word))) => {
-                Mistake::UnknownCommand(unknown::message(word, &program))
+                Mistake::NoCommand(unknown::message(word, &program))
             }
             _ => Mistake::Other(error),
         }
     })?;
-    CommandLine::from_arg_matches(&matches).map(|line| line.command).map_err(Mistake::Other)
+    let mut command = CommandLine::from_arg_matches(&matches).map_err(Mistake::Other)?.command;
+    if let (Command::Run(run), true) = (&mut command, prefers_drills) {
+        for file in &mut run.files {
+            *file = BuiltIn::full_name(file.clone(), Group::Drills);
+        }
+    }
+    Ok(command)
 }
 
 fn socket_address(text: &str) -> Result<SocketAddr, &'static str> {
@@ -354,13 +438,29 @@ mod tests {
 
     #[test]
     fn drill_is_an_alias_of_run_and_replay_needs_no_folder() {
-        let parsed_as_text = |line| format!("{:?}", parsed(line).expect("a good line"));
+        let parsed_as_text = |line: &str| format!("{:?}", parsed(line).expect("a good line"));
         let options = "a.toml --seed 3 --play nothing";
         assert_eq!(
             parsed_as_text(&format!("raft-lab drill {options}")),
             parsed_as_text(&format!("raft-lab run {options}"))
         );
-        assert!(matches!(parsed("raft-lab replay"), Ok(Command::Replay(Replay { run: None, .. }))));
+        assert_eq!(parsed_as_text("raft-lab replay"), parsed_as_text("raft-lab open last"));
+    }
+
+    #[test]
+    fn only_a_built_in_drill_without_options_of_run_is_played() {
+        for (line, is_played) in [
+            ("drill two-disks", true),
+            ("drill DR-02 --no-open --seed 1", true),
+            ("drill two-disks --every-way", false),
+            ("drill two-disks replace", false),
+            ("drill scenarios/drills/DR-02-two-disks.toml", false),
+            ("drill leader-failure", false),
+            ("run two-disks", false),
+        ] {
+            let words: Vec<_> = format!("raft-lab {line}").split(' ').map(Into::into).collect();
+            assert_eq!(drill_to_play(&words).is_some(), is_played, "{line}");
+        }
     }
 
     #[test]
@@ -375,9 +475,10 @@ mod tests {
     #[test]
     fn an_unknown_command_is_explained() {
         let explained = |line| match parsed(line) {
-            Err(Mistake::UnknownCommand(text)) => text,
+            Err(Mistake::NoCommand(text)) => text,
             other => panic!("{line}: {other:?}"),
         };
         assert!(explained("raft-lab matrx scenarios").contains("raft-lab matrix"));
+        assert!(explained("raft-lab").contains("raft-lab lesson"));
     }
 }

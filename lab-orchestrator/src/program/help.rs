@@ -47,7 +47,7 @@ struct Topic {
     commands: &'static [(&'static str, &'static str, &'static [&'static str])],
 }
 
-const TOPICS: [Topic; 4] = [
+const TOPICS: [Topic; 5] = [
     Topic {
         heading: "Run a cluster and break it",
         commands: &[
@@ -56,12 +56,12 @@ const TOPICS: [Topic; 4] = [
                 PLAIN_CODES,
                 &[
                     "raft-lab up --members 5",
-                    "raft-lab up --drill scenarios/drills/DR-02-two-disks.toml",
-                    "raft-lab up --lesson scenarios/lessons/leader-dies.toml",
+                    "raft-lab up --drill two-disks",
                     "raft-lab up --class 192.168.1.5:7170",
                     "raft-lab up --class --class-url https://class.example.org",
                 ],
             ),
+            ("lesson", PLAIN_CODES, &["raft-lab lesson", "raft-lab lesson split-vote"]),
             ("env", PLAIN_CODES, &["eval \"$(raft-lab env)\""]),
             (
                 "attach",
@@ -71,7 +71,7 @@ const TOPICS: [Topic; 4] = [
                     "raft-lab attach --endpoints https://10.0.0.1:2379 --cacert ca.crt --user root",
                 ],
             ),
-            ("replay", PLAIN_CODES, &["raft-lab replay", "raft-lab replay runs/NAME"]),
+            ("replay", PLAIN_CODES, &["raft-lab open last", "raft-lab replay runs/NAME"]),
         ],
     },
     Topic {
@@ -81,10 +81,10 @@ const TOPICS: [Topic; 4] = [
                 "run",
                 VERDICT_CODES,
                 &[
-                    "raft-lab run scenarios/leader-failure.toml",
+                    "raft-lab run leader-failure",
                     "raft-lab run scenarios/*.toml --junit report.xml",
                     "raft-lab run homework.toml --seed 1 --grade gradescope",
-                    "raft-lab run --simulated scenarios/leader-failure.toml --seeds 100",
+                    "raft-lab run --simulated leader-failure --seeds 100",
                 ],
             ),
             ("matrix", VERDICT_CODES, &["raft-lab matrix scenarios/catalogue --seeds 3 --jobs 2"]),
@@ -127,7 +127,30 @@ const TOPICS: [Topic; 4] = [
             ("curves", PLAIN_CODES, &["raft-lab curves sync --svg pictures"]),
         ],
     },
+    Topic {
+        heading: "Set up a shell",
+        commands: &[("completion", PLAIN_CODES, &["eval \"$(raft-lab completion bash)\""])],
+    },
 ];
+
+/// The first commands for a new user, each with its purpose.
+const FIRST_STEPS: [(&str, &str); 6] = [
+    ("raft-lab up", "start three members, and a page on which you break them"),
+    ("raft-lab lesson", "take the first lesson of the course"),
+    ("raft-lab drill two-disks", "recover a cluster that has lost its quorum"),
+    ("raft-lab run leader-failure", "perform a scenario and judge it"),
+    ("raft-lab open last", "watch the recording of that run"),
+    ("raft-lab list", "list all scenarios, lessons and drills"),
+];
+
+/// Returns the text for `raft-lab` without a command.
+pub(super) fn first_steps() -> String {
+    let steps = FIRST_STEPS.map(|(line, purpose)| format!("  {line:<30}{purpose}\n")).concat();
+    format!(
+        "Raftlab runs a real Raft cluster that you can break and watch. To begin:\n\n{steps}\n\
+         `raft-lab --help` lists all commands."
+    )
+}
 
 /// Adds the grouped list, the examples and the exit codes to the help of all commands.
 pub(super) fn with_topics(mut program: Command) -> Command {
@@ -157,7 +180,11 @@ pub(super) fn with_topics(mut program: Command) -> Command {
 /// All examples, for the test that parses them.
 #[cfg(test)]
 pub(super) fn examples() -> impl Iterator<Item = &'static str> {
-    TOPICS.iter().flat_map(|topic| topic.commands).flat_map(|(_, _, examples)| *examples).copied()
+    let commands = TOPICS.iter().flat_map(|topic| topic.commands);
+    commands
+        .flat_map(|(_, _, examples)| *examples)
+        .copied()
+        .chain(FIRST_STEPS.map(|(line, _)| line))
 }
 
 /// The commands by purpose, each group with its first example.

@@ -1,5 +1,6 @@
 //! Runs the command that was typed.
 
+use std::io::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -8,12 +9,13 @@ use tracing_subscriber::EnvFilter;
 
 use super::arguments::{self, Attach, Check, Command, Env, Replay, Up};
 use crate::cli::Outcome;
+use crate::scenario::{BuiltIn, Group};
 use crate::up::{self, ScenarioFile, UpOptions};
 use crate::{attach, bench, doctor, env, list, scenario, trials};
 
-/// Runs the program with the arguments of this process.
-pub fn main() -> ExitCode {
-    let command = arguments::read();
+/// Runs the program with the arguments of this process. `commit` is that of the build.
+pub fn main(commit: Option<&str>) -> ExitCode {
+    let command = arguments::read(commit);
     // Simulated members run in this process. They would only warn about the faults that the
     // scenario injects.
     let filter =
@@ -48,13 +50,13 @@ fn run(command: Command) -> Result<ExitCode> {
 async fn perform(command: Command) -> Result<ExitCode> {
     match command {
         Command::Up(args) => up(*args).await?,
+        Command::Lesson(args) => up((*args).into()).await?,
         Command::Attach(Attach { endpoints, runs, page, credentials }) => {
             attach::attach(credentials.access(&endpoints)?, runs, page.into()).await?;
         }
         Command::Env(Env { dir, json }) => env::env(dir.as_deref(), json)?,
         Command::Replay(Replay { run, page }) => {
-            let run = run.map_or_else(list::newest_run, Ok)?;
-            up::replay(run, page.into()).await?;
+            up::replay(list::run_folder(run)?, page.into()).await?;
         }
         Command::Run(args) => return Ok(Box::pin(scenario::run(args)).await?.into()),
         Command::Matrix(args) => return Ok(scenario::matrix(args).await?.into()),
@@ -64,6 +66,7 @@ async fn perform(command: Command) -> Result<ExitCode> {
             return Ok(scenario::judge_history(&run, json)?.into());
         }
         Command::Check(Check { run, scenario, report, json }) => {
+            let run = list::run_folder(run)?;
             let judged = scenario::judge_recording(&run, scenario.as_deref(), (json, report));
             return Ok(judged?.into());
         }
@@ -76,6 +79,11 @@ async fn perform(command: Command) -> Result<ExitCode> {
         Command::Bench(args) => return bench::bench(args).await,
         Command::Curves(args) => return bench::curves(args).await,
         Command::Doctor(args) => return doctor::doctor(&args),
+        Command::Completion { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut arguments::program(), "raft-lab", &mut script);
+            std::io::stdout().write_all(&script).context("print the script")?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -83,6 +91,8 @@ async fn perform(command: Command) -> Result<ExitCode> {
 async fn up(args: Up) -> Result<()> {
     let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
     let Up { backups, drill, lesson, runs, class, security, .. } = args;
+    let drill = drill.map(|drill| BuiltIn::full_name(drill, Group::Drills));
+    let lesson = lesson.map(|lesson| BuiltIn::full_name(lesson, Group::Lessons));
     let file = drill.map(ScenarioFile::Drill).or(lesson.map(ScenarioFile::Lesson));
     let workload = !no_workload;
     let options =

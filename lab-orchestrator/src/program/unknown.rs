@@ -6,11 +6,12 @@ use clap::Command;
 use lab_protocol::recording::JOURNAL_FILE;
 use lab_scenario::nearest;
 
+use crate::scenario::BuiltIn;
+
 /// Words that people try as commands, and the command line that does what they expect.
-const COMMON_GUESSES: [(&str, &str); 8] = [
+const COMMON_GUESSES: [(&str, &str); 7] = [
     ("play", "raft-lab up --drill FILE"),
     ("drills", "raft-lab list drills"),
-    ("lesson", "raft-lab up --lesson FILE"),
     ("lessons", "raft-lab list lessons"),
     ("runs", "raft-lab list runs"),
     ("report", "raft-lab check RUN --report"),
@@ -33,7 +34,7 @@ fn suggestion<'a>(word: &str, program: &'a Command) -> Option<String> {
     }
     let path = Path::new(word);
     let quoted = shlex::try_quote(word).ok()?;
-    if path.extension().is_some_and(|ending| ending == "toml") {
+    if path.extension().is_some_and(|ending| ending == "toml") || BuiltIn::named(word).is_some() {
         return Some(format!("raft-lab run {quoted}"));
     }
     if path.join(JOURNAL_FILE).exists() {

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 use lab_scenario::{Scenario, usual_spelling};
 
+use super::embedded::{BuiltIn, NameError};
 use text::Text;
 
 /// Why a scenario file cannot be performed.
@@ -30,6 +31,14 @@ pub enum FileError {
         path: PathBuf,
         /// The error.
         source: std::io::Error,
+    },
+    /// The argument is neither a file nor the name of a built-in scenario.
+    #[error("{}", argument.display())]
+    Unnamed {
+        /// The argument.
+        argument: PathBuf,
+        /// The cause.
+        source: NameError,
     },
     /// The file is not a valid scenario.
     #[error("{}", lines(mistakes))]
@@ -75,25 +84,37 @@ impl fmt::Display for Place {
     }
 }
 
-/// Reads and checks a scenario; its name is the file's, without `.toml`.
-pub fn read_scenario(path: &Path) -> Result<(String, Scenario), FileError> {
-    let (scenario, _) = parse(path, &read(path)?)?;
+/// Reads and checks a scenario file or a [`BuiltIn`] scenario. Its name is the file's, without
+/// `.toml`.
+pub fn read_scenario(argument: &Path) -> Result<(String, Scenario), FileError> {
+    let (path, bytes) = read(argument)?;
+    let (scenario, _) = parse(&path, &bytes)?;
     let name = path.file_stem().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     Ok((name, scenario))
 }
 
-/// Checks the contents of a scenario file. The path is only for the places of mistakes.
-pub(super) fn parse_scenario(path: &Path, bytes: &[u8]) -> Result<Scenario, FileError> {
-    parse(path, bytes).map(|(scenario, _)| scenario)
+/// Checks a built-in scenario, even if a file has its name.
+pub fn read_built_in(built_in: &BuiltIn) -> Result<Scenario, FileError> {
+    parse(&built_in.path(), &built_in.bytes()).map(|(scenario, _)| scenario)
 }
 
 /// Returns the warnings about a scenario file, with their places.
-pub(super) fn scenario_warnings(path: &Path) -> Result<Vec<(Place, String)>, FileError> {
-    parse(path, &read(path)?).map(|(_, warnings)| warnings)
+pub(super) fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileError> {
+    let (path, bytes) = read(argument)?;
+    parse(&path, &bytes).map(|(_, warnings)| warnings)
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, FileError> {
-    std::fs::read(path).map_err(|source| FileError::Unreadable { path: path.to_owned(), source })
+/// Returns the path and the content of a scenario file or of a built-in scenario.
+pub(super) fn read(argument: &Path) -> Result<(PathBuf, Vec<u8>), FileError> {
+    let path = argument.to_owned();
+    match BuiltIn::meant_by(argument, None) {
+        Some(Ok(built_in)) => Ok((built_in.path(), built_in.bytes())),
+        Some(Err(source)) if !path.is_dir() => Err(FileError::Unnamed { argument: path, source }),
+        Some(Err(_)) | None => match std::fs::read(&path) {
+            Ok(bytes) => Ok((path, bytes)),
+            Err(source) => Err(FileError::Unreadable { path, source }),
+        },
+    }
 }
 
 fn parse(path: &Path, bytes: &[u8]) -> Result<(Scenario, Vec<(Place, String)>), FileError> {

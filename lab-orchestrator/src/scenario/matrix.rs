@@ -15,7 +15,7 @@ use lab_scenario::Scenario;
 
 use super::junit::{JUnitFile, JUnitRun};
 use super::performance::{Performance, all_runs, variants};
-use super::{Play, Report, read_scenario};
+use super::{BuiltIn, Play, Report, read_scenario};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, judgement_word, wants_json};
 use crate::engine::EngineName;
 use crate::security::SecurityArgs;
@@ -23,7 +23,7 @@ use crate::security::SecurityArgs;
 /// Perform many scenarios, each in all its variants and with several seeds.
 #[derive(Clone, Debug, Args)]
 pub struct MatrixArgs {
-    /// Scenario files, or directories of them.
+    /// Scenario files, directories of them, or names from `raft-lab list`.
     #[arg(required = true, value_name = "PATH")]
     pub paths: Vec<PathBuf>,
     /// On real etcd a difference counts as valid where the scenario's file explains it (`on_etcd`,
@@ -193,7 +193,8 @@ fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
-            files.push(path.clone());
+            let built_in = BuiltIn::paths_in(path);
+            files.extend(if built_in.is_empty() { vec![path.clone()] } else { built_in });
             continue;
         }
         let entries =

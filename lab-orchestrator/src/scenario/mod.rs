@@ -23,8 +23,8 @@ mod run;
 mod simulated;
 mod ways;
 
-pub use embedded::read_embedded;
-pub use file::{FileError, read_scenario};
+pub use embedded::{BuiltIn, FOLDER, Group, NameError};
+pub use file::{FileError, read_built_in, read_scenario};
 pub use grade::Grader;
 pub use history_file::judge_history;
 pub use lab_runner::{Play, Progress, Runner};

@@ -128,7 +128,8 @@ impl Performance {
         let recorder = Recorder::start(handle.journal(), &run, RECORDING_BYTES)
             .with_context(|| format!("record the run in {}", run.display()))?;
         // Copy the file now, because it may be edited during the run.
-        std::fs::copy(file, run.join(SCENARIO_FILE)).context("save the scenario with the run")?;
+        let (_, text) = super::file::read(file).context("read the scenario")?;
+        std::fs::write(run.join(SCENARIO_FILE), text).context("save the scenario with the run")?;
         if let Some(variant) = variant {
             std::fs::write(run.join(VARIANT_FILE), variant).context("save the variant's name")?;
         }

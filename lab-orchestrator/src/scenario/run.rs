@@ -17,7 +17,7 @@ use crate::security::SecurityArgs;
 /// Perform scenarios on real processes and judge them.
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
-    /// Scenario files, performed in this order.
+    /// Scenario files or names from `raft-lab list`, performed in this order.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     #[command(flatten)]

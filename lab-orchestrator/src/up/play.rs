@@ -17,7 +17,7 @@ use super::options::ScenarioFile;
 use crate::cli::{print_score, print_verdict};
 use crate::handle::LabHandle;
 use crate::http::{OpenPages, ServedRun};
-use crate::scenario::{Play, Runner, read_embedded, read_scenario};
+use crate::scenario::{BuiltIn, Play, Runner, read_built_in, read_scenario};
 use crate::security::SecurityArgs;
 use crate::session::connect;
 use crate::supervisor::quoted;
@@ -38,7 +38,7 @@ impl LoadedScenario {
     pub(super) fn from_file(file: &ScenarioFile, security: SecurityArgs) -> Result<Self> {
         let (ScenarioFile::Drill(path) | ScenarioFile::Lesson(path)) = file;
         let read = read_scenario(path);
-        let (name, mut scenario) = read.with_context(|| format!("read {}", path.display()))?;
+        let (name, mut scenario) = read.context("read the scenario")?;
         security.add_to(&mut scenario.cluster);
         match file {
             ScenarioFile::Drill(_) if scenario.drill.is_none() => bail!(
@@ -55,10 +55,10 @@ impl LoadedScenario {
 
     /// Reads a lesson or drill of the course. Returns `None` if the course has none with this name.
     pub(super) fn from_course(name: &str) -> Result<Option<Self>> {
-        let read = read_embedded(name).transpose().with_context(|| format!("read {name}"))?;
-        let read =
-            read.filter(|(_, scenario)| scenario.learn.is_some() || scenario.drill.is_some());
-        Ok(read.map(|(path, scenario)| Self::new(name.to_owned(), scenario, &path)))
+        let Some(built_in) = BuiltIn::named(name) else { return Ok(None) };
+        let scenario = read_built_in(&built_in).with_context(|| format!("read {name}"))?;
+        let is_for_a_person = scenario.learn.is_some() || scenario.drill.is_some();
+        Ok(is_for_a_person.then(|| Self::new(name.to_owned(), scenario, &built_in.path())))
     }
 
     fn new(name: String, scenario: Scenario, path: &Path) -> Self {

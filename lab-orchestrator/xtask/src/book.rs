@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use crate::command::say;
+use crate::command::{PlainCommand, say};
 use crate::page::write_changed;
 use crate::{places, selection};
 
@@ -15,8 +15,13 @@ use crate::{places, selection};
 ///
 /// `programs_built`: whether the workspace tests have already built the builder.
 pub(crate) fn build(programs_built: bool) -> Result<()> {
+    build_with(selection::program("book-builder", programs_built))
+}
+
+/// Builds the book with this command of the builder.
+pub(crate) fn build_with(builder: PlainCommand) -> Result<()> {
     let built = places::target().join("book");
-    selection::program("book-builder", programs_built)
+    builder
         .with([places::root().join("book").display().to_string(), built.display().to_string()])
         .run()
         .context("build the book")?;

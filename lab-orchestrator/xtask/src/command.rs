@@ -67,6 +67,16 @@ impl PlainCommand {
         self
     }
 
+    /// Keeps the paths of this machine out of the code that cargo compiles for `target`. They would
+    /// be in the messages of panics.
+    pub(crate) fn without_local_paths(self, target: &str) -> Self {
+        let folders = [(crate::places::cargo_home(), "cargo"), (crate::places::target(), "target")];
+        let flags =
+            folders.map(|(path, name)| format!("--remap-path-prefix={}={name}", path.display()));
+        let setting = format!("target.{target}.rustflags={}", serde_json::json!(flags));
+        self.with(["--config", &setting])
+    }
+
     /// Sets the working directory; the default is the repository's root.
     pub(crate) fn in_folder(mut self, folder: &Path) -> Self {
         folder.clone_into(&mut self.folder);
@@ -175,6 +185,8 @@ impl PlainCommand {
                 command.env_remove(&name);
             }
         }
+        // For the build scripts of the programs.
+        command.env("RAFTLAB_XTASK", "1").envs(commit().map(|commit| ("RAFTLAB_COMMIT", commit)));
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         command
     }
@@ -196,6 +208,18 @@ impl PlainCommand {
     fn not_started(&self) -> String {
         format!("start `{}`: is `{}` installed?", self.shell_text(), self.program)
     }
+}
+
+/// Returns the short name of the checkout's commit; `None` without git.
+pub(crate) fn commit() -> Option<&'static str> {
+    static COMMIT: OnceLock<Option<String>> = OnceLock::new();
+    let read = || {
+        let mut git = Command::new("git");
+        git.args(["rev-parse", "--short=8", "HEAD"]).current_dir(crate::places::root());
+        let output = git.output().ok().filter(|output| output.status.success())?;
+        Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    COMMIT.get_or_init(read).as_deref()
 }
 
 /// Whether cargo has set this variable to describe the package `xtask`.
@@ -221,12 +245,12 @@ pub(crate) fn is_ci() -> bool {
     std::env::var("CI").is_ok_and(|value| !value.is_empty() && value != "false" && value != "0")
 }
 
-/// Installs a program's Debian package if the program is missing. If this is not Debian or the
-/// process is not root, prints a hint instead.
+/// Installs a program's Debian packages (separated by spaces) if the program is missing. If this is
+/// not Debian or the process is not root, prints a hint instead.
 ///
 /// Returns whether `program` is available afterwards.
-pub(crate) fn install(program: &str, package: &str) -> bool {
-    install_unless(|| is_installed(program), program, &[package])
+pub(crate) fn install(program: &str, packages: &str) -> bool {
+    install_unless(|| is_installed(program), program, &Vec::from_iter(packages.split(' ')))
 }
 
 /// Installs Debian packages if `is_there` returns false. If this is not Debian or the process is

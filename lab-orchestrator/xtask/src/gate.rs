@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use crate::command::{PlainCommand, say};
 use crate::running::{RunningLab, is_running, processor_time, send_signal};
 use crate::{
-    breaks, catalogue, crashes, lab, lessons, member_gates, namespaces, page, places, proofs,
-    second_client, simulated, test, verdict,
+    breaks, catalogue, crashes, install_gates, lab, lessons, member_gates, namespaces, page,
+    places, proofs, second_client, simulated, test, verdict,
 };
 
 /// A gate: its name, what it shows, and the function that runs it.
@@ -25,13 +25,28 @@ struct Gate {
 const GATES: &[Gate] = &[
     Gate {
         name: "clean-clone",
-        shows: "a fresh clone builds the lab and has a leader (needs the network, about eight minutes)",
-        run: clean_clone,
+        shows: "a fresh clone with an empty cargo cache has a leader within six minutes",
+        run: install_gates::clean_clone,
     },
     Gate {
         name: "warm-lab",
         shows: "a second `cargo lab` has a leader within five seconds",
-        run: warm_lab,
+        run: install_gates::warm_lab,
+    },
+    Gate {
+        name: "packages",
+        shows: "the files of `cargo dist` work in bare Debian 11, Debian 12 and busybox (root)",
+        run: install_gates::packages,
+    },
+    Gate {
+        name: "same-builds",
+        shows: "`cargo dist` gives the same files in another folder",
+        run: install_gates::same_builds,
+    },
+    Gate {
+        name: "upgrade",
+        shows: "a rolling upgrade from the released version and back loses no write",
+        run: member_gates::upgrade,
     },
     Gate {
         name: "page-size",
@@ -449,60 +464,6 @@ fn no_orphans(_: &[String]) -> Result<()> {
     }
 }
 
-/// Measures the time from a fresh clone to a leader. With `--plain`, also runs plain cargo commands
-/// in the clone.
-fn clean_clone(arguments: &[String]) -> Result<()> {
-    /// The highest allowed time from a fresh clone to a leader, on two cores.
-    const ALLOWED: Duration = Duration::from_secs(8 * 60);
-    let folder = tempfile::tempdir().context("make a folder for the clone")?;
-    let clone = folder.path().join("raftlab");
-    let root = places::root().display().to_string();
-    PlainCommand::new(
-        "git",
-        ["clone", "--quiet", "--no-hardlinks", &root, &clone.display().to_string()],
-    )
-    .run()
-    .context("clone this repository (only what is committed is in the clone)")?;
-    let cargo = || PlainCommand::cargo("lab --").in_folder(&clone);
-    let cold = time_to_leader(cargo(), ALLOWED)?;
-    say(&format!("clean-clone: cold, {:.0} s from `cargo lab` to a leader", cold.as_secs_f64()));
-    within(cold, ALLOWED, "cold `cargo lab`")?;
-    let warm = time_to_leader(cargo(), ALLOWED)?;
-    say(&format!("clean-clone: warm, {:.1} s", warm.as_secs_f64()));
-    if arguments.iter().any(|argument| argument == "--plain") {
-        for plain in ["build", "test", "clippy"] {
-            PlainCommand::cargo(plain).in_folder(&clone).run()?;
-        }
-    }
-    within(warm, Duration::from_secs(5), "warm `cargo lab`")
-}
-
 fn raft_lab_up() -> PlainCommand {
     PlainCommand::new(places::release("raft-lab").display().to_string(), ["up"])
-}
-
-/// Runs a lab until it has a leader, then ends it. Returns the time from the start to the leader.
-fn time_to_leader(lab: PlainCommand, allowed: Duration) -> Result<Duration> {
-    let began = Instant::now();
-    let mut lab = RunningLab::start(lab)?;
-    lab.wait_for_leader(allowed)?;
-    Ok(began.elapsed())
-}
-
-/// Measures the time from `cargo lab` to a leader when everything is already built.
-fn warm_lab(_: &[String]) -> Result<()> {
-    time_to_leader(PlainCommand::cargo("lab --"), Duration::from_secs(900))?;
-    let warm = time_to_leader(PlainCommand::cargo("lab --"), Duration::from_secs(60))?;
-    say(&format!("warm-lab: {:.1} s from `cargo lab` to a leader", warm.as_secs_f64()));
-    within(warm, Duration::from_secs(5), "warm `cargo lab`")
-}
-
-fn within(taken: Duration, allowed: Duration, what: &str) -> Result<()> {
-    ensure!(
-        taken <= allowed,
-        "keep {what} within {} s: it took {:.1} s",
-        allowed.as_secs(),
-        taken.as_secs_f64()
-    );
-    Ok(())
 }

@@ -14,10 +14,12 @@ use crate::{book, page, places};
 /// them only once.
 pub(crate) const PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab";
 
+/// The programs that users get.
+pub(crate) const PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab";
+
 /// Builds the release programs and nothing else.
 pub(crate) fn build_programs() -> Result<()> {
-    let programs = "--bin raft-node --bin raft-ctl --bin raft-lab";
-    PlainCommand::cargo(&format!("build --release {PACKAGES} {programs}"))
+    PlainCommand::cargo(&format!("build --release {PACKAGES} {PROGRAMS}"))
         .run()
         .context("build raft-node, raft-ctl and raft-lab")
 }
@@ -36,12 +38,36 @@ pub(crate) fn build(tests_built: bool) -> Result<page::Sizes> {
     Ok(sizes)
 }
 
+/// Builds everything without optimisation.
+fn build_quickly() -> Result<()> {
+    say("build raft-node, raft-ctl and raft-lab, and the page beside them");
+    // `announce` has built xtask with the same selection, so cargo uses its dependencies again.
+    let selection = format!("{PACKAGES} -p xtask -p book-builder {PROGRAMS} --bin book-builder");
+    let programs = PlainCommand::cargo(&format!("build --profile quick {selection}"));
+    std::thread::scope(|scope| {
+        let page = scope.spawn(|| page::build_with(page::Profile::Quick));
+        programs.run().context("build raft-node, raft-ctl and raft-lab")?;
+        page.join().expect("the thread only runs commands")
+    })?;
+    book::build_with(PlainCommand::new(quick("book-builder"), Vec::<String>::new()))
+}
+
+fn quick(program: &str) -> String {
+    places::target().join("quick").join(program).display().to_string()
+}
+
 /// Builds everything, then becomes `raft-lab up` with these arguments, so that Ctrl-C and signals
 /// reach it.
-pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    build(false)?;
+pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
+    let program = if release {
+        build(false)?;
+        places::release("raft-lab").display().to_string()
+    } else {
+        build_quickly()?;
+        quick("raft-lab")
+    };
     say("everything is built; the lab starts and prints the address of the page");
-    let lab = PlainCommand::new(places::release("raft-lab").display().to_string(), ["up"])
+    let lab = PlainCommand::new(program, ["up"])
         .with(arguments.iter().filter(|argument| *argument != "--").cloned());
     match become_program(&lab)? {}
 }

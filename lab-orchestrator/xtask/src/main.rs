@@ -4,7 +4,7 @@
 //! it can be repeated by hand. The aliases in `.cargo/config.toml` call this program.
 //!
 //! ```text
-//!  cargo lab       page ─► book ─► release programs ─► `raft-lab up`
+//!  cargo lab       programs ─► page ─► book ─► `raft-lab up`
 //!  cargo lab-test  tests, public clients       in the background: page, book, release programs
 //!              ─► scenarios, drills, crashes…  in the background: lints, simulation
 //!              ─► page in Chromium ─► namespaces ─► table of all results
@@ -13,6 +13,7 @@
 //!  cargo gate NAME one long acceptance test (*gate*)
 //!  cargo book      builds the book, which the lab serves with the page
 //!  cargo site      page, book and a simulated lab as static files
+//!  cargo dist      static programs, packages and an image
 //! ```
 //!
 //! This program contains no Raft code, and links neither the node nor the lab nor the page. It
@@ -30,8 +31,10 @@ mod command;
 mod course;
 mod crashes;
 mod deny;
+mod dist;
 mod drills;
 mod gate;
+mod install_gates;
 mod lab;
 mod lessons;
 mod licence;
@@ -69,6 +72,9 @@ struct Arguments {
 enum Task {
     /// Build the page, the book and the programs, then run the lab (arguments go to `raft-lab up`).
     Lab {
+        /// Optimise the page and the programs, for measurements and large classes.
+        #[arg(long)]
+        release: bool,
         /// Arguments for `raft-lab up`, such as `--members 5 --port 7071`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
@@ -101,6 +107,12 @@ enum Task {
     Book,
     /// Build a page that needs no server, with a simulated lab: static files for any web server.
     Site,
+    /// Build static programs, tarballs, Debian packages and a container image into `target/dist`.
+    Dist {
+        /// Only for the processor of this machine; by default for x86-64 and arm64.
+        #[arg(long)]
+        native: bool,
+    },
     /// Add the page's new texts to the message files, and list what is not translated.
     Messages {
         /// Change no file; fail if a translation is incomplete.
@@ -112,7 +124,7 @@ enum Task {
 fn main() -> ExitCode {
     command::start_stopwatch();
     let outcome = match Arguments::parse().task {
-        Task::Lab { arguments } => lab::run(&arguments),
+        Task::Lab { release, arguments } => lab::run(release, &arguments),
         Task::Page { quick: false } => page::build().map(|sizes| sizes.print()),
         Task::Page { quick: true } => page::build_with(page::Profile::Quick).map(drop),
         Task::Test { steps } => test::run(&steps),
@@ -121,6 +133,7 @@ fn main() -> ExitCode {
         Task::Gate { name, arguments } => gate::run(name.as_deref(), &arguments),
         Task::Book => book::build(false),
         Task::Site => site::build_all(),
+        Task::Dist { native } => dist::build(native),
         Task::Messages { check } => messages::run(check),
     };
     match outcome {

@@ -31,6 +31,20 @@ pub(crate) fn replace(_: &[String]) -> Result<()> {
     run_test("programs replaced", &[("RAFTLAB_REPLACED_MEGABYTES", "1000")])
 }
 
+/// Builds the released `raft-node`, and upgrades a cluster from it and back.
+pub(crate) fn upgrade(_: &[String]) -> Result<()> {
+    const RELEASED: &str = "50e6699";
+    let folder = places::target().join(RELEASED);
+    let path = |name: &str| folder.join(name).display().to_string();
+    std::fs::create_dir_all(&folder)?;
+    PlainCommand::new("git", ["archive", "--output", &path("source.tar"), RELEASED]).run()?;
+    PlainCommand::new("tar", ["-xf", "source.tar"]).in_folder(&folder).run()?;
+    PlainCommand::cargo("build --locked -p node --bin raft-node --target-dir target")
+        .in_folder(&folder)
+        .run()?;
+    run_test("programs upgrade", &[("RAFTLAB_OLD_NODE", &path("target/debug/raft-node"))])
+}
+
 /// Evaluates etcd's alerts and dashboards. The arguments are folders with etcd's sources, and files
 /// of dashboards.
 pub(crate) fn alerts(arguments: &[String]) -> Result<()> {

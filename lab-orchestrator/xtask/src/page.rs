@@ -39,17 +39,19 @@ const STYLES: [&str; 9] =
 pub(crate) enum Profile {
     /// As it ships: optimised for size, and compressed.
     Small,
-    /// For work on the page: built in seconds, but large and slow.
+    /// For `cargo lab` and for work on the page: built sooner, but large and slow.
     Quick,
 }
 
 impl Profile {
     fn name(self) -> &'static str {
-        if self == Self::Small { "page" } else { "dev" }
+        if self == Self::Small { "page" } else { "quick" }
     }
 
-    fn folder(self) -> &'static str {
-        if self == Self::Small { "page" } else { "debug" }
+    /// Cargo's output folder. The quick page has its own, because cargo locks the folder while it
+    /// builds the programs.
+    fn target(self) -> PathBuf {
+        if self == Self::Small { places::target() } else { places::target().join("quick-page") }
     }
 }
 
@@ -94,16 +96,28 @@ impl Sizes {
     }
 }
 
-/// Installs the wasm target if the toolchain lacks it. Only then is the network used.
-pub(crate) fn provide_target() -> Result<()> {
+/// Installs a compile target if the toolchain lacks it. Only then is the network used.
+pub(crate) fn provide(target: &str) -> Result<()> {
     let sysroot = PlainCommand::new("rustc", ["--print", "sysroot"]).quietly().read()?;
-    let target = Path::new(sysroot.trim()).join("lib").join("rustlib").join(WASM).join("lib");
-    if target.is_dir() {
+    if Path::new(sysroot.trim()).join("lib/rustlib").join(target).join("lib").is_dir() {
         return Ok(());
     }
-    PlainCommand::new("rustup", ["target", "add", WASM])
-        .run()
-        .with_context(|| format!("add the target {WASM}, which the page is built for"))
+    PlainCommand::new("rustup", ["target", "add", target]).run().with_context(|| {
+        format!("find Rust's target {target}; `rustup target add {target}` adds it")
+    })
+}
+
+/// Compiles programs for the browser. `selection` has cargo's arguments that name them.
+pub(crate) fn compile(selection: &str, profile: Profile) -> Result<()> {
+    provide(WASM)?;
+    let cargo = PlainCommand::cargo(&format!("build {selection} --target {WASM} --profile"));
+    let cargo =
+        cargo.with([profile.name(), "--target-dir", &profile.target().display().to_string()]);
+    match profile {
+        Profile::Small => cargo.without_local_paths(WASM).run(),
+        // The terminal has room for one progress bar, that of the programs.
+        Profile::Quick => cargo.env("CARGO_TERM_PROGRESS_WHEN", "never").run(),
+    }
 }
 
 /// Builds the page into `lab-orchestrator/page`.
@@ -113,11 +127,7 @@ pub(crate) fn build() -> Result<Sizes> {
 
 /// Builds the page with a profile.
 pub(crate) fn build_with(profile: Profile) -> Result<Sizes> {
-    provide_target()?;
-    PlainCommand::cargo("build -p lab-ui --bin lab-ui --profile")
-        .with([profile.name(), "--target", WASM])
-        .run()
-        .context("build the page")?;
+    compile("-p lab-ui --bin lab-ui", profile).context("build the page")?;
     let folder = places::page();
     fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
     let mut names = Vec::new();
@@ -130,12 +140,11 @@ pub(crate) fn build_with(profile: Profile) -> Result<Sizes> {
         names.push(name.into());
     }
     names.sort();
-    for name in &names {
-        match profile {
-            Profile::Small => compress(&folder.join(name))?,
-            // The file is missing after an earlier quick build.
-            Profile::Quick => drop(fs::remove_file(with_suffix(&folder.join(name), ".br"))),
-        }
+    let paths = names.iter().map(|name| folder.join(name));
+    match profile {
+        Profile::Small => compress(paths)?,
+        // The files are missing after an earlier quick build.
+        Profile::Quick => paths.for_each(|path| drop(fs::remove_file(with_suffix(&path, ".br")))),
     }
     remove_others(&folder, &names)?;
     if profile == Profile::Quick { Ok(Sizes::default()) } else { sizes(&folder, &names) }
@@ -144,7 +153,7 @@ pub(crate) fn build_with(profile: Profile) -> Result<Sizes> {
 /// Converts cargo's wasm of a program to `NAME.js`, `NAME_bg.wasm` and the JavaScript modules of
 /// dependencies, in a separate folder. Does nothing if the wasm has not changed.
 pub(crate) fn bind(name: &str, profile: Profile) -> Result<PathBuf> {
-    let built = places::target().join(WASM).join(profile.folder()).join(format!("{name}.wasm"));
+    let built = profile.target().join(WASM).join(profile.name()).join(format!("{name}.wasm"));
     let bytes = fs::read(&built).with_context(|| format!("read {}", built.display()))?;
     let bound = places::target().join("xtask").join(format!("{name}-bound"));
     // A copy of the wasm of the last call, to see whether it has changed.
@@ -255,19 +264,17 @@ pub(crate) fn write_changed(path: &Path, bytes: &[u8]) -> Result<()> {
     fs::rename(&beside, path).with_context(|| format!("put {} in place", path.display()))
 }
 
-/// Updates the compressed file `path.br`, unless it is newer than `path`. Then the content has not
-/// changed, because unchanged files are never written again.
-pub(crate) fn compress(path: &Path) -> Result<()> {
-    let sibling = with_suffix(path, ".br");
-    let written = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified());
-    if let (Ok(plain), Ok(compressed)) = (written(path), written(&sibling))
-        && compressed >= plain
-    {
+/// Updates the compressed file `PATH.br` of each path, unless it is newer than the path. Then the
+/// content has not changed, because unchanged files are never written again.
+pub(crate) fn compress(paths: impl IntoIterator<Item = PathBuf>) -> Result<()> {
+    let written = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
+    let changed = paths.into_iter().filter(|it| written(&with_suffix(it, ".br")) < written(it));
+    let changed: Vec<_> = changed.map(|path| path.display().to_string()).collect();
+    if changed.is_empty() {
         return Ok(());
     }
-    let bytes = fs::read(path).with_context(|| format!("read {}", path.display()))?;
-    let compressed = compress::brotli(&bytes);
-    fs::write(&sibling, compressed).with_context(|| format!("write {}", sibling.display()))
+    say(&format!("compress {} files with brotli", changed.len()));
+    PlainCommand::cargo("run --quiet -p compress --").with(changed).quietly().run()
 }
 
 /// Removes files of earlier builds that are no longer part of the page, except the book.
@@ -320,20 +327,6 @@ mod tests {
         assert_eq!(fs::metadata(&file).expect("there").modified().expect("a time"), before);
         write_changed(&file, b"two").expect("written");
         assert_eq!(fs::read(&file).expect("there"), b"two");
-    }
-
-    #[test]
-    fn the_compressed_file_has_the_same_content() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = folder.path().join("a.js");
-        let text = "let quorum = 2;\n".repeat(200);
-        write_changed(&file, text.as_bytes()).expect("written");
-        compress(&file).expect("compressed");
-        let sibling = fs::read(folder.path().join("a.js.br")).expect("there");
-        assert!(sibling.len() < text.len() / 10);
-        let mut plain = Vec::new();
-        brotli::BrotliDecompress(&mut sibling.as_slice(), &mut plain).expect("readable");
-        assert_eq!(plain, text.as_bytes());
     }
 
     #[test]

@@ -20,6 +20,12 @@ pub(crate) fn target() -> PathBuf {
     }
 }
 
+/// The folder of cargo's settings and downloads.
+pub(crate) fn cargo_home() -> PathBuf {
+    let usual = || std::env::home_dir().unwrap_or_default().join(".cargo");
+    std::env::var_os("CARGO_HOME").map_or_else(usual, PathBuf::from)
+}
+
 /// A program of the release build.
 pub(crate) fn release(program: &str) -> PathBuf {
     target().join("release").join(program)

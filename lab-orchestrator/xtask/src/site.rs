@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
-use crate::command::{PlainCommand, say};
-use crate::page::{self, WASM, write_changed};
+use crate::command::say;
+use crate::page::{self, write_changed};
 use crate::{book, places};
 
 /// The programs of the worker, each with its largest size in compressed bytes. A page runs one of
@@ -37,9 +37,7 @@ pub(crate) fn build_all() -> Result<()> {
 
 /// Builds the files from the present page and book.
 pub(crate) fn build() -> Result<()> {
-    PlainCommand::cargo("build -p lab-worker --bins --profile page --target")
-        .with([WASM])
-        .run()
+    page::compile("-p lab-worker --bins", page::Profile::Small)
         .context("build the simulated lab")?;
     let site = folder();
     if site.is_dir() {
@@ -68,7 +66,7 @@ pub(crate) fn build() -> Result<()> {
 
 /// Compresses a program of the worker, and checks its size.
 fn compress_worker(site: &Path, name: &str, limit: u64) -> Result<()> {
-    page::compress(&site.join(format!("{name}_bg.wasm")))?;
+    page::compress([site.join(format!("{name}_bg.wasm"))])?;
     let compressed = site.join(format!("{name}_bg.wasm.br"));
     let bytes = fs::metadata(&compressed).with_context(|| format!("look at {name}"))?.len();
     say(&format!("site: {name} has {bytes} of {limit} bytes under brotli"));
@@ -84,5 +82,5 @@ fn mark_as_simulated(site: &Path) -> Result<()> {
     fs::write(&path, marked).with_context(|| format!("write {}", path.display()))?;
     // The compressed copy is out of date.
     fs::remove_file(site.join("index.html.br")).ok();
-    page::compress(&path)
+    page::compress([path])
 }

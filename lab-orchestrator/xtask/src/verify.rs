@@ -24,7 +24,7 @@ pub(crate) fn lints() -> Result<()> {
 
 /// Checks the wasm builds.
 pub(crate) fn wasm() -> Result<()> {
-    page::provide_target()?;
+    page::provide(WASM)?;
     PlainCommand::cargo(&format!("check {FOR_WASM} --target {WASM}")).run()
 }
 

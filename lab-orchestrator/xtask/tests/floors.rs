@@ -36,6 +36,8 @@ fn no_import_of_xtask_goes_upward() {
         "xtask",
         &[
             ("gate", 5),
+            ("install_gates", 5),
+            ("dist", 4),
             ("test", 4),
             ("breaks", 3),
             ("catalogue", 4),

@@ -19,7 +19,7 @@ pub fn NoSession(props: &NoSessionProps) -> Html {
             <Logo />
             <h1 class="question">{"Open the link that the lab printed"}</h1>
             <p>{"This lab runs and ends real processes, so it answers only to a browser that holds \
-                 its token. The token is in the link that "}<code>{"cargo lab"}</code>
+                 its token. The token is in the link that "}<code>{"raft-lab up"}</code>
                {" printed in its terminal, and is new in each run:"}</p>
             <p><code>{format!("{}/#token=…", props.origin)}</code></p>
             <p>{"This page continues as soon as the link is opened in this browser."}</p>

@@ -1,14 +1,21 @@
 //! Runs `raft-ctl` as a process.
 
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use crate::failure::Failure;
 use crate::{args, commands};
 
-/// Runs the command line of this process, and returns its exit code.
-pub fn main() -> ExitCode {
-    let result = args::parse(std::env::args_os().collect(), |name| std::env::var_os(name))
-        .and_then(|line| line.map_or(Ok(()), run));
+/// Runs the command line of this process, and returns its exit code. `commit` is that of the build.
+pub fn main(commit: Option<&str>) -> ExitCode {
+    let words: Vec<_> = std::env::args_os().collect();
+    let asks_for_version = matches!(&words[..], [_, word] if ["version", "--version", "-V"].iter().any(|it| word == it));
+    let result =
+        args::parse(words, |name| std::env::var_os(name)).and_then(|line| line.map_or(Ok(()), run));
+    if asks_for_version && result.is_ok() {
+        // A closed pipe is not an error.
+        writeln!(std::io::stdout(), "Git SHA: {}", commit.unwrap_or("unknown")).ok();
+    }
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     crash::enable_failpoints();
     let mut arguments = std::env::args_os().skip(1).peekable();
     match parse_flags(&mut arguments) {
-        Ok(Parsed::Run(planted, host)) => node::program::run(arguments, planted, host),
+        Ok(Parsed::Run(planted, host)) => node::program::run(arguments, planted, host, None),
         Ok(Parsed::Listed) => ExitCode::SUCCESS,
         Err(why) => {
             eprintln!("{why}");

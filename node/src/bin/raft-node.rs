@@ -6,5 +6,6 @@ use node::host::Host;
 use node_core::training::ActiveBug;
 
 fn main() -> ExitCode {
-    node::program::run(std::env::args_os().skip(1), ActiveBug::default(), Host::default())
+    let (arguments, commit) = (std::env::args_os().skip(1), option_env!("RAFTLAB_COMMIT"));
+    node::program::run(arguments, ActiveBug::default(), Host::default(), commit)
 }

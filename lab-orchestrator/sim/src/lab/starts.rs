@@ -70,7 +70,9 @@ impl SimulatedLab {
                 check_simulated(member, &config)?;
                 self.world.launch(index_of(member), config);
             }
-            Ok(Invocation::Print(text)) => self.world.exit_at_start(index_of(member), 0, &text),
+            Ok(Invocation::Print(text) | Invocation::PrintVersion(text)) => {
+                self.world.exit_at_start(index_of(member), 0, &text)
+            }
             Ok(Invocation::ReadFile { .. }) => return Err(not_simulated("--config-file")),
             Ok(Invocation::Defragment(_)) => return Err(not_simulated("`raft-node defrag`")),
             Err(error) => {

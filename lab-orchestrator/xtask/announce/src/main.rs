@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 /// Duration of the first build of everything, measured on two idle cores.
-const FIRST_BUILD: &str = "about 10 minutes on two idle cores, less with more cores";
+const FIRST_BUILD: &str = "about 10 minutes on two idle cores";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -25,11 +25,10 @@ fn main() -> ExitCode {
     for line in announcement(&arguments, |program| target.join(program).is_file()) {
         eprintln!("{line}");
     }
-    // With `--workspace` the dependencies get the same features as in `cargo test --workspace`, so
-    // cargo does not build them again for the tests.
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let build = ["build", "--workspace", "--bin", "xtask"];
-    match Command::new(&cargo).args(build).status() {
+    let (selection, xtask) = xtask_for(&arguments);
+    match Command::new(&cargo).args(["build", "--bin", "xtask"]).args(selection.split(' ')).status()
+    {
         Ok(status) if status.success() => {}
         Ok(status) => {
             let code = status.code().and_then(|code| u8::try_from(code).ok());
@@ -40,7 +39,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    let xtask = target.join("debug/xtask");
+    let xtask = target.join(xtask);
     let mut command = Command::new(&xtask);
     command.args(&arguments);
     // Cargo has set these variables for this package. xtask needs its own folder, which is the
@@ -58,6 +57,19 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Returns cargo's arguments for building xtask, and its place in the target folder.
+///
+/// They are those of the builds that follow. The dependencies then have the same features, and cargo
+/// builds them only once.
+fn xtask_for(arguments: &[String]) -> (&'static str, &'static str) {
+    const QUICK: &str =
+        "--profile quick -p raft-node -p raft-ctl -p raft-lab -p xtask -p book-builder";
+    match arguments.first() {
+        Some(task) if task == "lab" => (QUICK, "quick/xtask"),
+        _ => ("--workspace", "debug/xtask"),
+    }
+}
+
 /// Returns the lines that are printed before the build. `is_built` returns whether a program is in
 /// the target folder.
 fn announcement(arguments: &[String], is_built: impl Fn(&str) -> bool) -> Vec<String> {
@@ -67,15 +79,17 @@ fn announcement(arguments: &[String], is_built: impl Fn(&str) -> bool) -> Vec<St
         lines.push(
             "cargo lab: builds the page, the book and the programs, then runs the lab".into(),
         );
-        if !is_built("release/raft-lab") {
+        let is_release = arguments.get(1).is_some_and(|flag| flag == "--release");
+        if !is_built(if is_release { "release/raft-lab" } else { "quick/raft-lab" }) {
+            let longer = if is_release { ", and much longer with --release" } else { "" };
             lines.push(format!(
-                "The first time it downloads and compiles everything: {FIRST_BUILD}. Later it \
-                 takes seconds."
+                "The first time it downloads and compiles everything: {FIRST_BUILD}{longer}. \
+                 Later it takes seconds."
             ));
             lines.push("The page's address is printed when the lab runs.".into());
         }
     }
-    if !is_built("debug/xtask") {
+    if !is_built(xtask_for(arguments).1) {
         lines.push(
             "First cargo builds xtask, the tool behind these commands: a minute or two.".into(),
         );

@@ -1,9 +1,10 @@
-//! Compresses the page's files with brotli.
+//! `compress FILE…` writes `FILE.br` for each file.
 //!
-//! Brotli's code is generic, so it is compiled in the package that calls it. This package is always
-//! optimised. Inside the unoptimised `xtask`, the same code needs most of a minute for a worker.
+//! This is a program of its own because brotli needs most of a minute for one file unless it is
+//! optimised, and `cargo lab` should not wait for that build.
 
-use std::io::Write as _;
+use std::io::{self, Write as _};
+use std::{env, fs};
 
 /// Brotli's highest quality.
 const QUALITY: u32 = 11;
@@ -11,9 +12,30 @@ const QUALITY: u32 = 11;
 /// Brotli's window size as a power of two: 4 MiB.
 const WINDOW: u32 = 22;
 
-/// Returns the compressed bytes.
-pub fn brotli(bytes: &[u8]) -> Vec<u8> {
+fn main() -> io::Result<()> {
+    for mut path in env::args_os().skip(1) {
+        let compressed = compress(&fs::read(&path)?);
+        path.push(".br");
+        fs::write(path, compressed)?;
+    }
+    Ok(())
+}
+
+fn compress(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = brotli::CompressorWriter::new(Vec::new(), 1 << 16, QUALITY, WINDOW);
     encoder.write_all(bytes).expect("writing to a Vec cannot fail");
     encoder.into_inner()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_compressed_bytes_have_the_same_content() {
+        let text = "let quorum = 2;\n".repeat(200);
+        let compressed = super::compress(text.as_bytes());
+        assert!(compressed.len() < text.len() / 10);
+        let mut plain = Vec::new();
+        brotli::BrotliDecompress(&mut compressed.as_slice(), &mut plain).expect("readable");
+        assert_eq!(plain, text.as_bytes());
+    }
 }

@@ -182,6 +182,8 @@ pub enum Invocation {
     Defragment(PathBuf),
     /// Print this text and exit successfully.
     Print(String),
+    /// Print these lines and the commit of the build, and exit successfully.
+    PrintVersion(String),
 }
 
 impl Config {
@@ -357,7 +359,7 @@ fn invocation(
     let (served, mut warnings) = (ServedFlags::new(), Vec::new());
     let flags = match arguments::parse(arguments, &environment, &served, &mut warnings)? {
         Parsed::Help => return Ok(Invocation::Print(flags::help())),
-        Parsed::Version => return Ok(Invocation::Print(version_lines())),
+        Parsed::Version => return Ok(Invocation::PrintVersion(version_lines())),
         Parsed::DefragHelp => return Ok(Invocation::Print(flags::DEFRAG_HELP.to_owned())),
         Parsed::Defrag(data_dir) => return Ok(Invocation::Defragment(data_dir)),
         Parsed::Flags(flags) => flags,

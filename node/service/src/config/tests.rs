@@ -283,7 +283,9 @@ fn help_and_version_are_printed() {
         ("defrag --help", "while no member runs"),
     ] {
         match read(line, &[]) {
-            Ok(Invocation::Print(text)) => assert!(text.contains(expected), "{text}"),
+            Ok(Invocation::Print(text) | Invocation::PrintVersion(text)) => {
+                assert!(text.contains(expected), "{text}")
+            }
             other => panic!("{line}: {other:?}"),
         }
     }

@@ -2,6 +2,8 @@
 
 mod addresses;
 mod machines;
+mod manifest;
 mod node;
 mod peers;
+mod upgrade;
 mod vanishing;

@@ -1,0 +1,75 @@
+//! `cargo dist`: builds everything that users install, into `target/dist`.
+//!
+//! ```text
+//!  page, book ─► static programs ─┬─► tarball, and a second one with the symbols
+//!  manuals, completions ──────────┼─► Debian packages
+//!  licences, SBOM ────────────────┴─► OCI image                        ─► SHA256SUMS
+//! ```
+//!
+//! Two builds of one commit with the same compilers are equal: all times are that of the commit, and
+//! no file has a path of the machine.
+
+mod contents;
+mod debian;
+mod image;
+mod manual;
+mod programs;
+mod release;
+mod tarball;
+mod tree;
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use crate::command::{PlainCommand, say};
+use crate::{book, page, places};
+use contents::Contents;
+use programs::ARCHITECTURES;
+use release::Release;
+use tree::Tree;
+
+/// The folder of the results.
+pub(crate) fn folder() -> PathBuf {
+    places::target().join("dist")
+}
+
+/// Builds the files for all architectures, or only for that of this machine.
+pub(crate) fn build(only_native: bool) -> Result<()> {
+    let mut architectures = Vec::from_iter(&ARCHITECTURES);
+    architectures.sort_by_key(|architecture| !architecture.is_native());
+    anyhow::ensure!(architectures[0].is_native(), "build here: it needs x86-64 or arm64");
+    architectures.truncate(if only_native { 1 } else { ARCHITECTURES.len() });
+    for architecture in &architectures {
+        architecture.provide_tools()?;
+    }
+    let release = Release::of_checkout()?;
+    say("dist: the first build takes about 15 minutes for each architecture on two cores");
+    page::build()?.within_budget()?;
+    book::build(false)?;
+    let built = architectures.into_iter().map(|it| programs::build(it, &release));
+    let built = built.collect::<Result<Vec<_>>>()?;
+
+    let (output, contents) = (Tree::empty(folder())?, Contents::read(&built[0])?);
+    output.write("LICENSES.txt", contents.licences()?)?;
+    output.write("raftlab.cdx.json", contents.sbom(&release))?;
+    let manuals = manual::write_all(&built[0], &release)?;
+    for programs in &built {
+        tarball::write(programs, &manuals, &release, &output)?;
+        debian::write(programs, &manuals, &release, &output)?;
+    }
+    image::write(&built, &release, &output)?;
+    write_checksums(&output)
+}
+
+fn write_checksums(output: &Tree) -> Result<()> {
+    let files = page::files_below(output.root())?;
+    let names = files.iter().filter_map(|path| path.file_name()?.to_str());
+    let sums = PlainCommand::new("sha256sum", names).in_folder(output.root()).quietly().read()?;
+    output.write("SHA256SUMS", sums)?;
+    for path in files {
+        say(&format!("dist: {:>11} bytes  {}", fs::metadata(&path)?.len(), path.display()));
+    }
+    Ok(())
+}
