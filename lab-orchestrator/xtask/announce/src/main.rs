@@ -14,8 +14,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// Duration of the first build of everything, measured on two idle cores.
-const FIRST_BUILD: &str = "about 10 minutes on two idle cores";
+/// Duration of the first build, measured by `cargo gate clean-clone`.
+const FIRST_BUILD: &str = "up to 8 minutes on two idle cores";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -91,7 +91,7 @@ fn announcement(arguments: &[String], is_built: impl Fn(&str) -> bool) -> Vec<St
     }
     if !is_built(xtask_for(arguments).1) {
         lines.push(
-            "First cargo builds xtask, the tool behind these commands: a minute or two.".into(),
+            "First cargo builds xtask, the tool behind these commands: about a minute.".into(),
         );
     }
     lines
