@@ -13,6 +13,7 @@ pub(crate) enum User {
     Add(UserAdd),
     /// Delete a user
     #[command(after_help = "Example:\n  raft-ctl user delete alice")]
+    #[command(override_usage = "raft-ctl user delete [OPTIONS] <USER>")]
     Delete(Words),
     /// Print the roles of a user
     #[command(after_help = "Example:\n  raft-ctl user get alice --detail")]
@@ -27,9 +28,11 @@ pub(crate) enum User {
     Passwd(UserPasswd),
     /// Give a user a role
     #[command(after_help = "Example:\n  raft-ctl user grant-role alice readers")]
+    #[command(override_usage = "raft-ctl user grant-role [OPTIONS] <USER> <ROLE>")]
     GrantRole(Words),
     /// Take a role from a user
     #[command(after_help = "Example:\n  raft-ctl user revoke-role alice readers")]
+    #[command(override_usage = "raft-ctl user revoke-role [OPTIONS] <USER> <ROLE>")]
     RevokeRole(Words),
 }
 
@@ -75,12 +78,15 @@ pub(crate) struct UserPasswd {
 pub(crate) enum Role {
     /// Add a role
     #[command(after_help = "Example:\n  raft-ctl role add readers")]
+    #[command(override_usage = "raft-ctl role add [OPTIONS] <ROLE>")]
     Add(Words),
     /// Delete a role
     #[command(after_help = "Example:\n  raft-ctl role delete readers")]
+    #[command(override_usage = "raft-ctl role delete [OPTIONS] <ROLE>")]
     Delete(Words),
     /// Print the permissions of a role
     #[command(after_help = "Example:\n  raft-ctl role get readers")]
+    #[command(override_usage = "raft-ctl role get [OPTIONS] <ROLE>")]
     Get(Words),
     /// List the roles
     #[command(after_help = "Example:\n  raft-ctl role list")]

@@ -53,6 +53,7 @@ pub(crate) enum CtlCommand {
     Defrag(Defrag),
     /// Make another member the leader; --endpoints must include the current leader
     #[command(after_help = "Example:\n  raft-ctl move-leader 8e9e05c52164694d")]
+    #[command(override_usage = "raft-ctl move-leader [OPTIONS] <MEMBER-ID>")]
     MoveLeader(Words),
     /// Snapshots of a member's state
     #[command(subcommand)]
@@ -89,10 +90,11 @@ pub(crate) enum CtlCommand {
     Completion(Completion),
 }
 
-/// The arguments of a command without flags.
+/// The arguments of a command without flags. The command checks their number, as in etcdctl, and
+/// names them in its usage.
 #[derive(Debug, Args)]
 pub(crate) struct Words {
-    /// Arguments, as in the example
+    #[arg(hide = true)]
     pub(crate) words: Vec<String>,
 }
 
@@ -333,6 +335,7 @@ pub(crate) enum Member {
     Add(MemberAdd),
     /// Remove a member permanently
     #[command(after_help = "Example:\n  raft-ctl member remove 8e9e05c52164694d")]
+    #[command(override_usage = "raft-ctl member remove [OPTIONS] <MEMBER-ID>")]
     Remove(Words),
     /// Change the peer URLs of a member
     #[command(
@@ -341,6 +344,7 @@ pub(crate) enum Member {
     Update(MemberUpdate),
     /// Make a learner a voting member
     #[command(after_help = "Example:\n  raft-ctl member promote 8e9e05c52164694d")]
+    #[command(override_usage = "raft-ctl member promote [OPTIONS] <MEMBER-ID>")]
     Promote(Words),
 }
 
