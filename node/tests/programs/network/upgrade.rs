@@ -28,9 +28,6 @@ const ATTEMPT: Duration = Duration::from_millis(250);
 
 const WRITERS: usize = 4;
 
-/// Number of writes while a member is down. The log keeps fewer.
-const MISSED_WRITES: usize = 30;
-
 /// Each acknowledged key, with the time since its first attempt.
 type Writes = Arc<Mutex<Vec<(String, Duration)>>>;
 
@@ -63,8 +60,8 @@ async fn leader(clients: &[String]) -> Result<usize, String> {
     Err("there is no leader".to_owned())
 }
 
-async fn wait_for_more(writes: &Writes) {
-    let wanted = writes.lock().len() + MISSED_WRITES;
+async fn wait_for_more(writes: &Writes, count: usize) {
+    let wanted = writes.lock().len() + count;
     let has_enough = || (writes.lock().len() >= wanted).then_some(());
     eventually(async || has_enough().ok_or("the cluster does not write".to_owned())).await;
 }
@@ -74,14 +71,17 @@ async fn a_rolling_upgrade_and_the_way_back_lose_no_write() {
     let new = std::env::var("RAFTLAB_NODE").unwrap_or(env!("CARGO_BIN_EXE_raft-node").into());
     let released = std::env::var("RAFTLAB_OLD_NODE").ok();
     let old = released.as_ref().unwrap_or(&new);
+    // A released leader compacts its log while it sends a snapshot. With fewer entries its follower
+    // would never catch up.
+    let log_entries = if released.is_some() { 400 } else { 10 };
     let (urls, folder) = (Urls::of(3), tempfile::tempdir().expect("a directory"));
     let clients = [0, 1, 2].map(|n| urls.client(n).to_owned());
     let initial = [0, 1, 2].map(|n| format!("m{n}=http://{}", urls.peer(n))).join(",");
     let start = |n: usize, program: &str| {
         let flags = format!(
             "--name m{n} {} --listen-peer-urls http://{1} --initial-advertise-peer-urls http://{1} \
-             --initial-cluster {initial} --snapshot-count 10 \
-             --experimental-snapshot-catchup-entries 5 --exit-on-stdin-eof --data-dir",
+             --initial-cluster {initial} --snapshot-count {log_entries} \
+             --experimental-snapshot-catchup-entries {log_entries} --exit-on-stdin-eof --data-dir",
             client_flags(&clients[n]),
             urls.peer(n),
         );
@@ -102,10 +102,10 @@ async fn a_rolling_upgrade_and_the_way_back_lose_no_write() {
         for n in (0..3).map(|step| (leader + first + step) % 3) {
             nodes[n].terminate();
             assert_eq!(nodes[n].exit_code().await, Some(0), "{}", nodes[n].log());
-            wait_for_more(&writes).await;
+            wait_for_more(&writes, 3 * log_entries).await;
             nodes[n] = start(n, program);
             wait_for_writes(&clients).await;
-            wait_for_more(&writes).await;
+            wait_for_more(&writes, 30).await;
         }
     }
 
