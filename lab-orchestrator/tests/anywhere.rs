@@ -45,3 +45,18 @@ fn a_built_in_scenario_never_replaces_a_file_of_the_user() {
     }
     assert_eq!(raft_lab(folder.path(), "list --built-in").0, 0);
 }
+
+/// `check` also judged the end of the lab, and then found no running member after a won drill.
+#[test]
+fn the_last_run_of_a_drill_gets_the_same_verdict_again() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let judgements = |line| {
+        let (code, text) = raft_lab(folder.path(), line);
+        assert!(code < 3, "{line}: {text}");
+        let lines = text.lines().map(str::trim).filter(|line| line.starts_with("\"judgement\""));
+        (code, lines.map(str::to_owned).collect::<Vec<_>>())
+    };
+    let performed = judgements("drill two-disks --json");
+    assert!(performed.1.len() > 5, "{performed:?}");
+    assert_eq!(judgements("check last --json"), performed);
+}

@@ -43,7 +43,9 @@ pub fn judge_recording(
         Some(_) => stem,
         None => run.file_name().map_or(stem, |name| name.to_string_lossy().into_owned()),
     };
-    let verdict: Verdict = lab_check::judge(&name, &scenario, &recording.events);
+    // After the verdict the lab ends its members. To some checks that would look like a failure.
+    let judged = recording.events.iter().take_while(|it| !matches!(it.event, Event::Judged(_)));
+    let verdict: Verdict = lab_check::judge(&name, &scenario, judged);
     if report {
         let score = recording.events.iter().rev().find_map(|numbered| match &numbered.event {
             Event::Scored(score) => Some(score.as_ref()),

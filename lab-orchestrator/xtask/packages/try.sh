@@ -28,8 +28,8 @@ get /api/run | grep leader-dies >/dev/null || fail "the lesson"
 kill $lab
 wait $lab || fail "the end of the lab"
 raft-lab run leader-dies >run.log 2>&1 || fail "the run of the lesson"
-raft-lab drill two-disks >drill.log 2>&1 || fail "the drill"
 raft-lab check last >check.log 2>&1 || fail "the last run"
+raft-lab drill two-disks >drill.log 2>&1 || fail "the drill"
 
 members=
 for n in 1 2 3; do
