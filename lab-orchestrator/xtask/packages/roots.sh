@@ -78,6 +78,8 @@ try() {
   cp /bin/busybox "$here/try.sh" "$root/test"
   chown 1000:1000 "$root/test/home"
   "install_$2"
+  # An installer writes this file. The image must bring its own.
+  [ "$2" = image ] || { mkdir -p "$root/etc"; echo "127.0.0.1 localhost" >"$root/etc/hosts"; }
   mkdir -p -m 1777 "$root/tmp"
   inside 1000 /test/busybox sh /test/try.sh
   [ "$2" != debs ] || upgrade_and_remove

@@ -4,8 +4,11 @@ cd "$HOME"
 fail() { echo "FAILED: $*"; tail -n 20 ./*.log; exit 1; }
 # Repeats a command for up to a minute, until it succeeds.
 await() {
-  for _ in $(busybox seq 300); do "$@" >await.log 2>&1 && return; busybox sleep 0.2; done
-  fail "$*"
+  deadline=$(($(busybox date +%s) + 60))
+  until "$@" >await.log 2>&1; do
+    [ "$(busybox date +%s)" -lt $deadline ] || fail "$*"
+    busybox sleep 0.2
+  done
 }
 get() { busybox wget -q -O - --header "Authorization: Bearer $token" "http://127.0.0.1:7070$1"; }
 grep() { busybox grep "$@"; }
