@@ -32,11 +32,14 @@ fn the_duration_is_printed_before_cargo_builds_xtask() {
     let (lines, code) = run();
     assert!(lines[0].starts_with("cargo lab: builds the page"), "{lines:?}");
     assert!(lines[1].contains("minutes"), "{lines:?}");
-    assert_eq!(lines.last().expect("a line"), "cargo: build --workspace --bin xtask");
+    let build = lines.last().expect("a line");
+    assert!(build.starts_with("cargo: build --bin xtask --profile quick "), "{build}");
     assert_eq!(code, Some(101), "the exit code of cargo");
 
     program(&cargo, 0);
-    program(&debug.join("xtask"), 7);
+    let quick = folder.path().join("target/quick");
+    fs::create_dir(&quick).expect("made");
+    program(&quick.join("xtask"), 7);
     let (lines, code) = run();
     assert_eq!(lines.last().expect("a line"), "xtask: lab --members 5");
     assert_eq!(code, Some(7), "the exit code of xtask");
@@ -52,7 +55,7 @@ fn all_aliases_run_announce_which_has_no_dependencies() {
     assert_eq!(dependencies.trim(), "", "it has no dependencies");
     assert!(!package.contains("build-dependencies") && !folder.join("build.rs").exists());
     let aliases = read(&folder.join("../../../.cargo/config.toml"));
-    for alias in ["lab", "lab-test", "gate", "verify", "tidy", "book"] {
+    for alias in ["lab", "lab-test", "gate", "verify", "tidy", "book", "dist"] {
         let line = aliases.lines().find(|line| line.starts_with(&format!("{alias} = ")));
         let line = line.unwrap_or_else(|| panic!("there is an alias {alias}"));
         assert!(line.contains("--package announce"), "{line}");

@@ -21,6 +21,9 @@ pub(super) fn write(
         let debug = format!("{name}.debug");
         symbols.copy(&format!("raftlab/bin/{debug}"), programs.files.path(&debug))?;
     }
+    // Below `/usr/local`, zsh reads another folder than in a Debian package.
+    let zsh = |folder: &str| tree.path(&format!("raftlab/share/zsh/{folder}"));
+    std::fs::rename(zsh("vendor-completions"), zsh("site-functions"))?;
     tree.copy("raftlab/lib/systemd/system/raft-node.service", "contrib/raft-node.service")?;
     tree.copy("raftlab/share/raftlab/scenarios", "scenarios")?;
     for name in ["raft-node.env", "kubernetes.yaml"] {
