@@ -15,6 +15,7 @@ mod member;
 mod metrics;
 mod network;
 mod other_files;
+mod recovery_pages;
 mod released_data;
 mod removed;
 mod replaced;
