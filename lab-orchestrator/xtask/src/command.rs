@@ -213,13 +213,7 @@ impl PlainCommand {
 /// Returns the short name of the checkout's commit; `None` without git.
 pub(crate) fn commit() -> Option<&'static str> {
     static COMMIT: OnceLock<Option<String>> = OnceLock::new();
-    let read = || {
-        let mut git = Command::new("git");
-        git.args(["rev-parse", "--short=8", "HEAD"]).current_dir(crate::places::root());
-        let output = git.output().ok().filter(|output| output.status.success())?;
-        Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-    };
-    COMMIT.get_or_init(read).as_deref()
+    COMMIT.get_or_init(|| build_commit::of_checkout(&crate::places::root())).as_deref()
 }
 
 /// Whether cargo has set this variable to describe the package `xtask`.

@@ -6,6 +6,7 @@
 //! build gets no commit.
 
 use std::env;
+use std::path::Path;
 use std::process::Command;
 
 /// Sets the variable for the package whose build script calls this. Does nothing without `git`.
@@ -15,16 +16,23 @@ pub fn provide() {
     if is_debug || env::var_os("RAFTLAB_COMMIT").is_some() {
         return;
     }
-    if let Some(commit) = git(&["rev-parse", "--short=8", "HEAD"]) {
+    // Cargo runs a build script in the folder of its package.
+    let package = Path::new(".");
+    if let Some(commit) = of_checkout(package) {
         println!("cargo::rustc-env=RAFTLAB_COMMIT={commit}");
     }
     // Each commit and checkout appends to this file.
-    if let Some(log) = git(&["rev-parse", "--git-path", "logs/HEAD"]) {
+    if let Some(log) = git(package, &["rev-parse", "--git-path", "logs/HEAD"]) {
         println!("cargo::rerun-if-changed={log}");
     }
 }
 
-fn git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(arguments).output().ok()?;
+/// Returns the short name of the commit that is checked out in a folder; `None` without `git`.
+pub fn of_checkout(folder: &Path) -> Option<String> {
+    git(folder, &["rev-parse", "--short=8", "HEAD"])
+}
+
+fn git(folder: &Path, arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").current_dir(folder).args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
