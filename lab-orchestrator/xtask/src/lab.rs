@@ -64,7 +64,7 @@ pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
         places::release("raft-lab").display().to_string()
     } else {
         build_quickly()?;
-        say("nothing is optimised; if the lab is slow, wait once for `cargo lab --release`");
+        say("this build is not optimised; if the lab is slow, use `cargo lab --release`");
         quick("raft-lab")
     };
     say("everything is built; the lab starts and prints the address of the page");

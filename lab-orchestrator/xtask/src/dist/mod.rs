@@ -45,7 +45,7 @@ pub(crate) fn build(only_native: bool) -> Result<()> {
         architecture.provide_tools()?;
     }
     let release = Release::of_checkout()?;
-    say("dist: the first build takes 15 to 20 minutes for each architecture on two cores");
+    say("dist: the first build is long: about 20 minutes for each architecture on two slow cores");
     page::build()?.within_budget()?;
     book::build(false)?;
     let built = architectures.into_iter().map(|it| programs::build(it, &release));
