@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
-use etcd_api::etcdserverpb::AuthenticateRequest;
 use etcd_api::etcdserverpb::auth_client::AuthClient;
+use etcd_api::etcdserverpb::kv_client::KvClient;
+use etcd_api::etcdserverpb::{AuthenticateRequest, RangeRequest};
 use node_oracle::TIMEOUT;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
@@ -75,6 +76,16 @@ impl Client {
         let response = call!(anonymous, AuthClient.authenticate, request)?;
         Ok(Self { token: Some(response.token), ..anonymous })
     }
+}
+
+/// Waits until the member takes another change of members.
+///
+/// etcd 3.4 answers a change before its raft knows that the change is applied. Until then raft drops
+/// the next change, and the client gets no answer (etcd's issue 15528). A linearizable read passes
+/// raft after that, also if it is then refused.
+pub(crate) async fn finish_member_change(channel: &Channel) {
+    let read = RangeRequest { key: "a".into(), ..RangeRequest::default() };
+    KvClient::new(channel.clone()).range(read).await.ok();
 }
 
 /// A client for [`as_root`].

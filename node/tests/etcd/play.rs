@@ -145,6 +145,10 @@ impl Play<'_> {
     }
 
     fn call(&mut self, line: usize, call: &Call) {
+        if self.kind == Kind::Etcd && changes_members(call) {
+            // The reason is at `grpc::finish_member_change`. Without a quorum the read fails.
+            self.cluster.call(&call.members, &["--command-timeout=1s", "get", "first"], "");
+        }
         let since = Instant::now();
         let (mut attempt, input) = (0, with_long_text(&call.input));
         let output = loop {
@@ -202,6 +206,11 @@ impl Play<'_> {
         let text = self.names.replace_in(&output);
         self.outputs.push(CallOutput { line, command, text, difference: None });
     }
+}
+
+fn changes_members(call: &Call) -> bool {
+    let is_change = |pair: &[String]| pair[0] == "member" && pair[1] != "list";
+    !call.members.is_empty() && call.words.windows(2).any(is_change)
 }
 
 /// Replaces `{64k}` by a text of 64 KiB, and likewise for other numbers.

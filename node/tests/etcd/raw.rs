@@ -30,7 +30,7 @@ use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status, Streaming};
 
-use crate::grpc::{block_on, error_text};
+use crate::grpc::{block_on, error_text, finish_member_change};
 use crate::raw_rules;
 
 /// Time without a new message after which a stream is considered complete.
@@ -80,6 +80,16 @@ impl RawClient {
             Ok(answer) => self.record_text(request_name, &format!("{:?}", answer.into_inner())),
             Err(status) => self.record_text(request_name, &error_text(&status)),
         }
+    }
+
+    /// Records the answer to a change of members, and waits until the next change is possible.
+    async fn record_change<T: Debug>(
+        &mut self,
+        request_name: &'static str,
+        answer: Result<Response<T>, Status>,
+    ) {
+        self.record(request_name, answer);
+        finish_member_change(&self.channel).await;
     }
 
     /// Records the messages of a stream until no new one arrives for [`IDLE_TIMEOUT`].
@@ -407,17 +417,23 @@ async fn send_member_requests(raw: &mut RawClient) {
             added => break added,
         }
     };
-    raw.record("add a member with the URLs of another", added);
+    raw.record_change("add a member with the URLs of another", added).await;
     let request = MemberUpdateRequest { id: listed[1].id, peer_urls: known };
-    raw.record("update a member to the URLs of another", cluster.member_update(request).await);
+    raw.record_change(
+        "update a member to the URLs of another",
+        cluster.member_update(request).await,
+    )
+    .await;
     for (request_name, id) in [("remove member 0", 0), ("remove an unknown member", 99)] {
-        raw.record(request_name, cluster.member_remove(MemberRemoveRequest { id }).await);
+        raw.record_change(request_name, cluster.member_remove(MemberRemoveRequest { id }).await)
+            .await;
     }
     for (request_name, id) in [("promote member 0", 0), ("promote a voter", listed[1].id)] {
-        raw.record(request_name, cluster.member_promote(MemberPromoteRequest { id }).await);
+        raw.record_change(request_name, cluster.member_promote(MemberPromoteRequest { id }).await)
+            .await;
     }
     let update = MemberUpdateRequest { id: 99, peer_urls: urls(&["http://127.0.0.1:2380"]) };
-    raw.record("update an unknown member", cluster.member_update(update).await);
+    raw.record_change("update an unknown member", cluster.member_update(update).await).await;
     let after = cluster.member_list(MemberListRequest::default()).await;
     let after = after.expect("a list").into_inner().members;
     assert_eq!(after, listed, "the members are unchanged");

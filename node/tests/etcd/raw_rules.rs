@@ -19,7 +19,7 @@ use rustix::process::Signal;
 use tokio::time::timeout;
 use tokio_stream::{Stream, StreamExt as _};
 
-use crate::grpc::error_text;
+use crate::grpc::{error_text, finish_member_change};
 use crate::raw::{IDLE_TIMEOUT, RawClient, bytes, get, op, put};
 
 /// The default of `--max-request-bytes`.
@@ -203,6 +203,7 @@ pub(crate) async fn lose_the_quorum(raw: &mut RawClient, cluster: &Cluster<'_>) 
     {
         let request = pb::MemberAddRequest { peer_urls: vec![url.clone()], is_learner };
         let added = members.member_add(request).await;
+        finish_member_change(&raw.channel).await;
         let answer = added.map_or_else(|status| error_text(&status), |_| "added".to_owned());
         // etcd before 3.5.30 wants a connection to every voter, so it refuses earlier.
         if cluster.programs.is_since("3.5.30") || url == &peers[3] {

@@ -129,6 +129,10 @@ impl<'a> Player<'a> {
             })
             .await;
         }
+        if path.starts_with("cluster/member/") {
+            // etcd 3.4 drops a change of members that follows another at once (its issue 15528).
+            self.call("kv/range", &marks).send(r#"{"key":"YQ=="}"#).await;
+        }
         let mut reply = self.call(path, &marks).send(&body).await;
         if marks.contains_key("status") {
             return reply.status.into();

@@ -98,17 +98,13 @@ impl Call {
     /// Whether the call can be sent together with others. Members change one at a time, and the
     /// other exceptions need or change a state.
     pub(super) fn is_independent(&self) -> bool {
-        let is_alone = matches!(
-            self.rpc,
-            "member add"
-                | "member remove"
-                | "member update"
-                | "member promote"
-                | "defragment"
-                | "auth enable"
-                | "auth disable"
-        );
+        let is_alone = self.changes_members()
+            || matches!(self.rpc, "defragment" | "auth enable" | "auth disable");
         self.leased_keys.is_none() && !is_alone
+    }
+
+    pub(super) fn changes_members(&self) -> bool {
+        matches!(self.rpc, "member add" | "member remove" | "member update" | "member promote")
     }
 
     /// Whether the call can change keys.

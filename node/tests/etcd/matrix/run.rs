@@ -20,7 +20,7 @@ use super::callers::{Token, USERS, User};
 use super::calls::{self, Call, KEYS, LEASE, OK, Targets};
 use super::differences::NOT_SENT;
 use super::table::Cell;
-use crate::grpc::{Client, PASSWORD, Root, as_root, block_on};
+use crate::grpc::{Client, PASSWORD, Root, as_root, block_on, finish_member_change};
 
 /// Lifetime of tokens on the members that test expiry, in seconds.
 pub(super) const SHORT_LIFETIME_SECONDS: u64 = 2;
@@ -216,6 +216,9 @@ impl Run {
         self.prepare_lease(call.leased_keys).await;
         let before = if call.writes() { Some(self.revision().await) } else { None };
         let mut answer = (call.send)(client.clone(), user).await;
+        if call.changes_members() {
+            finish_member_change(&client.channel).await;
+        }
         if before.is_some() {
             self.revision = None;
             if answer == OK || before != Some(self.revision().await) {
