@@ -1,0 +1,6 @@
+//! The three parts of `gloo` that `yew` uses.
+//!
+//! `yew` depends on all eleven parts of `gloo`, with an HTTP client, workers and their macros. The
+//! workspace puts this package in its place (`[patch]`), so that the others are not built.
+
+pub use {gloo_console as console, gloo_timers as timers, gloo_utils as utils};
