@@ -31,7 +31,9 @@ use tokio::time::Instant;
 
 pub use self::connection::connect;
 pub use self::unexpected_exit::UnexpectedExit;
-pub(crate) use self::unexpected_exit::{failed_start, last_lines};
+pub(crate) use self::unexpected_exit::failed_start;
+#[cfg(feature = "all-commands")]
+pub(crate) use self::unexpected_exit::last_lines;
 use crate::handle::LabHandle;
 use crate::lab::{Lab, LabPlan};
 

@@ -16,6 +16,7 @@ fn no_import_goes_upward() {
             ("list", 5),
             ("doctor", 5),
             ("trials", 5),
+            ("headless", 5),
             ("scenario", 5),
             ("session", 4),
             ("lab", 4),

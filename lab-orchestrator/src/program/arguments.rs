@@ -10,15 +10,14 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use lab_scenario::Span;
 
+#[cfg(feature = "all-commands")]
+use super::tools::Tool;
 use super::{help, unknown};
-use crate::bench::{BenchArgs, CurvesArgs};
 use crate::cli::NodeChoice;
-use crate::doctor::DoctorArgs;
 use crate::http::ClassOptions;
 use crate::list::{LAST_RUN, ListArgs};
-use crate::scenario::{BuiltIn, CheckFileArgs, Group, LanguageArgs, MatrixArgs, RunArgs};
+use crate::scenario::{BuiltIn, Group};
 use crate::security::SecurityArgs;
-use crate::trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 use crate::up::PageOptions;
 
 /// Run a real Raft cluster, break it, and see what happens.
@@ -44,45 +43,12 @@ pub(super) enum Command {
     /// Show a recorded run on the page.
     #[command(alias = "open")]
     Replay(Replay),
-    /// Perform scenarios on real processes and judge them.
-    ///
-    /// `raft-lab drill` is the same command, with one exception: at a terminal, `raft-lab drill NAME`
-    /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.
-    #[command(aliases = ["drill", "test"])]
-    Run(RunArgs),
-    /// Perform many scenarios, each in all its variants and with several seeds.
-    Matrix(MatrixArgs),
     /// List scenarios, lessons, drills and recorded runs.
     #[command(aliases = ["ls", "scenarios"])]
     List(ListArgs),
-    /// Check scenario files without performing them.
-    #[command(alias = "validate")]
-    CheckFile(CheckFileArgs),
-    /// Judge a recorded run again, or a history of Jepsen or Porcupine.
-    Check(Check),
-    /// Print the words of scenario files: actions, conditions, checks and more.
-    Language(LanguageArgs),
-    /// Print the JSON Schema of scenario files, for editors.
-    Schema,
-    /// Inject random faults for a given time, and judge the cluster in windows.
-    Soak(SoakArgs),
-    /// Crash members at every failpoint and cut their power, under load.
-    Crash(CrashArgs),
-    /// Crash all members at once under load, again and again.
-    CrashAll(CrashAllArgs),
-    /// Test one guarantee by a long run of one kind of load.
-    Prove(ProveArgs),
-    /// Measure the speed of puts and reads, also compared with real etcd.
-    Bench(BenchArgs),
-    /// Measure how fsync, round trips and memory affect a cluster.
-    Curves(CurvesArgs),
-    /// Say for which cluster size this machine and its disk are good enough.
-    Doctor(DoctorArgs),
-    /// Print a completion script for a shell.
-    Completion {
-        /// The shell.
-        shell: clap_complete::Shell,
-    },
+    #[cfg(feature = "all-commands")]
+    #[command(flatten)]
+    Tool(Tool),
 }
 
 /// Options of the commands that serve the page.
@@ -259,22 +225,6 @@ pub(super) struct Env {
     pub(super) json: bool,
 }
 
-#[derive(Debug, Args)]
-pub(super) struct Check {
-    /// Folder of a run, `last`, or a file with the history of any cluster's clients: Jepsen's EDN or log,
-    /// Porcupine's form, or the `history.jsonl` of a run. Registers, sets and lists are judged.
-    pub(super) run: PathBuf,
-    /// Judge by this scenario instead of the one that was performed.
-    #[arg(long, value_name = "FILE")]
-    pub(super) scenario: Option<PathBuf>,
-    /// Write the verdict, the clients' history and the report in the run's folder again.
-    #[arg(long)]
-    pub(super) report: bool,
-    /// Print the verdict as JSON (also when the output is not a terminal).
-    #[arg(long)]
-    pub(super) json: bool,
-}
-
 impl From<Page> for PageOptions {
     fn from(page: Page) -> Self {
         let Page { port, host, no_open } = page;
@@ -332,10 +282,11 @@ pub(super) fn program() -> clap::Command {
 
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Command, Mistake> {
     let words: Vec<_> = words.into_iter().collect();
-    let Some(typed) = words.get(1) else { return Err(Mistake::NoCommand(help::first_steps())) };
-    let prefers_drills = typed == "drill";
+    if words.len() < 2 {
+        return Err(Mistake::NoCommand(help::first_steps()));
+    }
     let mut program = help::with_topics(program());
-    let matches = program.try_get_matches_from_mut(words).map_err(|error| {
+    let matches = program.try_get_matches_from_mut(&words).map_err(|error| {
         match (error.kind(), error.get(ContextKind::InvalidSubcommand)) {
             (ErrorKind::InvalidSubcommand, Some(ContextValue::String(word))) => {
                 Mistake::NoCommand(unknown::message(word, &program))
@@ -343,13 +294,11 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Command, Mistake> 
             _ => Mistake::Other(error),
         }
     })?;
-    let mut command = CommandLine::from_arg_matches(&matches).map_err(Mistake::Other)?.command;
-    if let (Command::Run(run), true) = (&mut command, prefers_drills) {
-        for file in &mut run.files {
-            *file = BuiltIn::full_name(file.clone(), Group::Drills);
-        }
+    match CommandLine::from_arg_matches(&matches).map_err(Mistake::Other)?.command {
+        #[cfg(feature = "all-commands")]
+        Command::Tool(tool) if words[1] == "drill" => Ok(Command::Tool(tool.preferring_drills())),
+        command => Ok(command),
     }
-    Ok(command)
 }
 
 fn socket_address(text: &str) -> Result<SocketAddr, &'static str> {

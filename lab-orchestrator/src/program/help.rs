@@ -156,6 +156,9 @@ pub(super) fn first_steps() -> String {
 pub(super) fn with_topics(mut program: Command) -> Command {
     let list = list_of_commands(&program);
     for (name, exits, examples) in TOPICS.iter().flat_map(|topic| topic.commands) {
+        if program.find_subcommand(name).is_none() {
+            continue;
+        }
         let examples: String = examples.iter().map(|line| format!("\n  {line}")).collect();
         let after = format!("{exits}\n\nExamples:{examples}");
         program = program.mut_subcommand(name, |command| {
@@ -196,7 +199,8 @@ fn list_of_commands(program: &Command) -> String {
         for (name, _, _) in *commands {
             let command = program.find_subcommand(name);
             let about = command.and_then(Command::get_about).map(ToString::to_string);
-            let about = about.unwrap_or_default();
+            let about =
+                about.unwrap_or_else(|| format!("Not in this build: use `cargo raft-lab {name}`."));
             writeln!(text, "  {name:<12}{about}").expect("writing to a String cannot fail");
         }
         let example = commands.first().and_then(|(_, _, examples)| examples.first());

@@ -1,7 +1,7 @@
 //! The program `raft-lab`: reads its command line, runs one command, and ends with its exit code.
 //!
 //! ```text
-//!  words ─► arguments ─► run ─► up, scenarios, trials, measurements ─► exit code
+//!  words ─► arguments ─► run ─► up, or tools: scenarios, trials, measurements ─► exit code
 //!              │
 //!              └─ help (commands by purpose, examples, exit codes), unknown (suggestions)
 //! ```
@@ -12,6 +12,8 @@
 mod arguments;
 mod help;
 mod run;
+#[cfg(feature = "all-commands")]
+mod tools;
 mod unknown;
 
 pub use run::main;

@@ -1,17 +1,19 @@
 //! Runs the command that was typed.
 
-use std::io::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tracing_subscriber::EnvFilter;
 
-use super::arguments::{self, Attach, Check, Command, Env, Replay, Up};
+use super::arguments::{self, Attach, Command, Env, Replay, Up};
 use crate::cli::Outcome;
 use crate::scenario::{BuiltIn, Group};
 use crate::up::{self, ScenarioFile, UpOptions};
-use crate::{attach, bench, doctor, env, list, scenario, trials};
+use crate::{attach, env, list};
+
+/// Number of threads of the runtime.
+const WORKERS: usize = 2;
 
 /// Runs the program with the arguments of this process. `commit` is that of the build.
 pub fn main(commit: Option<&str>) -> ExitCode {
@@ -32,10 +34,9 @@ pub fn main(commit: Option<&str>) -> ExitCode {
 
 fn run(command: Command) -> Result<ExitCode> {
     let workers = match &command {
-        // The members share the cores with the load generator: more threads than this would
-        // compete with them and slow down what is measured.
-        Command::Bench(_) => (cores() / 2).max(1),
-        _ => 2,
+        #[cfg(feature = "all-commands")]
+        Command::Tool(tool) => tool.workers().unwrap_or(WORKERS),
+        _ => WORKERS,
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers)
@@ -58,32 +59,9 @@ async fn perform(command: Command) -> Result<ExitCode> {
         Command::Replay(Replay { run, page }) => {
             up::replay(list::run_folder(run)?, page.into()).await?;
         }
-        Command::Run(args) => return Ok(Box::pin(scenario::run(args)).await?.into()),
-        Command::Matrix(args) => return Ok(scenario::matrix(args).await?.into()),
         Command::List(args) => list::list(&args)?,
-        Command::CheckFile(args) => return Ok(scenario::check_files(&args).into()),
-        Command::Check(Check { run, scenario: None, report: false, json }) if run.is_file() => {
-            return Ok(scenario::judge_history(&run, json)?.into());
-        }
-        Command::Check(Check { run, scenario, report, json }) => {
-            let run = list::run_folder(run)?;
-            let judged = scenario::judge_recording(&run, scenario.as_deref(), (json, report));
-            return Ok(judged?.into());
-        }
-        Command::Language(args) => print!("{}", scenario::language(&args)),
-        Command::Schema => println!("{}", scenario::schema()?),
-        Command::Soak(args) => return Ok(Box::pin(trials::soak(args)).await?.into()),
-        Command::Crash(args) => return Ok(trials::crash(args).await?.into()),
-        Command::CrashAll(args) => return Ok(trials::crash_all(args).await?.into()),
-        Command::Prove(args) => return Ok(trials::prove(args).await?.into()),
-        Command::Bench(args) => return bench::bench(args).await,
-        Command::Curves(args) => return bench::curves(args).await,
-        Command::Doctor(args) => return doctor::doctor(&args),
-        Command::Completion { shell } => {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut arguments::program(), "raft-lab", &mut script);
-            std::io::stdout().write_all(&script).context("print the script")?;
-        }
+        #[cfg(feature = "all-commands")]
+        Command::Tool(tool) => return tool.perform(arguments::program).await,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -98,8 +76,4 @@ async fn up(args: Up) -> Result<()> {
     let options =
         UpOptions { node, security, seed, members, dir, fresh, workload, backups, file, runs };
     Box::pin(up::up(options, page.into(), class.options())).await
-}
-
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

@@ -87,7 +87,7 @@ impl fmt::Display for Place {
 /// Reads and checks a scenario file or a [`BuiltIn`] scenario. Its name is the file's, without
 /// `.toml`.
 pub fn read_scenario(argument: &Path) -> Result<(String, Scenario), FileError> {
-    let (path, bytes) = read(argument)?;
+    let (path, bytes) = read_bytes(argument)?;
     let (scenario, _) = parse(&path, &bytes)?;
     let name = path.file_stem().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     Ok((name, scenario))
@@ -99,13 +99,13 @@ pub fn read_built_in(built_in: &BuiltIn) -> Result<Scenario, FileError> {
 }
 
 /// Returns the warnings about a scenario file, with their places.
-pub(super) fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileError> {
-    let (path, bytes) = read(argument)?;
+pub fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileError> {
+    let (path, bytes) = read_bytes(argument)?;
     parse(&path, &bytes).map(|(_, warnings)| warnings)
 }
 
 /// Returns the path and the content of a scenario file or of a built-in scenario.
-pub(super) fn read(argument: &Path) -> Result<(PathBuf, Vec<u8>), FileError> {
+pub fn read_bytes(argument: &Path) -> Result<(PathBuf, Vec<u8>), FileError> {
     let path = argument.to_owned();
     match BuiltIn::meant_by(argument, None) {
         Some(Ok(built_in)) => Ok((built_in.path(), built_in.bytes())),

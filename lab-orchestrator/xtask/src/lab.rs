@@ -14,6 +14,10 @@ use crate::{book, page, places};
 /// them only once.
 pub(crate) const PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab";
 
+/// The packages of the quick build. `announce` builds xtask with the same ones, so cargo uses its
+/// dependencies again.
+const QUICK_PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab -p xtask -p book-builder";
+
 /// The programs that users get.
 pub(crate) const PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab";
 
@@ -38,12 +42,15 @@ pub(crate) fn build(tests_built: bool) -> Result<page::Sizes> {
     Ok(sizes)
 }
 
-/// Builds everything without optimisation.
-fn build_quickly() -> Result<()> {
+/// Cargo's arguments that leave out the commands of `raft-lab` that the page does not need.
+pub(crate) const ONLY_FOR_THE_PAGE: &str = "--no-default-features --features raft-ctl/program";
+
+/// Builds everything without optimisation. `features` has cargo's arguments that choose them.
+fn build_quickly(features: &str) -> Result<()> {
     say("build raft-node, raft-ctl and raft-lab, and the page beside them");
-    // `announce` has built xtask with the same selection, so cargo uses its dependencies again.
-    let selection = format!("{PACKAGES} -p xtask -p book-builder {PROGRAMS} --bin book-builder");
-    let programs = PlainCommand::cargo(&format!("build --profile quick {selection}"));
+    let programs = PlainCommand::cargo(&format!(
+        "build --profile quick {QUICK_PACKAGES} {features} {PROGRAMS} --bin book-builder"
+    ));
     std::thread::scope(|scope| {
         let page = scope.spawn(|| page::build_with(page::Profile::Quick));
         programs.run().context("build raft-node, raft-ctl and raft-lab")?;
@@ -63,13 +70,21 @@ pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
         build(false)?;
         places::release("raft-lab").display().to_string()
     } else {
-        build_quickly()?;
+        build_quickly(ONLY_FOR_THE_PAGE)?;
         say("this build is not optimised; if the lab is slow, use `cargo lab --release`");
         quick("raft-lab")
     };
     say("everything is built; the lab starts and prints the address of the page");
     let lab = PlainCommand::new(program, ["up"])
         .with(arguments.iter().filter(|argument| *argument != "--").cloned());
+    match become_program(&lab)? {}
+}
+
+/// Builds `raft-lab` with all commands, without optimisation, and becomes it.
+pub(crate) fn run_any_command(arguments: &[String]) -> Result<()> {
+    build_quickly("")?;
+    let here = std::env::current_dir().context("find the working directory")?;
+    let lab = PlainCommand::new(quick("raft-lab"), arguments.iter().cloned()).in_folder(&here);
     match become_program(&lab)? {}
 }
 

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //!  cargo lab       programs ─► page ─► book ─► `raft-lab up`
+//!  cargo raft-lab  the same build with all commands of `raft-lab`; runs one of them
 //!  cargo lab-test  tests, public clients       in the background: page, book, release programs
 //!              ─► scenarios, drills, crashes…  in the background: lints, simulation
 //!              ─► page in Chromium ─► namespaces ─► table of all results
@@ -79,6 +80,13 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Build `raft-lab` with all its commands, and run one of them.
+    #[command(disable_help_flag = true)]
+    RaftLab {
+        /// Arguments for `raft-lab`, such as `run leader-failure`.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Build the page only.
     Page {
         /// Do not optimise it. A debug build of `raft-lab` serves the new page at once.
@@ -125,6 +133,7 @@ fn main() -> ExitCode {
     command::start_stopwatch();
     let outcome = match Arguments::parse().task {
         Task::Lab { release, arguments } => lab::run(release, &arguments),
+        Task::RaftLab { arguments } => lab::run_any_command(&arguments),
         Task::Page { quick: false } => page::build().map(|sizes| sizes.print()),
         Task::Page { quick: true } => page::build_with(page::Profile::Quick).map(drop),
         Task::Test { steps } => test::run(&steps),

@@ -7,7 +7,7 @@ use crate::clients;
 use crate::command::{PlainCommand, say};
 use crate::page::{self, WASM};
 use crate::results::{Count, ResultTable};
-use crate::{deny, selection};
+use crate::{deny, lab, selection};
 
 /// Packages that must build for wasm: the page, the simulated lab, and packages that these use.
 const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-state -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
@@ -19,7 +19,11 @@ pub(crate) fn formats() -> Result<()> {
 
 /// Runs clippy; warnings are errors.
 pub(crate) fn lints() -> Result<()> {
-    clients::clippy("--all-targets")?.with(["--", "-D", "warnings"]).run()
+    clients::clippy("--all-targets")?.with(["--", "-D", "warnings"]).run()?;
+    // `cargo lab` builds `raft-lab` with fewer commands.
+    clients::clippy(lab::ONLY_FOR_THE_PAGE)?
+        .with(["--bin", "raft-lab", "--", "-D", "warnings"])
+        .run()
 }
 
 /// Checks the wasm builds.

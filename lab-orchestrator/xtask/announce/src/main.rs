@@ -62,10 +62,10 @@ fn main() -> ExitCode {
 /// They are those of the builds that follow. The dependencies then have the same features, and cargo
 /// builds them only once.
 fn xtask_for(arguments: &[String]) -> (&'static str, &'static str) {
-    const QUICK: &str =
-        "--profile quick -p raft-node -p raft-ctl -p raft-lab -p xtask -p book-builder";
-    match arguments.first() {
-        Some(task) if task == "lab" => (QUICK, "quick/xtask"),
+    const QUICK: &str = "--profile quick -p raft-node -p raft-ctl -p raft-lab -p xtask \
+                         -p book-builder --no-default-features --features raft-ctl/program";
+    match arguments.first().map(String::as_str) {
+        Some("lab" | "raft-lab") => (QUICK, "quick/xtask"),
         _ => ("--workspace", "debug/xtask"),
     }
 }

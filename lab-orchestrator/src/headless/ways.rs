@@ -3,8 +3,9 @@
 use lab_protocol::Judgement;
 use lab_scenario::Scenario;
 
-use super::{Play, Report};
+use super::Report;
 use crate::cli::Outcome;
+use crate::scenario::Play;
 
 /// Returns the line that describes one tested way.
 pub(super) fn describe_test(name: &str, play: &Play, report: &Report, outcome: Outcome) -> String {

@@ -1,27 +1,26 @@
 //! One run of one scenario: a lab of its own, the recording, the verdict and the report.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
 use lab_protocol::recording::About;
-use lab_protocol::{CheckResult, Judgement, MemberNo, Numbered, Score, Verdict};
-use lab_scenario::{Scenario, Span, Target, Variant};
+use lab_protocol::{CheckResult, Judgement, Numbered, Score, Verdict};
+use lab_scenario::{Scenario, Span, Variant};
 
+use super::Report;
 use super::junit::{JUnitFile, JUnitRun};
-use super::{Play, Report, Runner};
 use crate::cli::{NodeChoice, Signalled, signalled};
 use crate::engine::{Engine, EngineError, EngineName};
 use crate::lab::{Lab, LabPlan};
 use crate::record::{self, Recorder};
 use crate::report::{self, Figures, HISTORY_FILE, Page, REPORT_FILE};
+use crate::scenario::{Play, Runner, plan, read_bytes};
 use crate::second_client::{self, Calls};
 use crate::security::{ROOT, Security, credentials};
 use crate::session::{connect, failed_start};
 use crate::supervisor::quoted;
-use crate::workload;
 
 /// Largest recording of a run, bytes.
 const RECORDING_BYTES: u64 = 512 * 1024 * 1024;
@@ -128,7 +127,7 @@ impl Performance {
         let recorder = Recorder::start(handle.journal(), &run, RECORDING_BYTES)
             .with_context(|| format!("record the run in {}", run.display()))?;
         // Copy the file now, because it may be edited during the run.
-        let (_, text) = super::file::read(file).context("read the scenario")?;
+        let (_, text) = read_bytes(file).context("read the scenario")?;
         std::fs::write(run.join(SCENARIO_FILE), text).context("save the scenario with the run")?;
         if let Some(variant) = variant {
             std::fs::write(run.join(VARIANT_FILE), variant).context("save the variant's name")?;
@@ -302,52 +301,6 @@ pub(super) fn report_without_run(
         verdict: Verdict::of(name, vec![result]),
         score: None,
     }
-}
-
-/// Returns the plan of the lab that a scenario needs.
-///
-/// # Errors
-/// The members' program was not found.
-pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan> {
-    let cluster = &scenario.cluster;
-    let millis = |span: Span| span.millis(cluster.unit_lengths());
-    // The training program takes its own flags before all others.
-    let bug = cluster.bug.iter().flat_map(|bug| ["--break".into(), bug.into()]);
-    let mut node_args: Vec<OsString> = bug.collect();
-    node_args.extend(node.node_args.iter().cloned());
-    node_args.push(format!("--election-timeout={}", millis(cluster.election_timeout)).into());
-    node_args.push(format!("--heartbeat-interval={}", millis(cluster.heartbeat)).into());
-    node_args
-        .extend(cluster.snapshot_count.map(|count| format!("--snapshot-count={count}").into()));
-    if !cluster.strict_reconfig_check {
-        node_args.push("--strict-reconfig-check=false".into());
-    }
-    node_args.extend(cluster.flags.iter().map(OsString::from));
-    let is_raft_node = node.engine == EngineName::RaftNode;
-    let program = match is_raft_node && (cluster.training || cluster.bug.is_some()) {
-        true => node.training()?,
-        false => node.member()?,
-    };
-    Ok(LabPlan {
-        members: Some(cluster.members),
-        engine: node.engine,
-        node_args,
-        security: Security::of(cluster),
-        hold_back: held_back(scenario),
-        clients: Some(workload::make_clients()),
-        power: cluster.training && is_raft_node,
-        ..LabPlan::of(program, seed)
-    })
-}
-
-/// Returns the members whose process does not start with the lab.
-pub fn held_back(scenario: &Scenario) -> BTreeSet<MemberNo> {
-    let member = |target: &Target| match target {
-        Target::Member(member) => Some(*member),
-        // Impossible: a file with another target here was refused when it was read.
-        _ => None,
-    };
-    scenario.cluster.hold_back.iter().filter_map(member).collect()
 }
 
 #[cfg(test)]

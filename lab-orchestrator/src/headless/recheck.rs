@@ -6,11 +6,10 @@ use anyhow::{Context, Result};
 use clap::Args;
 use lab_protocol::{Event, Verdict};
 
-use super::file::scenario_warnings;
 use super::performance::{SCENARIO_FILE, VARIANT_FILE, write_report};
-use super::read_scenario;
 use crate::cli::{Outcome, print_verdict, wants_json};
 use crate::record;
+use crate::scenario::{read_scenario, scenario_warnings};
 
 /// Judges a recording again, with the scenario in its folder or with the scenario file `other`.
 ///

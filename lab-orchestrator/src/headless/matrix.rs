@@ -13,11 +13,12 @@ use indicatif::{ProgressBar, ProgressStyle};
 use lab_protocol::Judgement;
 use lab_scenario::Scenario;
 
+use super::Report;
 use super::junit::{JUnitFile, JUnitRun};
 use super::performance::{Performance, all_runs, variants};
-use super::{BuiltIn, Play, Report, read_scenario};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, judgement_word, wants_json};
 use crate::engine::EngineName;
+use crate::scenario::{BuiltIn, Play, read_scenario};
 use crate::security::SecurityArgs;
 
 /// Perform many scenarios, each in all its variants and with several seeds.

@@ -10,8 +10,9 @@ use super::grade::{GradeFile, GradedRun, Grader};
 use super::junit::{JUnitFile, JUnitRun};
 use super::performance::{Performance, all_runs, variants};
 use super::ways::{best_points, describe_test, drill_outcome};
-use super::{Play, Report, read_scenario, simulated};
+use super::{Report, simulated};
 use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, wants_json};
+use crate::scenario::{Play, read_scenario};
 use crate::security::SecurityArgs;
 
 /// Perform scenarios on real processes and judge them.

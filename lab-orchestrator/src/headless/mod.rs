@@ -1,0 +1,28 @@
+//! The commands that perform and judge scenarios without the page.
+//!
+//! ```text
+//!  Scenario ─ runner ─► Command ─► lab
+//!               ▲                   │
+//!               └──── journal ◄─────┘
+//!                        └─► lab-check ─► Verdict ─► report, record
+//! ```
+
+mod grade;
+mod history_file;
+mod junit;
+mod language;
+mod matrix;
+mod performance;
+mod recheck;
+mod report;
+mod run;
+mod simulated;
+mod ways;
+
+pub use grade::Grader;
+pub use history_file::judge_history;
+pub use language::{LanguageArgs, language, schema};
+pub use matrix::{MatrixArgs, matrix};
+pub use recheck::{CheckFileArgs, check_files, judge_recording};
+pub use report::Report;
+pub use run::{RunArgs, run};

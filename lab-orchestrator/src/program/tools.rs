@@ -1,0 +1,123 @@
+//! The commands that a lab with a page does not need. `cargo lab` leaves them out.
+
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result};
+use clap::{Args, Subcommand};
+
+use crate::bench::{self, BenchArgs, CurvesArgs};
+use crate::doctor::{self, DoctorArgs};
+use crate::headless::{self, CheckFileArgs, LanguageArgs, MatrixArgs, RunArgs};
+use crate::list;
+use crate::scenario::{BuiltIn, Group};
+use crate::trials::{self, CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Tool {
+    /// Perform scenarios on real processes and judge them.
+    ///
+    /// `raft-lab drill` is the same command, with one exception: at a terminal, `raft-lab drill NAME`
+    /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.
+    #[command(aliases = ["drill", "test"])]
+    Run(RunArgs),
+    /// Perform many scenarios, each in all its variants and with several seeds.
+    Matrix(MatrixArgs),
+    /// Check scenario files without performing them.
+    #[command(alias = "validate")]
+    CheckFile(CheckFileArgs),
+    /// Judge a recorded run again, or a history of Jepsen or Porcupine.
+    Check(Check),
+    /// Print the words of scenario files: actions, conditions, checks and more.
+    Language(LanguageArgs),
+    /// Print the JSON Schema of scenario files, for editors.
+    Schema,
+    /// Inject random faults for a given time, and judge the cluster in windows.
+    Soak(SoakArgs),
+    /// Crash members at every failpoint and cut their power, under load.
+    Crash(CrashArgs),
+    /// Crash all members at once under load, again and again.
+    CrashAll(CrashAllArgs),
+    /// Test one guarantee by a long run of one kind of load.
+    Prove(ProveArgs),
+    /// Measure the speed of puts and reads, also compared with real etcd.
+    Bench(BenchArgs),
+    /// Measure how fsync, round trips and memory affect a cluster.
+    Curves(CurvesArgs),
+    /// Say for which cluster size this machine and its disk are good enough.
+    Doctor(DoctorArgs),
+    /// Print a completion script for a shell.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Check {
+    /// Folder of a run, `last`, or a file with the history of any cluster's clients: Jepsen's EDN or log,
+    /// Porcupine's form, or the `history.jsonl` of a run. Registers, sets and lists are judged.
+    run: PathBuf,
+    /// Judge by this scenario instead of the one that was performed.
+    #[arg(long, value_name = "FILE")]
+    scenario: Option<PathBuf>,
+    /// Write the verdict, the clients' history and the report in the run's folder again.
+    #[arg(long)]
+    report: bool,
+    /// Print the verdict as JSON (also when the output is not a terminal).
+    #[arg(long)]
+    json: bool,
+}
+
+impl Tool {
+    /// Reads the names of built-in scenarios as names of drills, where they can be both.
+    pub(super) fn preferring_drills(mut self) -> Self {
+        if let Self::Run(run) = &mut self {
+            for file in &mut run.files {
+                *file = BuiltIn::full_name(file.clone(), Group::Drills);
+            }
+        }
+        self
+    }
+
+    /// The number of threads of the runtime, if the command needs its own.
+    pub(super) fn workers(&self) -> Option<usize> {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        // The members share the cores with the load generator: more threads than this would
+        // compete with them and slow down what is measured.
+        matches!(self, Self::Bench(_)).then_some((cores / 2).max(1))
+    }
+
+    /// Runs the command. `program` returns all commands, for the completion script.
+    pub(super) async fn perform(self, program: fn() -> clap::Command) -> Result<ExitCode> {
+        match self {
+            Self::Run(args) => return Ok(Box::pin(headless::run(args)).await?.into()),
+            Self::Matrix(args) => return Ok(headless::matrix(args).await?.into()),
+            Self::CheckFile(args) => return Ok(headless::check_files(&args).into()),
+            Self::Check(Check { run, scenario: None, report: false, json }) if run.is_file() => {
+                return Ok(headless::judge_history(&run, json)?.into());
+            }
+            Self::Check(Check { run, scenario, report, json }) => {
+                let run = list::run_folder(run)?;
+                let judged = headless::judge_recording(&run, scenario.as_deref(), (json, report));
+                return Ok(judged?.into());
+            }
+            Self::Language(args) => print!("{}", headless::language(&args)),
+            Self::Schema => println!("{}", headless::schema()?),
+            Self::Soak(args) => return Ok(Box::pin(trials::soak(args)).await?.into()),
+            Self::Crash(args) => return Ok(trials::crash(args).await?.into()),
+            Self::CrashAll(args) => return Ok(trials::crash_all(args).await?.into()),
+            Self::Prove(args) => return Ok(trials::prove(args).await?.into()),
+            Self::Bench(args) => return bench::bench(args).await,
+            Self::Curves(args) => return bench::curves(args).await,
+            Self::Doctor(args) => return doctor::doctor(&args),
+            Self::Completion { shell } => {
+                let mut script = Vec::new();
+                clap_complete::generate(shell, &mut program(), "raft-lab", &mut script);
+                std::io::stdout().write_all(&script).context("print the script")?;
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
