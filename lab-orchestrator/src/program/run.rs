@@ -4,7 +4,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::arguments::{self, Attach, Command, Env, Replay, Up};
 use crate::cli::Outcome;
@@ -20,9 +22,11 @@ pub fn main(commit: Option<&str>) -> ExitCode {
     let command = arguments::read(commit);
     // Simulated members run in this process. They would only warn about the faults that the
     // scenario injects.
-    let filter =
-        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,node_core=off"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+    let default =
+        Targets::new().with_default(LevelFilter::WARN).with_target("node_core", LevelFilter::OFF);
+    let filter = std::env::var("RUST_LOG").ok().and_then(|text| text.parse().ok());
+    let log = tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE);
+    log.with_writer(std::io::stderr).finish().with(filter.unwrap_or(default)).init();
     match run(command) {
         Ok(code) => code,
         Err(error) => {

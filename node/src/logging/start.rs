@@ -3,7 +3,9 @@
 use std::io::{self, Write};
 use std::panic::Location;
 
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::json::{self, JsonLines};
 use super::outputs::Outputs;
@@ -17,7 +19,7 @@ pub struct Logging {
 
 impl Logging {
     /// Opens the outputs, and sends all events of this process to them. The variable
-    /// `RAFT_NODE_LOG` replaces the level by a filter of `tracing`.
+    /// `RAFT_NODE_LOG` replaces the level by a filter such as `info,raft=debug`.
     ///
     /// # Panics
     /// If it is called twice.
@@ -26,22 +28,15 @@ impl Logging {
         let is_terminal = outputs.are_terminals();
         let default = if is_terminal { LogFormat::Console } else { LogFormat::Json };
         let format = settings.format.unwrap_or(default);
-        let filter = EnvFilter::try_from_env("RAFT_NODE_LOG").unwrap_or_else(|_| {
-            EnvFilter::new(match settings.level {
-                LogLevel::Debug => "debug,h2=warn,hyper=warn",
-                LogLevel::Info => "info,h2=warn,hyper=warn",
-                LogLevel::Warn => "warn",
-                LogLevel::Error => "error",
-                LogLevel::Fatal => "off",
-            })
-        });
+        let filter = std::env::var("RAFT_NODE_LOG").ok().and_then(|text| text.parse().ok());
+        let filter = filter.unwrap_or_else(|| filter_of(settings.level));
         let builder = tracing_subscriber::fmt()
-            .with_env_filter(filter)
+            .with_max_level(LevelFilter::TRACE)
             .with_writer(outputs.clone())
             .with_ansi(is_terminal);
         match format {
-            LogFormat::Json => builder.event_format(JsonLines).init(),
-            LogFormat::Console => builder.init(),
+            LogFormat::Json => builder.event_format(JsonLines).finish().with(filter).init(),
+            LogFormat::Console => builder.finish().with(filter).init(),
         }
         for problem in problems {
             tracing::error!("{problem}");
@@ -65,4 +60,17 @@ impl Logging {
             io::stderr().write_all(text.as_bytes()).ok();
         }
     }
+}
+
+/// Returns the filter of a level. The HTTP libraries report at most warnings.
+fn filter_of(level: LogLevel) -> Targets {
+    let level = match level {
+        LogLevel::Debug => LevelFilter::DEBUG,
+        LogLevel::Info => LevelFilter::INFO,
+        LogLevel::Warn => LevelFilter::WARN,
+        LogLevel::Error => LevelFilter::ERROR,
+        LogLevel::Fatal => LevelFilter::OFF,
+    };
+    let of_http = level.min(LevelFilter::WARN);
+    Targets::new().with_default(level).with_targets([("h2", of_http), ("hyper", of_http)])
 }
