@@ -7,6 +7,10 @@
 set -euo pipefail
 here=$(dirname "$(realpath "$0")") dist=$(realpath "$1") work=$(realpath -m "$2") bin=${3:-}
 arch=$(dpkg --print-architecture)
+case $arch in
+  amd64) other=arm64 qemu=qemu-aarch64-static ;;
+  *) other=amd64 qemu=qemu-x86_64-static ;;
+esac
 mkdir -p "$work/bare/busybox"
 for suite in bookworm bullseye; do
   if [ ! -e "$work/bare/$suite.done" ]; then
@@ -49,7 +53,19 @@ install_debs() {
   [ -z "$(find "$root/etc/systemd" -name 'raft-node*')" ] || { echo "the service is on"; false; }
 }
 
-install_cargo() { cp "$bin"/raft-{node,ctl,lab} "$root/usr/local/bin"; }
+install_cargo() { install -D -t "$root/usr/local/bin" "$bin"/raft-{node,ctl,lab}; }
+
+# The tarball for the other processor. Each program is replaced by a script that runs it in qemu.
+install_emulated() {
+  mkdir -p "$root/usr/local"
+  tar -xzf "$dist/raftlab-linux-$other.tar.gz" -C "$root/usr/local" --strip-components=1
+  cp "$(command -v "$qemu")" "$root/test/qemu"
+  for program in /usr/local/bin/raft-{node,ctl,lab}; do
+    mv "$root$program" "$root$program.$other"
+    printf '#!/test/busybox sh\nexec /test/qemu %s "$@"\n' "$program.$other" >"$root$program"
+    chmod +x "$root$program"
+  done
+}
 
 # The next version of the package is the same one with a higher number.
 upgrade_and_remove() {
@@ -87,20 +103,30 @@ try() {
 }
 
 (cd "$dist" && sha256sum --quiet --check SHA256SUMS)
-cases=({bookworm,bullseye}" "{debs,tarball} "busybox "{tarball,image})
-[ -z "$bin" ] || cases+=("bookworm cargo")
-pids=() failed=0
-for case in "${cases[@]}"; do
-  (try $case) >"$work/${case/ /-}.log" 2>&1 &
-  pids+=($!)
-done
-for n in "${!cases[@]}"; do
-  if wait "${pids[n]}"; then
-    echo "ok: ${cases[n]}"
-  else
-    echo "FAILED: ${cases[n]}"
-    tail -n 40 "$work/${cases[n]/ /-}.log"
-    failed=1
-  fi
-done
+failed=0
+# Tries some cases at the same time.
+try_all() {
+  local cases=("$@") pids=()
+  for case in "${cases[@]}"; do
+    (try $case) >"$work/${case/ /-}.log" 2>&1 &
+    pids+=($!)
+  done
+  for n in "${!cases[@]}"; do
+    if wait "${pids[n]}"; then
+      echo "ok: ${cases[n]}"
+    else
+      echo "FAILED: ${cases[n]}"
+      tail -n 40 "$work/${cases[n]/ /-}.log"
+      failed=1
+    fi
+  done
+}
+try_all {bookworm,bullseye}" "{debs,tarball} "busybox "{tarball,image}
+[ ! -e "$dist/raftlab-linux-$other.tar.gz" ] || try_all "busybox emulated"
+if [ -n "$bin" ]; then
+  # A program for glibc needs the glibc of this machine, or a newer one.
+  systems=({bookworm,bullseye,busybox})
+  ! grep -q GLIBC_2 "$bin/raft-node" || systems=(bookworm)
+  try_all "${systems[@]/%/ cargo}"
+fi
 exit $failed

@@ -52,9 +52,12 @@ pub(crate) fn warm_lab(_: &[String]) -> Result<()> {
 pub(crate) fn packages(arguments: &[String]) -> Result<()> {
     ensure!(is_root(), "make bare systems: run this as root");
     ensure!(dist::folder().join("SHA256SUMS").exists(), "find the packages: run `cargo dist`");
-    for (program, package) in
-        [("debootstrap", "debootstrap"), ("busybox", "busybox-static"), ("skopeo", "skopeo")]
-    {
+    for (program, package) in [
+        ("debootstrap", "debootstrap"),
+        ("busybox", "busybox-static"),
+        ("skopeo", "skopeo"),
+        ("qemu-aarch64-static", "qemu-user-static"),
+    ] {
         ensure!(install(program, package), "find {program}");
     }
     let script = places::root().join("lab-orchestrator/xtask/packages/roots.sh");
