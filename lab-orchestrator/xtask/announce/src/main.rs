@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 /// Duration of the first build, measured by `cargo gate clean-clone`.
-const FIRST_BUILD: &str = "up to 8 minutes on two idle cores";
+const FIRST_BUILD: &str = "about 6 minutes on two idle cores";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -63,7 +63,8 @@ fn main() -> ExitCode {
 /// builds them only once.
 fn xtask_for(arguments: &[String]) -> (&'static str, &'static str) {
     const QUICK: &str = "--profile quick -p raft-node -p raft-ctl -p raft-lab -p xtask \
-                         -p book-builder --no-default-features --features raft-ctl/program";
+                         -p book-builder --bin book-builder \
+                         --no-default-features --features raft-ctl/program";
     match arguments.first().map(String::as_str) {
         Some("lab" | "raft-lab") => (QUICK, "quick/xtask"),
         _ => ("--workspace", "debug/xtask"),
@@ -88,6 +89,9 @@ fn announcement(arguments: &[String], is_built: impl Fn(&str) -> bool) -> Vec<St
             ));
             lines.push("The page's address is printed when the lab runs.".into());
         }
+    }
+    if task == "raft-lab" {
+        lines.push("cargo raft-lab: builds raft-lab with all commands, then runs it".into());
     }
     if !is_built(xtask_for(arguments).1) {
         lines.push(
