@@ -97,7 +97,7 @@ pub(super) fn build(architecture: &'static Architecture, release: &Release) -> R
     let of_cargo = |setting| format!("CARGO_TARGET_{}_{setting}", variable.to_uppercase());
     let cargo_home = places::cargo_home().display().to_string();
     PlainCommand::cargo(&format!(
-        "build --locked --profile dist {} {}",
+        "build --locked --profile static {} {}",
         lab::PACKAGES,
         lab::PROGRAMS
     ))
@@ -112,7 +112,7 @@ pub(super) fn build(architecture: &'static Architecture, release: &Release) -> R
 
     let files = Tree::temporary(&format!("programs-{}", architecture.name))?;
     for Program { name, max_bytes, .. } in PROGRAMS {
-        let built = places::target().join(&target).join("dist").join(name).display().to_string();
+        let built = places::target().join(&target).join("static").join(name).display().to_string();
         let objcopy = |arguments: &[&str]| {
             let tool = PlainCommand::new(architecture.gnu_tool("objcopy"), arguments.to_vec());
             tool.in_folder(files.root()).quietly().run()
