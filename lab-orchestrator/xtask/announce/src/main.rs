@@ -60,7 +60,7 @@ fn main() -> ExitCode {
 /// Returns cargo's arguments for building xtask, and its place in the target folder.
 ///
 /// They are those of the builds that follow. The dependencies then have the same features, and cargo
-/// builds them only once.
+/// builds them only once. The book's builder gives the second core work while xtask is compiled.
 fn xtask_for(arguments: &[String]) -> (&'static str, &'static str) {
     const QUICK: &str = "--profile quick -p raft-node -p raft-ctl -p raft-lab -p xtask \
                          -p book-builder --bin book-builder \
