@@ -31,8 +31,17 @@ pub(super) fn skips(apply: &mut Apply, op: &Op) -> bool {
     }
     let (_, Op::Put(_)) = op.split() else { return false };
     apply.planted_puts += 1;
-    // Skip one of a hundred puts. Usually each member skips a different one.
-    planted.has(PlantedBug::ApplySkips) && apply.planted_puts % 100 == apply.shared.member.0 % 100
+    planted.has(PlantedBug::ApplySkips) && apply.planted_puts % 100 == skipped_put(apply)
+}
+
+/// Which of each hundred puts this member skips.
+///
+/// The members' numbers are ten apart. Two members would stay equal if they skipped the same put,
+/// or if one skipped a put and the other its retry.
+fn skipped_put(apply: &Apply) -> u64 {
+    let membership = apply.shared.membership.read();
+    let lower_ids = membership.voters().iter().filter(|id| **id < apply.shared.member).count();
+    (30 + 10 * lower_ids as u64) % 100
 }
 
 /// Whether this member has stopped applying. Only the voter with the highest id does this.
