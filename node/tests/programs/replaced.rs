@@ -154,7 +154,7 @@ async fn a_member_that_is_replaced_under_writes_needs_one_snapshot() {
     change_members(async || cluster.member_add(add.clone()).await).await;
 
     let log = |n: usize| fs::read_to_string(folder.path().join(format!("m{n}.log")));
-    let count = |n, text| log(n).expect("a log").matches(text).count();
+    let count = |n, text: &str| log(n).expect("a log").matches(text).count();
     let (mut writers, acknowledged) = write(&channel, u64::MAX, 256);
     let since = Instant::now();
     let new = start(3, [leader, stays, 3]);
@@ -164,7 +164,9 @@ async fn a_member_that_is_replaced_under_writes_needs_one_snapshot() {
     let leading = members[leader].status().await;
     new.await_status(limit, |status| status.raft_applied_index >= leading.raft_index).await;
     let (caught_up, puts) = (since.elapsed(), acknowledged.load(Ordering::Relaxed));
-    let (sent, installs) = (count(leader, "sends a snapshot"), count(3, "snapshot installed"));
+    // The log is so short that a slow old follower may have needed a snapshot, too.
+    let sent = count(leader, &format!("sends a snapshot to={:x} ", id(&new.status().await)));
+    let installs = count(3, "snapshot installed");
     writers.shutdown().await;
     println!(
         "state of {} MB, log of {LOG_ENTRIES} to {} entries: snapshot installed after \
