@@ -14,10 +14,8 @@ const NEEDLE: &str = "a value that is easily found again";
 fn damage(path: &Path) -> usize {
     let bytes = fs::read(path).expect("the file is there");
     let file = fs::OpenOptions::new().write(true).open(path).expect("the file can be written");
-    let needle = NEEDLE.as_bytes();
-    let positions: Vec<usize> = (0..bytes.len().saturating_sub(needle.len()))
-        .filter(|at| bytes[*at] == needle[0] && bytes[*at..].starts_with(needle))
-        .collect();
+    let needle = regex::bytes::Regex::new(NEEDLE).expect("it has only letters and spaces");
+    let positions: Vec<usize> = needle.find_iter(&bytes).map(|found| found.start()).collect();
     for at in &positions {
         file.write_at(&[bytes[*at] ^ 0x10], *at as u64).expect("it is written");
     }
