@@ -138,10 +138,12 @@ pub(crate) fn measure(results: &mut ResultTable) {
 /// Builds the release programs and the member with planted bugs.
 ///
 /// Only the second build has the feature `training`. Cargo keeps the results of both builds, so
-/// neither build repeats the work of the other.
+/// neither build repeats the work of the other. The member alone would use one core, so the
+/// simulation is built beside it.
 pub(crate) fn build() -> Result<()> {
     lab::build_programs()?;
-    let training = "--features raft-node/training --bin raft-node-training";
+    let training = "-p lab-sim --features raft-node/training,lab-sim/training \
+                    --bin raft-node-training --bin sim";
     PlainCommand::cargo(&format!("build --release {} {training}", lab::PACKAGES)).run()
 }
 

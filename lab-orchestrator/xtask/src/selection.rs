@@ -17,9 +17,11 @@ pub(crate) const NEEDS_PROTOC: &str = "node-clients";
 
 /// `cargo test` for all packages, with more arguments such as `--test floors`.
 ///
-/// Without `protoc` the public clients cannot be built, and are left out.
+/// Clippy compiles our packages, so the lints need no build of their own. Without `protoc` the
+/// public clients cannot be built, and are left out.
 pub(crate) fn test(arguments: &str) -> PlainCommand {
-    let mut all = PlainCommand::cargo("test --workspace");
+    let clippy = r#"build.rustc-workspace-wrapper="clippy-driver""#;
+    let mut all = PlainCommand::cargo("test --workspace --config").with([clippy]);
     if require_protoc().is_err() {
         all = all.with(["--exclude", NEEDS_PROTOC]);
     }

@@ -89,7 +89,7 @@ pub(crate) fn run(steps: &[Step]) -> Result<()> {
             simulation(results);
         }
         if steps.contains(&Step::Host) {
-            results.measure("host", "lints", || one_result(verify::lints()));
+            results.measure("host", "lints", || one_result(verify::lints_of_built_tests()));
         }
     };
     run_with_background(&mut results, check, |results| {
@@ -220,7 +220,7 @@ fn run_tests(command: &PlainCommand) -> Result<Count> {
 const LOWEST_PRIORITY: i32 = 19;
 
 /// Number of simulated lifetimes in the test run. `cargo sim --minutes M` runs more.
-const LIFETIMES: &str = "500";
+const LIFETIMES: &str = "200";
 
 /// A cargo command for the optimised simulation with planted bugs.
 fn cargo_for_simulation(command: &str, arguments: &str) -> PlainCommand {

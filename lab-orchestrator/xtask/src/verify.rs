@@ -1,7 +1,8 @@
 //! `cargo verify` checks the repository and changes no file. `cargo tidy` formats the code and
 //! applies suggestions.
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
+use serde_json::Value;
 
 use crate::clients;
 use crate::command::{PlainCommand, say};
@@ -18,12 +19,30 @@ pub(crate) fn formats() -> Result<()> {
 }
 
 /// Runs clippy; warnings are errors.
-pub(crate) fn lints() -> Result<()> {
+fn lints() -> Result<()> {
     clients::clippy("--all-targets")?.with(["--", "-D", "warnings"]).run()?;
     // `cargo lab` builds `raft-lab` with fewer commands.
     clients::clippy(lab::ONLY_FOR_THE_PAGE)?
         .with(["--bin", "raft-lab", "--", "-D", "warnings"])
         .run()
+}
+
+/// Checks the same lints as [`lints`]. This is faster if the tests are built, because clippy has
+/// compiled them and cargo repeats its warnings.
+pub(crate) fn lints_of_built_tests() -> Result<()> {
+    for targets in [String::new(), format!("{} --bin raft-lab", lab::ONLY_FOR_THE_PAGE)] {
+        let build = selection::test(&format!("--no-run --message-format json {targets}"));
+        let (status, output) = build.run_and_read()?;
+        let messages = compiler_messages(&String::from_utf8_lossy(&output));
+        ensure!(status.success() && messages.is_empty(), "build without warnings:\n{messages}");
+    }
+    Ok(())
+}
+
+/// The warnings and errors in cargo's JSON output, as the compiler prints them.
+fn compiler_messages(output: &str) -> String {
+    let lines = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    lines.filter_map(|line| Some(line["message"]["rendered"].as_str()?.to_owned())).collect()
 }
 
 /// Checks the wasm builds.
@@ -67,4 +86,17 @@ pub(crate) fn tidy() -> Result<()> {
     PlainCommand::cargo("fmt --all").run()?;
     say("tidy: done; `cargo verify` shows the remaining mistakes");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_compilers_messages_are_taken_from_cargos_output() {
+        let built = r#"{"reason":"compiler-artifact","fresh":true}"#;
+        let warning = r#"{"reason":"compiler-message","message":{"rendered":"warning: unused\n"}}"#;
+        assert_eq!(compiler_messages(built), "");
+        assert_eq!(compiler_messages(&[built, warning].join("\n")), "warning: unused\n");
+    }
 }
