@@ -12,7 +12,7 @@ use crate::command::{PlainCommand, say};
 use crate::running::{RunningLab, is_running, processor_time, send_signal};
 use crate::{
     breaks, catalogue, crashes, install_gates, lab, lessons, member_gates, namespaces, page,
-    places, proofs, second_client, simulated, test, verdict,
+    places, proofs, second_client, selection, simulated, test, verdict,
 };
 
 /// A gate: its name, what it shows, and the function that runs it.
@@ -49,6 +49,15 @@ const GATES: &[Gate] = &[
         run: member_gates::upgrade,
     },
     Gate {
+        name: "page",
+        shows: "the long checks of the page: every fault, recovery, members, twins, replay and speed",
+        run: |_| {
+            let checks =
+                "speed past-simulated members recovery injected lesson-keys replayed twins";
+            test::browser_gate(&checks.split(' ').collect::<Vec<_>>())
+        },
+    },
+    Gate {
         name: "page-size",
         shows: "wasm and JavaScript are within 360,000 bytes under brotli",
         run: |_| {
@@ -80,7 +89,10 @@ const GATES: &[Gate] = &[
     Gate {
         name: "same-runs",
         shows: "200 random plans of faults and clients give the same events in Chromium and natively",
-        run: |_| test::browser_gate(&["same-runs-200"]),
+        run: |_| {
+            selection::test("--test agreement -- --ignored").run()?;
+            test::browser_gate(&["same-runs-200"])
+        },
     },
     Gate {
         name: "security",

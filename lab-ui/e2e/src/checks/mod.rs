@@ -58,19 +58,9 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(simulated::simulated(environment)),
     },
     Check {
-        name: "speed",
-        description: "a simulated lab is paused, goes from event to event, and runs 50 times faster",
-        run: |environment| Box::pin(time::speed(environment)),
-    },
-    Check {
         name: "past",
         description: "the page shows earlier moments of real members as they were live",
         run: |environment| Box::pin(time::past(environment)),
-    },
-    Check {
-        name: "past-simulated",
-        description: "the same with a simulated lab",
-        run: |environment| Box::pin(time::past_simulated(environment)),
     },
     Check {
         name: "branches",
@@ -113,19 +103,9 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(faults::partition(environment)),
     },
     Check {
-        name: "members",
-        description: "a learner is promoted and made leader, a member removed; the quorum follows",
-        run: |environment| Box::pin(members::mouse(environment)),
-    },
-    Check {
         name: "members-keys",
-        description: "the same membership changes with the keyboard alone",
+        description: "a learner is promoted and made leader, a member removed, by keyboard alone",
         run: |environment| Box::pin(members::keyboard(environment)),
-    },
-    Check {
-        name: "recovery",
-        description: "two disks are destroyed, typed commands restore a snapshot with new ids",
-        run: |environment| Box::pin(recovery::recovery(environment)),
     },
     Check {
         name: "paste",
@@ -153,11 +133,6 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(static_files::offline(environment)),
     },
     Check {
-        name: "injected",
-        description: "every fault of the panel is injected, shown and lifted",
-        run: |environment| Box::pin(injected::injected(environment)),
-    },
-    Check {
         name: "step",
         description: "while time stands still, only the granted ticks and messages happen",
         run: |environment| Box::pin(step::step(environment)),
@@ -173,11 +148,6 @@ pub(crate) const CHECKS: &[Check] = &[
         run: |environment| Box::pin(lesson::numbers(environment)),
     },
     Check {
-        name: "lesson-keys",
-        description: "without a server, a lesson is taken, repeated and left in German by keyboard",
-        run: |environment| Box::pin(lesson::by_keyboard(environment)),
-    },
-    Check {
         name: "class",
         description: "a viewer votes on the teacher's lesson; the votes are hidden until shown",
         run: |environment| Box::pin(class::class(environment)),
@@ -186,16 +156,6 @@ pub(crate) const CHECKS: &[Check] = &[
         name: "reload",
         description: "a reload in the middle of a fault loses nothing",
         run: |environment| Box::pin(faults::reload(environment)),
-    },
-    Check {
-        name: "replayed",
-        description: "the replay of a run ends with the text that the page showed live",
-        run: |environment| Box::pin(replayed::replayed(environment)),
-    },
-    Check {
-        name: "twins",
-        description: "an isolated leader steps down, but not in a twin without check-quorum",
-        run: |environment| Box::pin(twins::twins(environment)),
     },
     Check {
         name: "gap",
@@ -236,6 +196,46 @@ pub(crate) const CHECKS: &[Check] = &[
 
 /// Checks that take long or measure times. They run only if they are named, as `cargo gate` does.
 pub(crate) const GATE_CHECKS: &[Check] = &[
+    Check {
+        name: "speed",
+        description: "a simulated lab is paused, goes from event to event, and runs 50 times faster",
+        run: |environment| Box::pin(time::speed(environment)),
+    },
+    Check {
+        name: "past-simulated",
+        description: "the page shows earlier moments of a simulated lab as they were live",
+        run: |environment| Box::pin(time::past_simulated(environment)),
+    },
+    Check {
+        name: "members",
+        description: "a learner is promoted and made leader, a member removed; the quorum follows",
+        run: |environment| Box::pin(members::mouse(environment)),
+    },
+    Check {
+        name: "recovery",
+        description: "two disks are destroyed, typed commands restore a snapshot with new ids",
+        run: |environment| Box::pin(recovery::recovery(environment)),
+    },
+    Check {
+        name: "injected",
+        description: "every fault of the panel is injected, shown and lifted",
+        run: |environment| Box::pin(injected::injected(environment)),
+    },
+    Check {
+        name: "lesson-keys",
+        description: "without a server, a lesson is taken, repeated and left in German by keyboard",
+        run: |environment| Box::pin(lesson::by_keyboard(environment)),
+    },
+    Check {
+        name: "replayed",
+        description: "the replay of a run ends with the text that the page showed live",
+        run: |environment| Box::pin(replayed::replayed(environment)),
+    },
+    Check {
+        name: "twins",
+        description: "an isolated leader steps down, but not in a twin without check-quorum",
+        run: |environment| Box::pin(twins::twins(environment)),
+    },
     Check {
         name: "site-drills",
         description: "without a server, every drill is lost and won",
