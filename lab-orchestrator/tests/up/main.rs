@@ -6,7 +6,7 @@ mod course;
 mod process;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use self::process::{Up, wait_until};
@@ -29,14 +29,31 @@ fn clients_write_and_read_from_the_start() {
         wait_until("the default rate", || lab.get("/api/state").contains(rate));
         lab.end();
     }
-    let lesson = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/leader-failure.toml");
-    let lesson: PathBuf = fs::canonicalize(lesson).expect("it is there");
-    for quiet in [&["--no-workload"] as &[&str], &["--lesson", &lesson.display().to_string()]] {
-        let lab = Up::start(quiet);
-        let state = lab.get("/api/state");
-        assert!(state.contains("\"workload\":null"), "{quiet:?}: {state}");
-        lab.end();
-    }
+}
+
+#[test]
+fn no_client_writes_with_no_workload() {
+    let lab = Up::start(&["--no-workload"]);
+    wait_until("a leader", || lab.get("/api/state").contains("\"role\":\"Leader\""));
+    let state = lab.get("/api/state");
+    assert!(state.contains("\"workload\":null"), "{state}");
+    lab.end();
+}
+
+#[test]
+fn a_lesson_has_only_its_own_workload() {
+    let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/leader-failure.toml");
+    let text = fs::read_to_string(original).expect("it is there");
+    let folder = tempfile::tempdir().expect("a folder");
+    let lesson = folder.path().join("lesson.toml");
+    fs::write(&lesson, text.replace("puts_per_second = 50", "puts_per_second = 7"))
+        .expect("a file");
+    let lab = Up::start(&["--lesson", &lesson.display().to_string()]);
+    let had_rate =
+        |rate: u32| lab.get("/api/events").contains(&format!("puts_per_second\":{rate},"));
+    wait_until("the lesson's rate", || had_rate(7));
+    assert!(!had_rate(50), "the default workload has run");
+    lab.end();
 }
 
 #[test]
