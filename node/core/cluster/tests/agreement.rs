@@ -22,7 +22,7 @@ fn the_same_seed_gives_the_same_trace() {
     assert_ne!(hash_of_run(1, 50), hash_of_run(2, 50));
 }
 
-/// Needs Node.js. The browser check `same-runs` makes the same comparison in every test run.
+/// Needs Node.js. In every test run, the browser check `same-runs` compares whole simulated labs.
 #[test]
 #[ignore = "builds the member for WebAssembly; `cargo gate same-runs` runs it"]
 fn a_thousand_writes_have_the_same_trace_in_webassembly() {

@@ -36,7 +36,7 @@ pub(super) fn skips(apply: &mut Apply, op: &Op) -> bool {
 
 /// Which of each hundred puts this member skips.
 ///
-/// The members' numbers are ten apart. Two members would stay equal if they skipped the same put,
+/// The skipped puts are ten apart. Two members would stay equal if they skipped the same put,
 /// or if one skipped a put and the other its retry.
 fn skipped_put(apply: &Apply) -> u64 {
     let membership = apply.shared.membership.read();
