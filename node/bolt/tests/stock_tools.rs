@@ -1,7 +1,7 @@
 //! Checks that etcd and its tools accept the images that `node-bolt` writes, and that `node-bolt`
 //! can read theirs.
 //!
-//! `node-oracle` finds `etcd` and `etcdctl`. After etcd 3.4, some commands moved from `etcdctl` to
+//! `testkit` finds `etcd` and `etcdctl`. After etcd 3.4, some commands moved from `etcdctl` to
 //! `etcdutl`. If `etcdutl` is in the same directory, the tests run these commands with it.
 
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ use node_bolt::schema::{
     self, Lease, Member, MetaRows, REMOVED, RevisionKey, member_id, member_key,
 };
 use node_bolt::{Image, Plan, Reader, WriteError, verify_hash};
-use node_oracle::Programs;
 use prost::Message;
+use testkit::Programs;
 
 /// Time limit for a member's first read.
 const TIMEOUT: Duration = Duration::from_secs(30);

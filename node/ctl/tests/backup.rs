@@ -11,9 +11,9 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use node_oracle::{Cluster, Kind, MAX_MEMBERS, POLL_INTERVAL, Programs};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use testkit::{Cluster, Kind, MAX_MEMBERS, POLL_INTERVAL, Programs};
 
 /// Time limit for each awaited condition; generous, for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -176,7 +176,7 @@ fn damage(file: &Path) {
 #[test]
 fn backups_of_etcd() {
     let Some(programs) = Programs::find() else { return };
-    let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
+    let ports = testkit::free_ports(2 * MAX_MEMBERS);
     let mut cluster = Cluster::start(&programs, Kind::Etcd, &ports, &[]);
     a_backup_is_made_and_etcd_can_read_it(&cluster);
     the_newest_are_kept_and_other_files_are_not_changed(&cluster);
@@ -196,7 +196,7 @@ fn backups_of_raft_node() {
         return;
     }
     let raft_node = raft_node.to_str().expect("text");
-    let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
+    let ports = testkit::free_ports(2 * MAX_MEMBERS);
     let cluster = Cluster::start(&programs, Kind::RaftNode(raft_node), &ports, &[]);
     a_backup_is_made_and_etcd_can_read_it(&cluster);
     damage_is_found_and_the_file_renamed(&cluster);

@@ -12,9 +12,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use etcd_api::etcdserverpb as pb;
-use node_oracle::{Programs, free_ports, raft_node};
 use pb::kv_client::KvClient;
 use pb::request_op::Request;
+use testkit::{Programs, free_ports, raft_node};
 use tonic::transport::{Channel, Endpoint};
 
 /// Time limit for each awaited condition.

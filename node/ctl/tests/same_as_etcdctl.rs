@@ -1,7 +1,7 @@
 //! Runs the same command lines with `raft-ctl` and with etcd's own `etcdctl`, each on a new etcd
 //! server, and compares output, errors and exit codes.
 //!
-//! `node-oracle` finds `etcd` and `etcdctl`. `raft-ctl` imitates version 3.5; commands whose output
+//! `testkit` finds `etcd` and `etcdctl`. `raft-ctl` imitates version 3.5; commands whose output
 //! is different in 3.4 are skipped if 3.4 is installed.
 //!
 //! Values that differ between runs are replaced before the comparison: ids of leases and of added
@@ -15,7 +15,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
-use node_oracle::Programs;
+use testkit::Programs;
 
 /// Time limit for starting an etcd, and for a line of output.
 const TIMEOUT: Duration = Duration::from_secs(30);

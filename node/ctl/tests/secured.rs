@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use node_oracle::{Programs, free_ports};
 use node_tls::{CertificateAuthority, CertificateSpec, Validity};
 use tempfile::TempDir;
+use testkit::{Programs, free_ports};
 
 /// Time limit for each awaited condition.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use etcd_api::etcdserverpb::{
     MoveLeaderRequest, PutRequest, RangeRequest, StatusRequest, kv_client::KvClient,
     maintenance_client::MaintenanceClient,
 };
-use node_oracle::{Scrape, free_ports, raft_node};
+use testkit::{Scrape, free_ports, raft_node};
 use tokio::task::JoinSet;
 use tonic::{Request, transport::Channel};
 

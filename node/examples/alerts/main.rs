@@ -21,7 +21,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use node_oracle::Scrape;
+use testkit::Scrape;
 
 use cluster::Cluster;
 use promtool::{Published, SCRAPE_SECONDS};

@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Output};
 
-use node_oracle::Scrape;
 use serde_json::{Value, json};
+use testkit::Scrape;
 
 use crate::scenes::Scene;
 

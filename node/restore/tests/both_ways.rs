@@ -10,7 +10,7 @@ use etcd_api::etcdserverpb::{
 };
 use etcd_api::mvccpb::KeyValue;
 use member::Member;
-use node_oracle::{Programs, workspace_program};
+use testkit::{Programs, program};
 
 /// Number of keys.
 const KEYS: usize = 100_000;
@@ -133,7 +133,7 @@ async fn fill(member: &Member) -> i64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hundred_thousand_keys_move_to_etcd_and_back() {
     let Some(Programs { etcd, etcdctl, .. }) = Programs::find() else { return };
-    let (node, ctl) = (workspace_program("raft-node"), workspace_program("raft-ctl"));
+    let (node, ctl) = (program("raft-node"), program("raft-ctl"));
     let folder = tempfile::tempdir().expect("a directory");
 
     let ours = Member::start(&node, folder.path(), "ours", None).await;

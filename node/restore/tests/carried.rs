@@ -8,7 +8,7 @@ use std::process::Command;
 
 use etcd_api::etcdserverpb::RangeRequest;
 use member::Member;
-use node_oracle::{Programs, workspace_program};
+use testkit::{Programs, program};
 use tonic::Code;
 
 fn run_tool(program: &Path, member: &Member, words: &[&str]) -> String {
@@ -37,7 +37,7 @@ fn ascii_box(text: &str) -> String {
 #[tokio::test]
 async fn a_member_that_ignores_users_and_roles_keeps_them() {
     let Some(Programs { etcd, etcdctl, .. }) = Programs::find() else { return };
-    let (node, own_ctl) = (workspace_program("raft-node"), workspace_program("raft-ctl"));
+    let (node, own_ctl) = (program("raft-node"), program("raft-ctl"));
     let folder = tempfile::tempdir().expect("a directory");
     let first = Member::start(&etcd, folder.path(), "first", None).await;
     for words in [
@@ -68,7 +68,7 @@ async fn a_member_that_ignores_users_and_roles_keeps_them() {
 #[tokio::test]
 async fn a_restore_can_raise_the_revision_and_then_compacts_all_older_ones() {
     let Some(Programs { etcd, etcdctl, .. }) = Programs::find() else { return };
-    let (node, own_ctl) = (workspace_program("raft-node"), workspace_program("raft-ctl"));
+    let (node, own_ctl) = (program("raft-node"), program("raft-ctl"));
     let folder = tempfile::tempdir().expect("a directory");
     let first = Member::start(&node, folder.path(), "first", None).await;
     for value in ["1", "2", "3"] {

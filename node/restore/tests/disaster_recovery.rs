@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use node_oracle::{Programs, workspace_program};
+use testkit::{Programs, program};
 
 /// Exit code of the script if it cannot separate its ports from those of the machine.
 const NO_NAMESPACE: i32 = 77;
@@ -43,7 +43,7 @@ fn run(tool: &Path, server: &Path, client: &Path) -> Option<String> {
 #[test]
 fn the_guide_gives_the_same_result_with_all_programs() {
     let Some(Programs { etcd, etcdctl, .. }) = Programs::find() else { return };
-    let (node, ctl) = (workspace_program("raft-node"), workspace_program("raft-ctl"));
+    let (node, ctl) = (program("raft-node"), program("raft-ctl"));
     let Some(theirs) = run(&etcdctl, &etcd, &etcdctl) else { return };
     assert!(theirs.contains("attached keys([leased])"), "the lease must be restored: {theirs}");
     for tool in [&etcdctl, &ctl] {

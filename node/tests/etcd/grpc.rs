@@ -5,7 +5,7 @@ use std::time::Instant;
 use etcd_api::etcdserverpb::auth_client::AuthClient;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{AuthenticateRequest, RangeRequest};
-use node_oracle::TIMEOUT;
+use testkit::TIMEOUT;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 

@@ -4,7 +4,7 @@
 //! Real etcd defines the expected results. `etcdctl` runs every file in `transcripts/` on a new
 //! cluster of each kind, with the same ports and the same token, so that even the ids are equal.
 //! Only values that can differ between two runs (times, terms, sizes, the responding member) are
-//! replaced before the texts are compared. The package `node-oracle` finds the etcd programs.
+//! replaced before the texts are compared. The package `testkit` finds the etcd programs.
 //!
 //! `raw`, `raw_rules` and `matrix` compare calls by gRPC. `migration` moves a cluster with users by snapshot.
 
@@ -23,8 +23,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{LazyLock, Mutex};
 
-use node_oracle::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
 use script::{Script, Tls};
+use testkit::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
 
 /// Number of transcripts that run in parallel. With more, members hear from their leader too late
 /// and start elections.
@@ -35,7 +35,7 @@ const MIN_CALLS: usize = 450;
 
 /// Returns the program under test: `RAFTLAB_NODE`, or the `raft-node` of this build.
 fn ours() -> Kind<'static> {
-    static PATH: LazyLock<String> = LazyLock::new(node_oracle::raft_node);
+    static PATH: LazyLock<String> = LazyLock::new(testkit::raft_node);
     Kind::RaftNode(&PATH)
 }
 
@@ -67,7 +67,7 @@ fn compare(programs: &Programs, files: &Certificates, path: &Path) -> (usize, St
     let name = path.file_stem().expect("a file").to_string_lossy().into_owned();
     let text = std::fs::read_to_string(path).expect("a transcript is text");
     let script = Script::parse(&text).unwrap_or_else(|error| panic!("{name}.txt, {error}"));
-    let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
+    let ports = testkit::free_ports(2 * MAX_MEMBERS);
     let folder = files.folder().display().to_string();
     let flags: Vec<_> = script.flags.iter().map(|flag| flag.replace("$files", &folder)).collect();
     let transport = match script.tls {
@@ -155,7 +155,7 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
 #[test]
 fn raw_grpc_calls_get_the_same_responses_as_from_etcd() {
     let Some(programs) = Programs::find() else { return };
-    let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
+    let ports = testkit::free_ports(2 * MAX_MEMBERS);
     // The first member must stay the leader, also on a busy machine.
     let flags = ["--election-timeout=2000".to_owned()];
     let [theirs, ours] = [Kind::Etcd, ours()]

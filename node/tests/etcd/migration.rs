@@ -14,7 +14,7 @@ use etcd_api::etcdserverpb::lease_client::LeaseClient;
 use etcd_api::etcdserverpb::request_op::Request as Op;
 use etcd_api::mvccpb::KeyValue;
 use etcd_api::{authpb, etcdserverpb as pb};
-use node_oracle::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, Programs, TIMEOUT};
+use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, Programs, TIMEOUT};
 use tonic::Code;
 
 use crate::grpc::{Client, PASSWORD, Root, as_root, block_on, call, error_text};
@@ -50,7 +50,7 @@ fn users_leases_and_keys_move_from_etcd_and_back() {
     let folder = tempfile::tempdir().expect("a directory");
     let snapshot = folder.path().join("snapshot.db");
     let flags = ["--bcrypt-cost=4".to_owned()];
-    let ports = || node_oracle::free_ports(2 * MAX_MEMBERS);
+    let ports = || testkit::free_ports(2 * MAX_MEMBERS);
 
     let etcd = Cluster::start(&programs, Kind::Etcd, &ports(), &flags);
     let old_revision = block_on(fill(&etcd, keys));

@@ -5,8 +5,8 @@ use std::io::Read as _;
 use std::process::{Child, Stdio};
 use std::time::Instant;
 
-use node_oracle::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
+use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 
 use crate::normalizer::{Names, comparable_status, first_id, without_member_names};
 use crate::script::{Action, Call, Difference, Script, Step};

@@ -24,8 +24,8 @@ use etcd_api::etcdserverpb::{
     RangeRequest, RequestOp, StatusRequest, TxnRequest, WatchCancelRequest, WatchCreateRequest,
     WatchRequest,
 };
-use node_oracle::{Cluster, FIRST_MEMBERS, POLL_INTERVAL, TIMEOUT};
 use regex::Regex;
+use testkit::{Cluster, FIRST_MEMBERS, POLL_INTERVAL, TIMEOUT};
 use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status, Streaming};

@@ -14,8 +14,8 @@ use etcd_api::etcdserverpb::request_op::Request as Op;
 use etcd_api::etcdserverpb::watch_client::WatchClient;
 use etcd_api::etcdserverpb::watch_request::RequestUnion;
 use etcd_api::health::{HealthCheckRequest, health_client::HealthClient};
-use node_oracle::{Cluster, POLL_INTERVAL, Programs, TIMEOUT};
 use rustix::process::Signal;
+use testkit::{Cluster, POLL_INTERVAL, Programs, TIMEOUT};
 use tokio::time::timeout;
 use tokio_stream::{Stream, StreamExt as _};
 

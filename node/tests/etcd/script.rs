@@ -33,7 +33,7 @@
 //! `$m1` is the id of a member, `$client1` and `$peer1` are its URLs, `$clientport1` is its port,
 //! `{n}` is the number of the
 //! attempt, and `{64k}` a text of this length. `$files` is the directory with the
-//! [`node_oracle::Certificates`] and the keys for tokens.
+//! [`testkit::Certificates`] and the keys for tokens.
 
 use std::time::Duration;
 
@@ -254,6 +254,6 @@ fn member_number(member: &str) -> Result<usize, String> {
     member
         .strip_prefix('m')
         .and_then(|number| number.parse().ok())
-        .filter(|number| (1..=node_oracle::MAX_MEMBERS).contains(number))
+        .filter(|number| (1..=testkit::MAX_MEMBERS).contains(number))
         .ok_or_else(|| format!("`{member}` is not a member"))
 }

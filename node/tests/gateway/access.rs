@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use etcd_api::etcdserverpb::{RangeRequest, kv_client::KvClient};
-use node_oracle::{Certificates, Programs, free_ports};
 use node_tls::TlsOptions;
+use testkit::{Certificates, Programs, free_ports};
 use tonic::transport::Endpoint;
 
 use crate::http::Call;

@@ -8,7 +8,7 @@ use std::sync::{
 
 use etcd_api::v3electionpb::{CampaignRequest, LeaderRequest, election_client::ElectionClient};
 use etcd_api::v3lockpb::{LockRequest, UnlockRequest, lock_client::LockClient};
-use node_oracle::free_ports;
+use testkit::free_ports;
 use tokio::task::JoinSet;
 
 use crate::http::Call;

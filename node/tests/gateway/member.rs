@@ -4,8 +4,8 @@ use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use node_oracle::{POLL_INTERVAL, TIMEOUT, free_ports};
 use serde_json::Value;
+use testkit::{POLL_INTERVAL, TIMEOUT, free_ports};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 

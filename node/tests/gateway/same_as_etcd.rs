@@ -17,8 +17,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use node_oracle::{Programs, free_ports};
 use serde_json::{Value, json};
+use testkit::{Programs, free_ports};
 use tokio::task::JoinSet;
 
 use crate::http::{Call, Reply};

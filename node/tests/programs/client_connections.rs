@@ -9,10 +9,10 @@ use etcd_api::etcdserverpb::{
     watch_client::WatchClient, watch_request::RequestUnion,
 };
 use futures_util::{StreamExt, future::join_all, stream};
-use node_oracle::Scrape;
 use prost::Message;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use testkit::Scrape;
 use tonic::{Streaming, transport::Channel};
 
 use crate::member::{Member, TIMEOUT, Urls};

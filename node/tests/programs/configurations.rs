@@ -19,9 +19,9 @@ use etcd_api::etcdserverpb::lease_client::LeaseClient;
 use etcd_api::etcdserverpb::{
     Compare, LeaseGrantRequest, MemberListRequest, MemberListResponse, TxnRequest,
 };
-use node_oracle::{Certificates, Programs};
 use node_tls::TlsOptions;
 use rustix::process::{Pid, Signal, kill_process_group};
+use testkit::{Certificates, Programs};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;

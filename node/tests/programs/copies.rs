@@ -149,7 +149,7 @@ async fn a_quiet_member_appends_its_last_write_and_then_writes_nothing() {
     assert_eq!(file_versions(&directory::snap_dir(&data)), idle);
 
     // etcd's own tools accept a file with unused pages.
-    let Some(programs) = node_oracle::Programs::find() else { return };
+    let Some(programs) = testkit::Programs::find() else { return };
     let mut etcdctl = std::process::Command::new(programs.etcdctl);
     let output = succeed(etcdctl.args(["snapshot", "status", "-w", "json"]).arg(&database)).0;
     assert!(String::from_utf8_lossy(&output).contains("\"revision\":23"));

@@ -72,14 +72,14 @@ impl Drop for Process {
 
 /// Returns the addresses of a member for clients and for peers.
 fn free_addresses() -> [String; 2] {
-    let ports = node_oracle::free_ports(2);
+    let ports = testkit::free_ports(2);
     [0, 1].map(|n| format!("127.0.0.1:{}", ports[n]))
 }
 
 fn start(n: usize, addresses: &[[String; 2]], data_dir: &Path) -> Process {
     let initial = addresses.iter().enumerate().map(|(n, [_, peer])| format!("m{n}=http://{peer}"));
     let [client, peer] = addresses[n].clone().map(|address| format!("http://{address}"));
-    let process = Command::new(node_oracle::raft_node())
+    let process = Command::new(testkit::raft_node())
         .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof", "--log-level", "error"])
         .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
         .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])

@@ -34,7 +34,7 @@ pub(crate) struct Urls(Vec<[String; 2]>);
 impl Urls {
     /// Chooses ports that stay free while a member is down.
     pub(crate) fn of(members: usize) -> Self {
-        Self::at(node_oracle::free_ports(2 * members).as_chunks().0)
+        Self::at(testkit::free_ports(2 * members).as_chunks().0)
     }
 
     /// Returns URLs with fixed ports. Each member has one port for clients and one for peers.

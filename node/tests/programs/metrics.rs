@@ -9,8 +9,8 @@ use etcd_api::etcdserverpb::{
     watch_request::RequestUnion,
 };
 use futures_util::{StreamExt, stream};
-use node_oracle::{Cluster, Kind, MAX_MEMBERS, Programs, Scrape, free_ports, http_get};
 use prost::Message;
+use testkit::{Cluster, Kind, MAX_MEMBERS, Programs, Scrape, free_ports, http_get};
 use tonic::{Request, transport::Channel};
 
 use crate::member::Urls;

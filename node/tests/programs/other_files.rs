@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use node_oracle::Programs;
+use testkit::Programs;
 
 use super::member::{Member, TIMEOUT, Urls};
 use super::tools::{fail, file_versions, raft_ctl, restore_alone, save_directory, succeed};

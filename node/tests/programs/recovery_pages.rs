@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use node_oracle::Programs;
+use testkit::Programs;
 
 use super::member::Member;
 use super::tools::{raft_ctl, save_directory, succeed};

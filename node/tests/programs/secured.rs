@@ -72,7 +72,7 @@ pub(crate) fn code_blocks(markdown: &str) -> impl Iterator<Item = (&str, &str)> 
 
 /// Returns a shell that runs `script` in `dir`, finds the built programs, and ends at an error.
 pub(crate) fn shell(dir: &Path, script: &str) -> Command {
-    let raft_ctl = node_oracle::workspace_program("raft-ctl");
+    let raft_ctl = testkit::program("raft-ctl");
     let programs = raft_ctl.parent().expect("a file has a folder").display();
     let mut shell = Command::new("bash");
     // A failure on the left of `&&` would not end the shell.

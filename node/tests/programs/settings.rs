@@ -12,10 +12,10 @@ use std::time::Duration;
 use etcd_api::etcdserverpb::StatusRequest;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use node::config_file;
-use node_oracle::Certificates;
 use node_service::config::{Config, LogOutput};
 use node_tls::TlsOptions;
 use serde_json::Value;
+use testkit::Certificates;
 
 use super::secured::{connect, eventually, put, wait_for_text};
 
@@ -29,7 +29,7 @@ struct Started {
 
 impl Started {
     fn new(dir: &Path, scheme: &str, configure: impl FnOnce(&mut Command) -> &mut Command) -> Self {
-        let ports = node_oracle::free_ports(2);
+        let ports = testkit::free_ports(2);
         let url = format!("{scheme}://127.0.0.1:{}", ports[0]);
         let peer = format!("http://127.0.0.1:{}", ports[1]);
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-node"));

@@ -167,7 +167,7 @@ impl Operator<'_> {
 async fn a_running_cluster_is_secured_and_gets_a_new_ca_without_a_failed_write() {
     let folder = tempfile::tempdir().unwrap();
     let (dir, writer) = (folder.path(), &Mutex::new(Writer::default()));
-    let ports = node_oracle::free_ports(6);
+    let ports = testkit::free_ports(6);
     let mut operator =
         Operator { dir, ports, settings: Default::default(), members: Vec::new(), writer };
     let endpoints = operator.localized(

@@ -30,7 +30,7 @@ impl Addresses {
         let urls = |ports: &[u16]| {
             [format!("http://127.0.0.1:{}", ports[0]), format!("https://127.0.0.1:{}", ports[1])]
         };
-        Self(node_oracle::free_ports(2 * members).chunks(2).map(urls).collect())
+        Self(testkit::free_ports(2 * members).chunks(2).map(urls).collect())
     }
 
     /// Returns the settings of the member `n` in a cluster of the first `size` members.

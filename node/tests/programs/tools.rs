@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 /// Returns a command line of the `raft-ctl` beside `raft-node`, without the user's variables.
 pub(crate) fn raft_ctl() -> Command {
-    let program = Path::new(&node_oracle::raft_node()).with_file_name("raft-ctl");
+    let program = Path::new(&testkit::raft_node()).with_file_name("raft-ctl");
     assert!(program.is_file(), "{} is not built: `cargo build -p raft-ctl`", program.display());
     let mut command = Command::new(program);
     command.env_clear().stdin(Stdio::null());

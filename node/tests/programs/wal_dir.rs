@@ -72,7 +72,7 @@ async fn a_log_in_the_data_directory_can_be_moved() {
 
 #[tokio::test]
 async fn a_restored_member_gets_its_log_in_the_other_directory() {
-    let Some(programs) = node_oracle::Programs::find() else { return };
+    let Some(programs) = testkit::Programs::find() else { return };
     let folder = tempfile::tempdir().expect("a directory");
     let urls = Urls::of(1);
     let snapshot = folder.path().join("snapshot.db");

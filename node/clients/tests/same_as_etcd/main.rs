@@ -22,8 +22,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use node_oracle::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
 use normalizer::{Normalizer, Recorded};
+use testkit::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
 
 /// Flags of all members. An idle watch gets a progress notification every second.
 const FLAGS: [&str; 2] = ["--experimental-watch-progress-notify-interval=1s", "--bcrypt-cost=4"];
@@ -76,8 +76,8 @@ fn record(program: &[&Path], files: &Certificates, cluster: &mut Cluster<'_>) ->
 fn compare(program: &[&Path], transport: fn(&Certificates) -> Transport<'_>, min_calls: usize) {
     let Some(programs) = Programs::find() else { return };
     let files = Certificates::generate();
-    let raft_node = node_oracle::raft_node();
-    let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
+    let raft_node = testkit::raft_node();
+    let ports = testkit::free_ports(2 * MAX_MEMBERS);
     let flags = FLAGS.map(str::to_owned);
     let [expected, found] = [Kind::Etcd, Kind::RaftNode(&raft_node)].map(|kind| {
         let mut cluster = Cluster::start_with(&programs, kind, &ports, &flags, transport(&files));

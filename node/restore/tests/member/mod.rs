@@ -9,7 +9,7 @@ use etcd_api::etcdserverpb::RangeRequest;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::lease_client::LeaseClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use node_oracle::free_ports;
+use testkit::free_ports;
 use tonic::transport::Channel;
 
 /// Time limit for a member's first read.

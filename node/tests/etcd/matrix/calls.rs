@@ -24,7 +24,7 @@ use etcd_api::v3electionpb::{
 use etcd_api::v3lockpb::lock_client::LockClient;
 use etcd_api::v3lockpb::{LockRequest, UnlockRequest};
 use futures_util::future::LocalBoxFuture;
-use node_oracle::TIMEOUT;
+use testkit::TIMEOUT;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Status, Streaming};
 

@@ -1,6 +1,6 @@
 //! Lists the answers in which a version of etcd is known to differ from `raft-node`.
 
-use node_oracle::Programs;
+use testkit::Programs;
 
 use super::callers::Token;
 use super::calls::OK;

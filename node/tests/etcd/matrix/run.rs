@@ -14,7 +14,7 @@ use etcd_api::etcdserverpb::{
     TxnRequest,
 };
 use futures_util::{StreamExt as _, stream};
-use node_oracle::Cluster;
+use testkit::Cluster;
 
 use super::callers::{Token, USERS, User};
 use super::calls::{self, Call, KEYS, LEASE, OK, Targets};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use node_oracle::{Cluster, Kind, MAX_MEMBERS, Programs};
+use testkit::{Cluster, Kind, MAX_MEMBERS, Programs};
 
 use super::callers::{Token, USERS, User};
 use super::calls::Targets;
@@ -73,7 +73,7 @@ fn on_both(
 ) -> [Answers; 2] {
     let flags: Vec<_> = FLAGS.map(str::to_owned).into_iter().chain([flag]).collect();
     let run = |kind| {
-        let ports = node_oracle::free_ports(2 * MAX_MEMBERS);
+        let ports = testkit::free_ports(2 * MAX_MEMBERS);
         let mut cluster = Cluster::start(programs, kind, &ports, &flags);
         // A leader and one follower are enough, and need less processor time.
         cluster.crash(3);

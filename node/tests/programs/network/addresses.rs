@@ -4,7 +4,7 @@ use std::process::Command;
 
 use etcd_api::etcdserverpb::MemberAddRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
-use node_oracle::{Programs, workspace_program};
+use testkit::{Programs, program};
 
 use super::machines::{Machine, create_subnet, in_own_network, set_host, shell};
 use super::node::{Node, call, client_flags, members, wait_for_writes};
@@ -88,8 +88,7 @@ fn a_lone_member_on_a_wildcard_grows_by_the_lines_of_member_add() {
         wait_for_writes(&["10.78.0.1:2379"]).await;
 
         let etcdctl = Programs::find().map(|programs| programs.etcdctl);
-        for (number, tool) in (2..).zip([workspace_program("raft-ctl")].into_iter().chain(etcdctl))
-        {
+        for (number, tool) in (2..).zip([program("raft-ctl")].into_iter().chain(etcdctl)) {
             let machine = Machine::new(0, number).await;
             // The first URL leads nowhere, and the two are not sorted.
             let urls = format!("--peer-urls=http://{0}:4380,http://{0}:3380", machine.address);
@@ -154,7 +153,7 @@ fn names_and_addresses_are_compared_after_resolving_them() {
              {0} snapshot restore /run/backup --data-dir /run/restored --name m1 \
                  --initial-cluster m1=http://late.test:3380 \
                  --initial-advertise-peer-urls http://127.0.0.1:3380",
-            workspace_program("raft-ctl").display()
+            program("raft-ctl").display()
         ))
         .await;
     });

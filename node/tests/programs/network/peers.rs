@@ -5,7 +5,7 @@ use std::process::Command;
 
 use etcd_api::etcdserverpb::MemberAddRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
-use node_oracle::{Programs, free_ports};
+use testkit::{Programs, free_ports};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::node::{Node, call, client_flags, wait_for_writes};

@@ -1,22 +1,7 @@
-//! Finds the programs of etcd, and `raft-node`.
+//! Finds `etcd` and `etcdctl`, 3.4 or later: in the folder `RAFTLAB_ETCD`, or else in the PATH.
 
 use std::path::PathBuf;
 use std::process::Command;
-
-use crate::workspace::workspace_program;
-
-/// Returns the path of `raft-node`, for tests of packages that do not build it: `RAFTLAB_NODE`, or
-/// the program beside the test.
-///
-/// # Panics
-/// If it is not built.
-#[must_use]
-pub fn raft_node() -> String {
-    if let Ok(program) = std::env::var("RAFTLAB_NODE") {
-        return program;
-    }
-    workspace_program("raft-node").display().to_string()
-}
 
 /// Paths of etcd's programs, and their version.
 #[derive(Debug)]

@@ -4,22 +4,17 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::programs::Programs;
+use crate::etcd::Programs;
 use crate::transport::Transport;
+use crate::wait::{POLL_INTERVAL, TIMEOUT};
 
 /// Number of first members of a cluster.
 pub const FIRST_MEMBERS: usize = 3;
 
 /// Maximum number of members, including those that join later.
 pub const MAX_MEMBERS: usize = 5;
-
-/// Time limit for each awaited condition.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Interval between checks of an awaited condition.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Kind of the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
