@@ -3,5 +3,6 @@
 //! applies, flushes and compacts commands, and compares the result with a model in RAM.
 
 mod bit_rot;
+mod known_bugs;
 mod member;
 mod power_loss;

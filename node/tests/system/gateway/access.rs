@@ -7,8 +7,8 @@ use node_tls::TlsOptions;
 use testkit::{Certificates, Programs, free_ports};
 use tonic::transport::Endpoint;
 
-use crate::http::Call;
-use crate::member::{Member, RAFT_NODE};
+use crate::gateway::http::Call;
+use crate::gateway::member::{Member, RAFT_NODE};
 
 const PUT: &str = r#"{"key":<a>}"#;
 const ALLOW_ORIGIN: &str = "access-control-allow-origin";

@@ -112,7 +112,7 @@ fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
     let Some(programs) = Programs::find() else { return };
     // `RAFTLAB_TRANSCRIPT=txn` runs a single transcript, and prints its outputs.
     let only = std::env::var("RAFTLAB_TRANSCRIPT").ok();
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd/transcripts");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/system/etcd/transcripts");
     let mut paths: Vec<_> = std::fs::read_dir(folder)
         .expect("the transcripts are there")
         .map(|entry| entry.expect("a directory can be read").path())

@@ -29,7 +29,7 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Status, Streaming};
 
 use super::callers::User;
-use crate::grpc::{Client, PASSWORD, call, error_text};
+use crate::etcd::grpc::{Client, PASSWORD, call, error_text};
 
 /// The answer to a call that succeeds.
 pub(super) const OK: &str = "OK";

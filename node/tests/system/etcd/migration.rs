@@ -17,7 +17,7 @@ use etcd_api::{authpb, etcdserverpb as pb};
 use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, Programs, TIMEOUT};
 use tonic::Code;
 
-use crate::grpc::{Client, PASSWORD, Root, as_root, block_on, call, error_text};
+use crate::etcd::grpc::{Client, PASSWORD, Root, as_root, block_on, call, error_text};
 
 /// Number of keys, unless the environment has another.
 const DEFAULT_KEYS: usize = 2_000;
@@ -60,7 +60,7 @@ fn users_leases_and_keys_move_from_etcd_and_back() {
     assert_eq!(original.permitted(), ["alice read", "alice write", "bob read"]);
     drop(etcd);
 
-    let mut ours = Cluster::restore(&programs, crate::ours(), &ports(), &flags, &snapshot);
+    let mut ours = Cluster::restore(&programs, crate::etcd::ours(), &ports(), &flags, &snapshot);
     start_and_check_protection(&mut ours);
     State::of(&ours, old_revision, &snapshot).assert_equal(&original, "on raft-node");
 

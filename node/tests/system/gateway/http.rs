@@ -17,7 +17,7 @@ use tokio::{net::TcpStream, task::JoinSet};
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
 
-use crate::member::in_time;
+use crate::gateway::member::in_time;
 
 /// Replaces each `<text>` by a JSON string with the base64 of the text.
 pub(crate) fn with_base64(json: &str) -> String {

@@ -2,7 +2,7 @@
 
 use regex::Regex;
 
-use crate::member::Member;
+use crate::gateway::member::Member;
 
 #[tokio::test]
 async fn answers_are_compact_and_counted_as_grpc_calls() {

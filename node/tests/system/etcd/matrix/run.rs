@@ -20,7 +20,7 @@ use super::callers::{Token, USERS, User};
 use super::calls::{self, Call, KEYS, LEASE, OK, Targets};
 use super::differences::NOT_SENT;
 use super::table::Cell;
-use crate::grpc::{Client, PASSWORD, Root, as_root, block_on, finish_member_change};
+use crate::etcd::grpc::{Client, PASSWORD, Root, as_root, block_on, finish_member_change};
 
 /// Lifetime of tokens on the members that test expiry, in seconds.
 pub(super) const SHORT_LIFETIME_SECONDS: u64 = 2;

@@ -10,8 +10,8 @@ use tokio_tungstenite::{
     tungstenite::{Error, Message, client::IntoClientRequest},
 };
 
-use crate::http::with_base64;
-use crate::member::{Member, in_time, until};
+use crate::gateway::http::with_base64;
+use crate::gateway::member::{Member, in_time, until};
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 

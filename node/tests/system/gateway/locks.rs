@@ -11,8 +11,8 @@ use etcd_api::v3lockpb::{LockRequest, UnlockRequest, lock_client::LockClient};
 use testkit::free_ports;
 use tokio::task::JoinSet;
 
-use crate::http::Call;
-use crate::member::{Member, RAFT_NODE, in_time, until};
+use crate::gateway::http::Call;
+use crate::gateway::member::{Member, RAFT_NODE, in_time, until};
 
 async fn grant(member: &Member, leases: impl IntoIterator<Item = i64>) {
     for lease in leases {

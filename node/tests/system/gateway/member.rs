@@ -9,7 +9,7 @@ use testkit::{POLL_INTERVAL, TIMEOUT, free_ports};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::http::{Call, Reply};
+use crate::gateway::http::{Call, Reply};
 
 pub(crate) const RAFT_NODE: &str = env!("CARGO_BIN_EXE_raft-node");
 

@@ -25,7 +25,7 @@ const INTERRUPTED_COMPACTION: &str =
 const PROMOTION_AND_RESTART: &str =
     "../lab-orchestrator/sim/tests/members.rs::a_promotion_and_an_update_survive_a_full_restart";
 const REMOVED_MEMBER: &str =
-    "tests/programs/removed.rs::a_removed_member_exits_at_each_start_and_reports_why";
+    "tests/system/removed.rs::a_removed_member_exits_at_each_start_and_reports_why";
 const OLD_CONFIGURATION: &str =
     "../lab-orchestrator/sim/tests/members.rs::messages_of_an_old_configuration_are_harmless";
 

@@ -21,8 +21,8 @@ use serde_json::{Value, json};
 use testkit::{Programs, free_ports};
 use tokio::task::JoinSet;
 
-use crate::http::{Call, Reply};
-use crate::member::{Member, RAFT_NODE, until};
+use crate::gateway::http::{Call, Reply};
+use crate::gateway::member::{Member, RAFT_NODE, until};
 
 #[tokio::test]
 async fn keys() {

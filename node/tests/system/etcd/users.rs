@@ -10,7 +10,7 @@ use etcd_api::etcdserverpb::{
     AuthUserGrantRoleRequest, AuthUserRevokeRoleRequest,
 };
 
-use crate::grpc::{PASSWORD, Root, as_root};
+use crate::etcd::grpc::{PASSWORD, Root, as_root};
 
 /// A permission: its type, its key and the end of its range.
 pub(crate) type Grant = (Type, &'static str, &'static str);

@@ -2,7 +2,7 @@
 
 use etcd_api::authpb::permission::Type::{Read, Readwrite, Write};
 
-use crate::users::Grant;
+use crate::etcd::users::Grant;
 
 /// A user, and the permissions of each of its roles.
 #[derive(Debug)]

@@ -97,7 +97,7 @@ fn namespace_flags() -> Option<&'static [&'static str]> {
 }
 
 fn scripts() -> Vec<PathBuf> {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/configurations");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/configurations");
     let mut scripts: Vec<_> = fs::read_dir(folder).unwrap().map(|e| e.unwrap().path()).collect();
     scripts.retain(|path| path.extension().is_some_and(|ending| ending == "sh"));
     assert!(scripts.iter().all(|script| comment(script, "Source").is_some()));

@@ -30,8 +30,8 @@ use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status, Streaming};
 
-use crate::grpc::{block_on, error_text, finish_member_change};
-use crate::raw_rules;
+use crate::etcd::grpc::{block_on, error_text, finish_member_change};
+use crate::etcd::raw_rules;
 
 /// Time without a new message after which a stream is considered complete.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_millis(300);

@@ -10,7 +10,7 @@ use prost::Message;
 use tonic::{Code, IntoRequest, Request, Status, Streaming, client::Grpc};
 use tonic_prost::ProstCodec;
 
-use crate::member::{Member, in_time};
+use crate::gateway::member::{Member, in_time};
 
 type Pieces = Streaming<RangeStreamResponse>;
 

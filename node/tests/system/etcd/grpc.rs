@@ -15,7 +15,7 @@ pub(crate) const PASSWORD: &str = "password";
 /// Makes a call with a [`Client`], and returns the response without its metadata.
 macro_rules! call {
     ($client:expr, $service:ident.$method:ident, $request:expr) => {{
-        let client: &$crate::grpc::Client = &$client;
+        let client: &$crate::etcd::grpc::Client = &$client;
         let mut service = $service::new(client.channel.clone());
         let response = Box::pin(service.$method(client.request($request))).await;
         response.map(tonic::Response::into_inner)
@@ -27,7 +27,7 @@ macro_rules! as_root {
     ($root:expr, $service:ident.$method:ident, $request:expr) => {{
         let since = std::time::Instant::now();
         loop {
-            match $crate::grpc::call!($root.client, $service.$method, $request) {
+            match $crate::etcd::grpc::call!($root.client, $service.$method, $request) {
                 Err(status) if $root.renew_token(&status, since).await => {}
                 result => break result,
             }

@@ -19,8 +19,8 @@ use testkit::{Cluster, POLL_INTERVAL, Programs, TIMEOUT};
 use tokio::time::timeout;
 use tokio_stream::{Stream, StreamExt as _};
 
-use crate::grpc::{error_text, finish_member_change};
-use crate::raw::{IDLE_TIMEOUT, RawClient, bytes, get, op, put};
+use crate::etcd::grpc::{error_text, finish_member_change};
+use crate::etcd::raw::{IDLE_TIMEOUT, RawClient, bytes, get, op, put};
 
 /// The default of `--max-request-bytes`.
 const MAX_REQUEST_BYTES: usize = 1_572_864;

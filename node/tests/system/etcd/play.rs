@@ -8,8 +8,8 @@ use std::time::Instant;
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
 
-use crate::normalizer::{Names, comparable_status, first_id, without_member_names};
-use crate::script::{Action, Call, Difference, Script, Step};
+use crate::etcd::normalizer::{Names, comparable_status, first_id, without_member_names};
+use crate::etcd::script::{Action, Call, Difference, Script, Step};
 
 /// Maximum number of attempts for a call that is repeated until it prints a text.
 const MAX_ATTEMPTS: usize = 4_000;

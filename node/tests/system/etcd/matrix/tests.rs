@@ -82,7 +82,7 @@ fn on_both(
         run::answers(&cluster, groups, targets, skips)
     };
     std::thread::scope(|scope| {
-        let threads = [Kind::Etcd, crate::ours()].map(|kind| scope.spawn(move || run(kind)));
+        let threads = [Kind::Etcd, crate::etcd::ours()].map(|kind| scope.spawn(move || run(kind)));
         threads.map(|thread| thread.join().expect("all calls were made"))
     })
 }
@@ -99,7 +99,7 @@ fn check(programs: &Programs, file: &str, [theirs, ours]: &[Answers; 2]) {
     }
     assert_none(&format!("etcd {}", programs.version), &unexplained);
 
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd/matrix").join(file);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/system/etcd/matrix").join(file);
     if std::env::var_os("UPDATE").is_some() && programs.is_since("3.5.30") {
         std::fs::write(&path, table::write(ours)).expect("the table can be written");
     }
