@@ -15,8 +15,7 @@
 //! Invariants: only the lab's loop appends events; `http` and `session` can only send requests to
 //! this loop and follow the journal; only traffic between peers, and that of the lab's own clients,
 //! passes the faulty links, never telemetry or control; no process outlives the lab; every random
-//! choice comes from the run's seed, which the journal's first event contains. `tests/floors.rs`
-//! lists which modules may import which.
+//! choice comes from the run's seed, which the journal's first event contains.
 //!
 //! `headless::simulated` runs the same lab without processes, for scenarios with many seeds. Only
 //! this module links the members' code into `raft-lab`; everywhere else the members are processes.

@@ -15,7 +15,7 @@ use crate::results::NotAvailable;
 /// The package with the programs of public clients. Its build needs `protoc`.
 pub(crate) const NEEDS_PROTOC: &str = "node-clients";
 
-/// `cargo test` for all packages, with more arguments such as `--test floors`.
+/// `cargo test` for all packages, with more arguments such as `--test layers`.
 ///
 /// Clippy compiles our packages, so the lints need no build of their own. Without `protoc` the
 /// public clients cannot be built, and are left out.

@@ -51,9 +51,9 @@ pub(crate) fn wasm() -> Result<()> {
     PlainCommand::cargo(&format!("check {FOR_WASM} --target {WASM}")).run()
 }
 
-/// Runs only the layer tests of all packages.
-fn floors() -> Result<()> {
-    selection::test("--quiet --test floors").run()
+/// Runs only the test of the layers.
+fn layers() -> Result<()> {
+    selection::test("--quiet --test layers").run()
 }
 
 /// Adds the checks that take seconds to the table, as rows of `step`.
@@ -71,7 +71,7 @@ pub(crate) fn run() -> Result<()> {
     results.measure("verify", "shared packages and page build for wasm", || {
         wasm().map(|()| Count::ONE)
     });
-    results.measure("verify", "layers", || floors().map(|()| Count::ONE));
+    results.measure("verify", "layers", || layers().map(|()| Count::ONE));
     println!("{}", results.table());
     if results.total().failed > 0 {
         bail!("pass all checks: see the table above; `cargo tidy` corrects most mistakes");

@@ -61,8 +61,3 @@ fn all_aliases_run_announce_which_has_no_dependencies() {
         assert!(line.contains("--package announce"), "{line}");
     }
 }
-
-#[test]
-fn no_import_goes_upward() {
-    floors::check(env!("CARGO_MANIFEST_DIR"), "announce", &[]);
-}
