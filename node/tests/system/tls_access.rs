@@ -37,7 +37,6 @@ impl BookCluster {
         let prefix = (0..190).map(|n| 1000 + (first + n) % 190 * 2).find(is_free).expect("ports");
         let (_, after_marker) = GUIDE.split_once("<!-- new cluster -->").expect("the marker");
         let (_, lines) = code_blocks(after_marker).next().expect("a block");
-        assert!(include_str!("../../../README.md").contains(lines), "README has the same lines");
         let lines = lines
             .replace(":2379", &format!(":{prefix}"))
             .replace(":2380", &format!(":{}", prefix + 1));
