@@ -1,0 +1,30 @@
+name: Long tests
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    timeout-minutes: 360
+    runs-on: ubuntu-latest
+    # The tests install Debian's packages and make network namespaces, so they run as root in a
+    # container. `--init` removes the processes whose parent a test has killed.
+    container:
+      image: rust:1-bookworm
+      options: --init --privileged --shm-size 2g
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          # The tests of an upgrade build earlier commits.
+          fetch-depth: 0
+      # git refuses a clone that belongs to another user.
+      - run: chown --recursive root .
+      # Installs the compiler that rust-toolchain.toml names.
+      - run: rustup toolchain install
+      - run: .ci/run long
