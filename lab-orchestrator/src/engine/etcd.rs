@@ -51,12 +51,26 @@ impl Etcd {
 
     /// Name and version of the program, such as `etcd 3.4.23`.
     pub async fn version(&self) -> String {
-        let output = version_output(&self.program).await;
+        let output = version_output(&self.program).await.unwrap_or_default();
         let version =
             output.lines().find_map(|line| line.strip_prefix(VERSION_LINE)).map(str::trim);
         EngineKind::etcd(
             version.filter(|version| !version.is_empty()).unwrap_or("of unknown version"),
         )
+    }
+
+    /// Checks that the program is etcd. A program that answers too late passes, because the machine
+    /// may be busy.
+    ///
+    /// # Errors
+    /// It does not print etcd's version.
+    pub async fn check_identity(&self) -> Result<(), EngineError> {
+        match version_output(&self.program).await {
+            Some(output) if !output.contains(VERSION_LINE) => {
+                Err(EngineError::NotEtcd(self.program.clone()))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Returns the first of these flags (`--name` or `--name=value`) that the program's help does

@@ -75,6 +75,9 @@ pub enum EngineError {
         .0.display()
     )]
     NoEtcd(PathBuf),
+    /// The program that was given as etcd is another one.
+    #[error("{} is not etcd: `--version` does not print etcd's version; give --etcd", .0.display())]
+    NotEtcd(PathBuf),
     /// On this system etcd would keep running after the lab.
     #[error("real etcd needs Linux: on other systems it would keep running after the lab")]
     UnsupportedSystem,
@@ -151,12 +154,11 @@ impl Engine {
     }
 }
 
-/// Returns the output of `--version`; empty if the program fails or takes too long.
-async fn version_output(program: &Path) -> String {
+/// Returns the output of `--version`; empty if the program fails, `None` if it takes too long.
+async fn version_output(program: &Path) -> Option<String> {
     let mut command = Command::new(program);
     command.arg("--version").stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    match tokio::time::timeout(VERSION_DEADLINE, command.output()).await {
-        Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
-        Ok(Err(_)) | Err(_) => String::new(),
-    }
+    let output = tokio::time::timeout(VERSION_DEADLINE, command.output()).await.ok()?;
+    let printed = output.map(|output| output.stdout).unwrap_or_default();
+    Some(String::from_utf8_lossy(&printed).into_owned())
 }

@@ -39,7 +39,7 @@ impl RaftNode {
 
     /// Name and version of the program, such as `raft-node 0.1.0`; without a version its file name.
     pub async fn version(&self) -> String {
-        let output = version_output(&self.program).await;
+        let output = version_output(&self.program).await.unwrap_or_default();
         let name = self.program.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let own_version = output.lines().find_map(|line| line.strip_prefix(VERSION_LINE));
         match own_version.or_else(|| output.lines().next()).map(str::trim) {

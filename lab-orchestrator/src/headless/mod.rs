@@ -7,11 +7,12 @@
 //!                        └─► lab-check ─► Verdict ─► report, record
 //! ```
 
+mod args;
 mod grade;
 mod history_file;
 mod junit;
 mod language;
-mod matrix;
+mod lines;
 mod performance;
 mod recheck;
 mod report;
@@ -19,10 +20,10 @@ mod run;
 mod simulated;
 mod ways;
 
+pub use args::RunArgs;
 pub use grade::Grader;
 pub use history_file::judge_history;
 pub use language::{LanguageArgs, language, schema};
-pub use matrix::{MatrixArgs, matrix};
 pub use recheck::{CheckFileArgs, check_files, judge_recording};
 pub use report::Report;
-pub use run::{RunArgs, run};
+pub use run::run;

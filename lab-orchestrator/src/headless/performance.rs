@@ -184,16 +184,12 @@ fn command_to_repeat(performance: &Performance, node: &NodeChoice) -> String {
     let Performance { file, name: _, variant, scenario, play, seed, .. } = performance;
     let NodeChoice { engine, etcd, node, node_args } = node;
     let mut words: Vec<OsString> = vec!["raft-lab".into()];
-    words.push(if performance.without_faults { "matrix" } else { "run" }.into());
-    words.extend([file.into(), "--seed".into(), seed.to_string().into()]);
+    words.extend(["run".into(), file.into(), "--seed".into(), seed.to_string().into()]);
+    words.extend(variant.iter().flat_map(|variant| ["--variant".into(), variant.into()]));
     if performance.without_faults {
-        // `matrix` has no options for a variant or a solution: it performs all variants, and
-        // without faults no solution.
         words.push("--without-faults".into());
-    } else {
-        words.extend(variant.iter().flat_map(|variant| ["--variant".into(), variant.into()]));
-        let solution = scenario.drill.as_ref().map(|_| play.to_string());
-        words.extend(solution.iter().flat_map(|play| ["--play".into(), play.into()]));
+    } else if scenario.drill.is_some() {
+        words.extend(["--play".into(), play.to_string().into()]);
     }
     if *engine == EngineName::Etcd {
         words.extend(["--engine".into(), "etcd".into(), "--etcd".into(), etcd.into()]);
@@ -250,7 +246,7 @@ pub(super) fn write_report(
 /// Returns why the chosen program cannot run this scenario; `None` if it can.
 ///
 /// # Errors
-/// The program does not exist.
+/// The program does not exist, or is not etcd.
 async fn why_unsuitable(
     plan: &LabPlan,
     scenario: &Scenario,
@@ -258,14 +254,12 @@ async fn why_unsuitable(
     let Engine::Etcd(etcd) = Engine::new(plan.engine, &plan.node, Vec::new())? else {
         return Ok(None);
     };
+    etcd.check_identity().await?;
     let cluster = &scenario.cluster;
     let millis = |span: Span| span.millis(cluster.unit_lengths());
     let (election, heartbeat) = (millis(cluster.election_timeout), millis(cluster.heartbeat));
-    if let Some(why) = &scenario.not_on_etcd {
-        return Ok(Some(format!("the scenario is not for real etcd: {why}")));
-    }
-    if let Some(bug) = &cluster.bug {
-        return Ok(Some(format!("real etcd cannot have the bug `{bug}` planted in it")));
+    if let Some(why) = excluded_from_etcd(scenario) {
+        return Ok(Some(why));
     }
     if election < 5 * heartbeat {
         return Ok(Some(format!(
@@ -276,6 +270,15 @@ async fn why_unsuitable(
     let flag = etcd.unknown_flag(&plan.node_args).await;
     let version = etcd.version().await;
     Ok(flag.map(|flag| format!("{version} has no flag {flag}")))
+}
+
+/// Returns the reason that the scenario's own file gives for not performing it on real etcd.
+pub(super) fn excluded_from_etcd(scenario: &Scenario) -> Option<String> {
+    match (&scenario.not_on_etcd, &scenario.cluster.bug) {
+        (Some(why), _) => Some(format!("the scenario is not for real etcd: {why}")),
+        (None, Some(bug)) => Some(format!("real etcd cannot have the bug `{bug}` planted in it")),
+        (None, None) => None,
+    }
 }
 
 /// Returns the report of a scenario for which no lab was started.
@@ -337,7 +340,8 @@ mod tests {
         (performance.without_faults, performance.second_client) = (true, false);
         assert_eq!(
             command_to_repeat(&performance, &node),
-            "raft-lab matrix 'my files/a.toml' --seed 7 --without-faults --engine etcd --etcd etcd"
+            "raft-lab run 'my files/a.toml' --seed 7 --variant 'slow disk' --without-faults \
+             --engine etcd --etcd etcd"
         );
     }
 }

@@ -1,81 +1,32 @@
-//! `raft-lab run`: performs scenario files in order, and prints their reports.
+//! `raft-lab run` and `raft-lab matrix`: performs scenario files, and prints their reports.
+//!
+//! `matrix` is `run` with two differences: it always prints one line for each run, and on real etcd
+//! it accepts the differences that a scenario's file explains.
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use clap::Args;
+use futures_util::StreamExt as _;
+use indicatif::ProgressBar;
+use lab_protocol::Judgement;
 use lab_scenario::Scenario;
 
-use super::grade::{GradeFile, GradedRun, Grader};
+use super::args::{RunArgs, files, runs_of};
+use super::grade::{GradeFile, Grader};
 use super::junit::{JUnitFile, JUnitRun};
-use super::performance::{Performance, all_runs, variants};
+use super::performance::{Performance, all_runs, excluded_from_etcd};
 use super::ways::{best_points, describe_test, drill_outcome};
-use super::{Report, simulated};
-use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, wants_json};
-use crate::scenario::{Play, read_scenario};
-use crate::security::SecurityArgs;
+use super::{Report, lines, simulated};
+use crate::cli::{Outcome, Signalled, wants_json};
+use crate::engine::EngineName;
 
-/// Perform scenarios on real processes and judge them.
-#[derive(Clone, Debug, Args)]
-pub struct RunArgs {
-    /// Scenario files or names from `raft-lab list`, performed in this order.
-    #[arg(required = true, value_name = "FILE")]
-    pub files: Vec<PathBuf>,
-    #[command(flatten)]
-    #[expect(missing_docs, reason = "the type says it")]
-    pub node: NodeChoice,
-    #[command(flatten)]
-    #[expect(missing_docs, reason = "the type says it")]
-    pub security: SecurityArgs,
-    /// Seed of all random choices; by default that of the scenario, or a drawn one.
-    #[arg(long)]
-    pub seed: Option<u64>,
-    /// Folder for recordings, one folder a run; created if it is missing. `raft-lab replay` shows a
-    /// recording on the page.
-    #[arg(long, value_name = "DIR", default_value = "runs")]
-    pub runs: PathBuf,
-    /// Solution to play in a drill: `solution`, `nothing`, or the name of another one in its file.
-    #[arg(long, value_name = "SOLUTION", default_value = "solution")]
-    pub play: String,
-    /// Test each drill: each of its solutions must win it, and it must be lost with each wrong
-    /// solution and without any action.
-    #[arg(long, conflicts_with = "play")]
-    pub every_way: bool,
-    /// Only this variant of scenarios that have variants; by default all of them in order.
-    #[arg(long, value_name = "NAME")]
-    pub variant: Option<String>,
-    /// Like --every-way, but test each drill only with its best solution and without any action.
-    #[arg(long, conflicts_with_all = ["play", "every_way"])]
-    pub both_ways: bool,
-    /// Run a second etcd client beside each scenario: it writes, deletes, takes leases and
-    /// compacts. The verdicts do not depend on it.
-    #[arg(long)]
-    pub second_client: bool,
-    /// Perform the scenarios on simulated members: the same code, with simulated time, network and
-    /// disks. A run takes about a second and is not recorded.
-    #[arg(long, conflicts_with_all = ["runs", "junit", "second_client"])]
-    pub simulated: bool,
-    /// With `--simulated`: number of seeds with which each scenario is performed, from `--seed` on.
-    /// For real processes, use `raft-lab matrix`.
-    #[arg(long, value_name = "COUNT", default_value_t = 1, requires = "simulated",
-        conflicts_with_all = ["runs", "junit", "second_client"],
-        value_parser = clap::value_parser!(u32).range(1..))]
-    pub seeds: u32,
-    /// Print the reports as JSON (also when the output is not a terminal).
-    #[arg(long)]
-    pub json: bool,
-    /// Also write the reports to this file as JUnit XML: a suite for each scenario, a case for each
-    /// check.
-    #[arg(long, value_name = "FILE")]
-    pub junit: Option<PathBuf>,
-    /// Also write the results for an autograder: a test for each check, and 100 points for each run.
-    /// A drill gets its score, another scenario all points if it is valid. If a file has mistakes,
-    /// the results say which.
-    #[arg(long, value_name = "GRADER", conflicts_with_all = ["every_way", "both_ways", "seeds"])]
-    pub grade: Option<Grader>,
-    /// The file for --grade. Gradescope reads /autograder/results/results.json.
-    #[arg(long, value_name = "PATH", default_value = "results.json", requires = "grade")]
-    pub grade_file: PathBuf,
+/// A run on real processes that has ended.
+struct FinishedRun {
+    /// Name in the JUnit file and for a grader.
+    name: String,
+    seed: u64,
+    /// The report, or why there is none.
+    report: Result<Report, String>,
 }
 
 /// Performs every file and prints its report. A signal ends the lab in order, without a verdict.
@@ -94,165 +45,211 @@ pub async fn run(args: RunArgs) -> Result<Outcome> {
 
 async fn perform_all(args: &RunArgs, grades: &GradeFile) -> Result<Outcome> {
     let json = wants_json(args.json);
-    let mut worst = Outcome::Valid;
-    let mut reports = Vec::new();
-    // Points for the best solution of the current drill, which is played first. `None` if it got no
-    // verdict.
-    let mut best = None;
-    // One line for each way in which a drill was tested.
-    let mut tested = Vec::new();
     let junit = JUnitFile::prepare(args.junit.as_deref())?;
-    let performances = all_runs(&args.files, &junit, |file| runs_of(args, file))?;
+    let performances = all_runs(&files(args)?, &junit, |file| runs_of(args, file))?;
     if args.simulated {
         let names: Vec<_> = performances.iter().map(Performance::label).collect();
-        let tests_drills = args.every_way || args.both_ways;
-        let (worst, reports) = simulated::run(performances, args.seeds, json, tests_drills).await?;
+        let (worst, reports) =
+            simulated::run(performances, args.seeds, json, args.tests_drills()).await?;
         // With a file for a grader, there is one seed, so each name has one report.
-        grades.write(&graded(&names, &reports).collect::<Vec<_>>())?;
+        let graded = names.iter().zip(&reports).map(|(name, report)| (name.as_str(), Ok(report)));
+        grades.write(&graded.collect::<Vec<_>>())?;
         return Ok(worst);
     }
-    // Name and seed of each run without a verdict, and why it has none.
-    let mut failed = Vec::new();
-    // Name of each report.
-    let mut names = Vec::new();
-    for performance in performances {
-        let Performance { name, scenario, play, .. } = &performance;
-        let mut say = |line: &str| eprintln!("{line}");
-        say(&format!("{name}: {}", scenario.title));
-        let result = Box::pin(performance.perform(&args.node, &args.runs, &mut say)).await;
-        best = best_points(play, result.as_ref().ok(), best);
-        match result {
-            Ok(report) => {
-                if !json {
-                    report.print();
-                }
-                let is_test = (args.every_way || args.both_ways) && scenario.drill.is_some();
-                let outcome = match is_test {
-                    false => report.verdict.judgement.into(),
-                    true => drill_outcome(scenario, play, &report, best),
-                };
-                if is_test {
-                    tested.push(describe_test(name, play, &report, outcome));
-                }
-                worst = worst.max(outcome);
-                names.push(performance.label());
-                reports.push(report);
-            }
-            Err(error) => {
-                worst = Outcome::LabFailed;
-                eprintln!("raft-lab: {name} has no verdict, the lab failed to {error:#}");
-                let why = format!("the lab failed to {error:#}");
-                failed.push((performance.label(), performance.seed, why));
-                if error.is::<Signalled>() {
-                    break;
-                }
-            }
-        }
-    }
-    if !tested.is_empty() {
-        eprintln!("{}", tested.join("\n"));
+    let (worst, runs) = perform_on_processes(args, &performances).await;
+    let reports: Vec<_> = runs.iter().filter_map(|run| run.report.as_ref().ok()).collect();
+    if args.is_brief() || args.without_faults {
+        eprintln!("{}", lines::summary(runs.len(), &reports, args.without_faults));
     }
     if json {
         println!("{}", serde_json::to_string_pretty(&reports).context("write the reports")?);
     }
-    let ungraded = failed.iter().map(|(name, _, why)| (name.as_str(), Err(why.as_str())));
-    grades.write(&graded(&names, &reports).chain(ungraded).collect::<Vec<_>>())?;
-    let judged = names.iter().zip(&reports).map(|(name, report)| JUnitRun::Judged { name, report });
-    let failed = failed.iter().map(|(name, seed, why)| JUnitRun::Failed { name, seed: *seed, why });
-    let runs: Vec<_> = judged.chain(failed).collect();
-    junit.write(&runs).context("write the reports as JUnit's XML")?;
+    let graded = runs.iter().map(|run| (&*run.name, run.report.as_ref().map_err(String::as_str)));
+    grades.write(&graded.collect::<Vec<_>>())?;
+    let suites = runs.iter().map(|FinishedRun { name, seed, report }| match report {
+        Ok(report) => JUnitRun::Judged { name, report },
+        Err(why) => JUnitRun::Failed { name, seed: *seed, why },
+    });
+    junit.write(&suites.collect::<Vec<_>>()).context("write the reports as JUnit's XML")?;
     Ok(worst)
 }
 
-fn graded<'a>(names: &'a [String], reports: &'a [Report]) -> impl Iterator<Item = GradedRun<'a>> {
-    names.iter().zip(reports).map(|(name, report)| (name.as_str(), Ok(report)))
-}
-
-/// Reads a file, and lists the runs that it asks for.
-fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
-    let (name, mut scenario) = read_scenario(file).context("read the scenario")?;
-    args.security.add_to(&mut scenario.cluster);
-    let mut chosen = variants(&name, &scenario);
-    if let Some(wanted) = &args.variant {
-        let named = scenario.variants.iter().find(|variant| variant.is_named(wanted));
-        let named = named.map(|variant| &variant.name);
-        chosen.retain(|(_, variant, _)| named.is_some() && variant.as_ref() == named);
-    }
-    if let (true, Some(wanted)) = (chosen.is_empty(), &args.variant) {
-        let known: Vec<_> = scenario.variants.iter().map(|v| v.name.as_str()).collect();
-        let known = known.join(", ");
-        anyhow::bail!("find the variant `{wanted}` in {name}: there are [{known}]");
-    }
-    let mut all = Vec::new();
-    for (name, variant, scenario) in chosen {
-        for play in plays(args, &name, &scenario)? {
-            all.push(Performance {
-                file: file.to_owned(),
-                name: name.clone(),
-                variant: variant.clone(),
-                scenario: scenario.clone(),
-                play,
-                seed: args.seed.or(scenario.seed).unwrap_or_else(draw_seed),
-                without_faults: false,
-                second_client: args.second_client,
-            });
+/// Performs each run with each seed, until a signal comes. Returns the worst outcome, and the runs
+/// in the order in which they began.
+async fn perform_on_processes(
+    args: &RunArgs,
+    performances: &[Performance],
+) -> (Outcome, Vec<FinishedRun>) {
+    let seeds = u64::from(args.seeds);
+    let bar = args.is_brief().then(|| lines::progress_bar(performances.len() as u64 * seeds));
+    let all = performances.iter().flat_map(|first| {
+        (0..seeds)
+            .map(|offset| Performance { seed: first.seed.wrapping_add(offset), ..first.clone() })
+    });
+    let mut results = futures_util::stream::iter(all)
+        .map(|performance| async {
+            let report = perform_and_print(args, &performance, bar.as_ref()).await;
+            (performance, report)
+        })
+        .buffered(usize::from(args.jobs));
+    let (mut worst, mut runs) = (Outcome::Valid, Vec::new());
+    // For each seed, the points of the current drill's best solution, which is played first.
+    let mut best = BTreeMap::new();
+    // One line for each way in which a drill was tested.
+    let mut tested = Vec::new();
+    while let Some((performance, report)) = results.next().await {
+        let Performance { name, scenario, play, seed, .. } = &performance;
+        let best = best.entry(*seed).or_default();
+        *best = best_points(play, report.as_ref().ok(), *best);
+        worst = worst.max(match &report {
+            Ok(report) if args.tests_drills() && scenario.drill.is_some() => {
+                let outcome = drill_outcome(scenario, play, report, *best);
+                tested.push(describe_test(name, play, report, outcome));
+                outcome
+            }
+            Ok(report) => outcome(args, scenario, report),
+            Err(_) => Outcome::LabFailed,
+        });
+        let is_signalled = report.as_ref().is_err_and(anyhow::Error::is::<Signalled>);
+        let report = report.map_err(|error| format!("the lab failed to {error:#}"));
+        runs.push(FinishedRun { name: name_of(args, &performance), seed: *seed, report });
+        if is_signalled {
+            break;
         }
     }
-    Ok(all)
+    bar.iter().for_each(ProgressBar::finish_and_clear);
+    if !tested.is_empty() {
+        eprintln!("{}", tested.join("\n"));
+    }
+    (worst, runs)
 }
 
-/// Lists the solutions with which a scenario is performed, in order.
-fn plays(args: &RunArgs, name: &str, scenario: &Scenario) -> Result<Vec<Play>> {
-    let mut all = vec![Play::Solution, Play::Nothing];
-    if let Some(drill) = &scenario.drill {
-        all.extend(drill.other.iter().map(|other| Play::Other(other.name.clone())));
-        all.extend(drill.wrong.iter().map(|wrong| Play::Wrong(wrong.name.clone())));
+/// Performs one run. With a progress bar, prints one line; without one, the steps and the report.
+async fn perform_and_print(
+    args: &RunArgs,
+    performance: &Performance,
+    bar: Option<&ProgressBar>,
+) -> Result<Report> {
+    let Performance { name, scenario, seed, .. } = performance;
+    let is_verbose = bar.is_none();
+    let mut say = |line: &str| {
+        if is_verbose {
+            eprintln!("{line}");
+        }
+    };
+    say(&format!("{name}: {}", scenario.title));
+    let report = Box::pin(performance.perform(&args.node, &args.runs, &mut say)).await;
+    match (bar, &report) {
+        (Some(bar), _) => {
+            let line = lines::line(&name_of(args, performance), *seed, &report);
+            bar.suspend(|| eprintln!("{line}"));
+            bar.inc(1);
+        }
+        (None, Ok(_)) if wants_json(args.json) => {}
+        (None, Ok(report)) => report.print(),
+        (None, Err(error)) => {
+            eprintln!("raft-lab: {name} has no verdict, the lab failed to {error:#}");
+        }
     }
-    if args.every_way && scenario.drill.is_some() {
-        return Ok(all);
+    report
+}
+
+/// Returns the name of a run. `matrix` names the solution of a drill only if it plays several.
+fn name_of(args: &RunArgs, performance: &Performance) -> String {
+    match args.is_matrix && !args.tests_drills() {
+        true => performance.name.clone(),
+        false => performance.label(),
     }
-    if args.both_ways && scenario.drill.is_some() {
-        all.truncate(2);
-        return Ok(all);
+}
+
+/// Judges a run that does not test a way to play a drill.
+fn outcome(args: &RunArgs, scenario: &Scenario, report: &Report) -> Outcome {
+    let accepts_differences = args.is_matrix && args.node.engine == EngineName::Etcd;
+    if report.run.is_none() {
+        // The run was not performed, so it shows nothing, also in the counter-test.
+        let is_explained = accepts_differences && excluded_from_etcd(scenario).is_some();
+        return if is_explained { Outcome::Valid } else { Outcome::Unknown };
     }
-    let names: Vec<_> = all.iter().map(|play| format!("`{play}`")).collect();
-    let mut wrong = scenario.drill.iter().flat_map(|drill| &drill.wrong);
-    let renamed = wrong.find(|wrong| wrong.earlier_names.contains(&args.play));
-    let wanted = renamed.map_or(&args.play, |wrong| &wrong.name);
-    let chosen = all.into_iter().find(|play| play.to_string() == *wanted);
-    let chosen = chosen.with_context(|| {
-        let names = names.join(", ");
-        format!("find the solution `{}` in {name}: there are {names}", args.play)
-    })?;
-    Ok(vec![chosen])
+    let verdict = &report.verdict;
+    if args.without_faults {
+        return match verdict.judgement {
+            Judgement::Valid => Outcome::Invalid,
+            Judgement::Unknown | Judgement::Invalid => Outcome::Valid,
+        };
+    }
+    let mut failing = verdict.checks.iter().filter(|check| check.judgement != Judgement::Valid);
+    match accepts_differences && failing.all(|check| scenario.on_etcd.contains_key(&check.check)) {
+        true => Outcome::Valid,
+        false => verdict.judgement.into(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use clap::{Args as _, Command, FromArgMatches as _};
-    use lab_protocol::{Judgement, Score, Verdict};
+    use lab_protocol::{Score, Verdict};
 
+    use super::super::performance::report_without_run;
     use super::*;
+    use crate::scenario::{Play, read_scenario};
 
-    /// Returns the variant and the solution that these arguments select.
-    fn selected(file: &str, arguments: [&str; 2]) -> (Option<String>, String) {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(file);
-        let command = RunArgs::augment_args(Command::new("run"));
-        let words = ["run".as_ref(), file.as_os_str()];
-        let words = words.into_iter().chain(arguments.iter().map(AsRef::as_ref));
-        let matches = command.get_matches_from(words);
+    const SCENARIO: &str = "title = 't'\nabout = 'a'\n[[step]]\nsay = 's'\n";
+
+    /// Reads a command line that begins with `run` or `matrix`.
+    fn args(line: &str) -> RunArgs {
+        let matches = RunArgs::augment_args(Command::new("run")).get_matches_from(line.split(' '));
         let args = RunArgs::from_arg_matches(&matches).expect("these arguments are sound");
-        let runs = runs_of(&args, &file).expect("the scenario is there");
-        let [run] = &runs[..] else { panic!("{} runs", runs.len()) };
-        (run.variant.clone(), run.play.to_string())
+        RunArgs { is_matrix: line.starts_with("matrix"), ..args }
+    }
+
+    /// Regression: `matrix --engine etcd` ended with 0 for every run that was not performed, also
+    /// for one with a misspelt flag.
+    #[test]
+    fn a_run_that_was_not_performed_passes_only_if_its_file_says_why() {
+        let excluded = format!("not_on_etcd = 'why'\n{SCENARIO}");
+        let with_bug = format!("{SCENARIO}[cluster]\nbug = 'apply-skips'");
+        for (line, text, expected) in [
+            ("matrix a --engine etcd", SCENARIO, Outcome::Unknown),
+            ("matrix a --engine etcd --without-faults", SCENARIO, Outcome::Unknown),
+            ("matrix a --engine etcd", &excluded, Outcome::Valid),
+            ("matrix a --engine etcd --without-faults", &excluded, Outcome::Valid),
+            ("matrix a --engine etcd", &with_bug, Outcome::Valid),
+            ("run a --engine etcd", &excluded, Outcome::Unknown),
+        ] {
+            let scenario = toml::from_str(text).expect("a scenario");
+            let report = report_without_run("a", &scenario, 1, String::new());
+            assert_eq!(outcome(&args(line), &scenario, &report), expected, "{line}: {text}");
+        }
     }
 
     #[test]
-    fn earlier_names_of_variants_and_solutions_are_accepted() {
-        let (variant, _) = selected("catalogue/N-06-flapping-link.toml", ["--variant", "two"]);
-        assert_eq!(variant.as_deref(), Some("two election timeouts"));
-        let (_, play) = selected("drills/M-12-rolling-restart.toml", ["--play", "no gate"]);
-        assert_eq!(play, "without waiting");
+    fn only_matrix_on_etcd_accepts_a_check_that_the_file_explains() {
+        for (line, check, expected) in [
+            ("matrix a --engine etcd", "the engine", Outcome::Valid),
+            ("matrix a --engine etcd", "another", Outcome::Unknown),
+            ("matrix a", "the engine", Outcome::Unknown),
+            ("run a --engine etcd --jobs 2", "the engine", Outcome::Unknown),
+        ] {
+            let text = format!("{SCENARIO}[on_etcd]\n'{check}' = 'why'");
+            let scenario = toml::from_str(&text).expect("a scenario");
+            let unknown = report_without_run("a", &scenario, 1, String::new());
+            let report = Report { run: Some("runs/a".into()), ..unknown };
+            assert_eq!(outcome(&args(line), &scenario, &report), expected, "{line}: {check}");
+        }
+    }
+
+    /// Regression: `matrix --engine etcd --etcd /bin/false` ended with 0.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_program_that_is_not_etcd_is_a_failure_of_the_lab() {
+        let args = args("matrix leader-failure --engine etcd --etcd false");
+        let performances = runs_of(&args, &args.files[0]).expect("a built-in scenario");
+        let (worst, runs) = perform_on_processes(&args, &performances).await;
+        assert_eq!(worst, Outcome::LabFailed);
+        let why = runs[0].report.as_ref().expect_err("no report");
+        assert!(why.contains("false is not etcd"), "{why}");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 
 use crate::bench::{self, BenchArgs, CurvesArgs};
 use crate::doctor::{self, DoctorArgs};
-use crate::headless::{self, CheckFileArgs, LanguageArgs, MatrixArgs, RunArgs};
+use crate::headless::{self, CheckFileArgs, LanguageArgs, RunArgs};
 use crate::list;
 use crate::scenario::{BuiltIn, Group};
 use crate::trials::{self, CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
@@ -22,8 +22,11 @@ pub(super) enum Tool {
     /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.
     #[command(aliases = ["drill", "test"])]
     Run(RunArgs),
-    /// Perform many scenarios, each in all its variants and with several seeds.
-    Matrix(MatrixArgs),
+    /// Perform many scenarios, and print one line for each run.
+    ///
+    /// This is `raft-lab run` with a short output. On real etcd, a difference counts as valid where the
+    /// scenario's file explains it (`on_etcd`, `not_on_etcd`).
+    Matrix(RunArgs),
     /// Check scenario files without performing them.
     #[command(alias = "validate")]
     CheckFile(CheckFileArgs),
@@ -93,7 +96,11 @@ impl Tool {
     pub(super) async fn perform(self, program: fn() -> clap::Command) -> Result<ExitCode> {
         match self {
             Self::Run(args) => return Ok(Box::pin(headless::run(args)).await?.into()),
-            Self::Matrix(args) => return Ok(headless::matrix(args).await?.into()),
+            Self::Matrix(args) => {
+                return Ok(Box::pin(headless::run(RunArgs { is_matrix: true, ..args }))
+                    .await?
+                    .into());
+            }
             Self::CheckFile(args) => return Ok(headless::check_files(&args).into()),
             Self::Check(Check { run, scenario: None, report: false, json }) if run.is_file() => {
                 return Ok(headless::judge_history(&run, json)?.into());

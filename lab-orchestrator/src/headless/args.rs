@@ -1,0 +1,219 @@
+//! The options of `raft-lab run` and `raft-lab matrix`, and the runs that they ask for.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use clap::Args;
+use lab_scenario::Scenario;
+
+use super::grade::Grader;
+use super::performance::{Performance, variants};
+use crate::cli::{NodeChoice, draw_seed};
+use crate::scenario::{BuiltIn, Play, read_scenario};
+use crate::security::SecurityArgs;
+
+/// Perform scenarios on real processes and judge them.
+#[derive(Clone, Debug, Args)]
+pub struct RunArgs {
+    /// Scenario files, directories of them, or names from `raft-lab list`, performed in this order.
+    #[arg(required = true, value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    #[command(flatten)]
+    #[expect(missing_docs, reason = "the type says it")]
+    pub node: NodeChoice,
+    #[command(flatten)]
+    #[expect(missing_docs, reason = "the type says it")]
+    pub security: SecurityArgs,
+    /// Seed of all random choices; by default that of the scenario, or a drawn one.
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Folder for recordings, one folder a run; created if it is missing. `raft-lab replay` shows a
+    /// recording on the page.
+    #[arg(long, value_name = "DIR", default_value = "runs")]
+    pub runs: PathBuf,
+    /// Solution to play in a drill: `solution`, `nothing`, or the name of another one in its file.
+    #[arg(long, value_name = "SOLUTION", default_value = "solution")]
+    pub play: String,
+    /// Test each drill: each of its solutions must win it, and it must be lost with each wrong
+    /// solution and without any action.
+    #[arg(long, conflicts_with = "play")]
+    pub every_way: bool,
+    /// Only this variant of scenarios that have variants; by default all of them in order.
+    #[arg(long, value_name = "NAME")]
+    pub variant: Option<String>,
+    /// Like --every-way, but test each drill only with its best solution and without any action.
+    #[arg(long, conflicts_with_all = ["play", "every_way"])]
+    pub both_ways: bool,
+    /// Run a second etcd client beside each scenario: it writes, deletes, takes leases and
+    /// compacts. The verdicts do not depend on it.
+    #[arg(long)]
+    pub second_client: bool,
+    /// Perform the scenarios on simulated members: the same code, with simulated time, network and
+    /// disks. A run takes about a second and is not recorded.
+    #[arg(long, conflicts_with_all = ["runs", "junit", "second_client"])]
+    pub simulated: bool,
+    /// Number of seeds with which each scenario is performed, from `--seed` on.
+    #[arg(long, value_name = "COUNT", default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..))]
+    pub seeds: u32,
+    /// Number of runs performed in parallel; more than there are cores seldom helps. With more than
+    /// one, a line is printed for each run, in place of its steps and its report.
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "simulated",
+        value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub jobs: u8,
+    /// The counter-test: leave out every action that breaks something or changes the cluster, and
+    /// the solutions of drills. None may be valid, which shows that the verdicts depend on the
+    /// faults.
+    #[arg(long, conflicts_with_all = ["play", "every_way", "both_ways", "simulated", "grade"])]
+    pub without_faults: bool,
+    /// Print the reports as JSON (also when the output is not a terminal).
+    #[arg(long)]
+    pub json: bool,
+    /// Also write the reports to this file as JUnit XML: a suite for each scenario, a case for each
+    /// check.
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Also write the results for an autograder: a test for each check, and 100 points for each run.
+    /// A drill gets its score, another scenario all points if it is valid. If a file has mistakes,
+    /// the results say which.
+    #[arg(long, value_name = "GRADER", conflicts_with_all = ["every_way", "both_ways", "seeds"])]
+    pub grade: Option<Grader>,
+    /// The file for --grade. Gradescope reads /autograder/results/results.json.
+    #[arg(long, value_name = "PATH", default_value = "results.json", requires = "grade")]
+    pub grade_file: PathBuf,
+    /// Whether the command was called `matrix`.
+    #[arg(skip)]
+    pub is_matrix: bool,
+}
+
+impl RunArgs {
+    /// Whether each way to play a drill must end as its file says.
+    pub(super) fn tests_drills(&self) -> bool {
+        self.every_way || self.both_ways
+    }
+
+    /// Whether one line is printed for each run, in place of its steps and its report.
+    pub(super) fn is_brief(&self) -> bool {
+        self.is_matrix || self.jobs > 1
+    }
+}
+
+/// Returns the scenario files: each given file, and the files in each given directory, sorted by
+/// name.
+pub(super) fn files(args: &RunArgs) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for path in &args.files {
+        // For `run`, a directory does not hide a built-in scenario with the same name.
+        let is_name = || !args.is_matrix && matches!(BuiltIn::meant_by(path, None), Some(Ok(_)));
+        if !path.is_dir() || is_name() {
+            let built_in = BuiltIn::paths_in(path);
+            files.extend(if built_in.is_empty() { vec![path.clone()] } else { built_in });
+            continue;
+        }
+        let entries =
+            std::fs::read_dir(path).with_context(|| format!("list {}", path.display()))?;
+        let mut found = Vec::new();
+        for entry in entries {
+            let path = entry.context("list scenarios")?.path();
+            if path.extension().is_some_and(|extension| extension == "toml") {
+                found.push(path);
+            }
+        }
+        anyhow::ensure!(!found.is_empty(), "find scenarios (*.toml) in {}", path.display());
+        found.sort();
+        files.extend(found);
+    }
+    Ok(files)
+}
+
+/// Reads a file, and lists the runs that it asks for, each with its first seed.
+pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
+    let (name, mut scenario) = read_scenario(file).context("read the scenario")?;
+    args.security.add_to(&mut scenario.cluster);
+    let mut chosen = variants(&name, &scenario);
+    if let Some(wanted) = &args.variant {
+        let named = scenario.variants.iter().find(|variant| variant.is_named(wanted));
+        let named = named.map(|variant| &variant.name);
+        chosen.retain(|(_, variant, _)| named.is_some() && variant.as_ref() == named);
+    }
+    if let (true, Some(wanted)) = (chosen.is_empty(), &args.variant) {
+        let known: Vec<_> = scenario.variants.iter().map(|v| v.name.as_str()).collect();
+        let known = known.join(", ");
+        anyhow::bail!("find the variant `{wanted}` in {name}: there are [{known}]");
+    }
+    let seed = args.seed.or(scenario.seed).unwrap_or_else(draw_seed);
+    let mut all = Vec::new();
+    for (name, variant, scenario) in chosen {
+        let scenario = if args.without_faults { scenario.without_faults() } else { scenario };
+        for play in plays(args, &name, &scenario)? {
+            all.push(Performance {
+                file: file.to_owned(),
+                name: name.clone(),
+                variant: variant.clone(),
+                scenario: scenario.clone(),
+                play,
+                seed,
+                without_faults: args.without_faults,
+                second_client: args.second_client,
+            });
+        }
+    }
+    Ok(all)
+}
+
+/// Lists the solutions with which a scenario is performed, in order.
+fn plays(args: &RunArgs, name: &str, scenario: &Scenario) -> Result<Vec<Play>> {
+    if args.without_faults {
+        return Ok(vec![Play::Nothing]);
+    }
+    let mut all = vec![Play::Solution, Play::Nothing];
+    if let Some(drill) = &scenario.drill {
+        all.extend(drill.other.iter().map(|other| Play::Other(other.name.clone())));
+        all.extend(drill.wrong.iter().map(|wrong| Play::Wrong(wrong.name.clone())));
+    }
+    if args.every_way && scenario.drill.is_some() {
+        return Ok(all);
+    }
+    if args.both_ways && scenario.drill.is_some() {
+        all.truncate(2);
+        return Ok(all);
+    }
+    let names: Vec<_> = all.iter().map(|play| format!("`{play}`")).collect();
+    let mut wrong = scenario.drill.iter().flat_map(|drill| &drill.wrong);
+    let renamed = wrong.find(|wrong| wrong.earlier_names.contains(&args.play));
+    let wanted = renamed.map_or(&args.play, |wrong| &wrong.name);
+    let chosen = all.into_iter().find(|play| play.to_string() == *wanted);
+    let chosen = chosen.with_context(|| {
+        let names = names.join(", ");
+        format!("find the solution `{}` in {name}: there are {names}", args.play)
+    })?;
+    Ok(vec![chosen])
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, Command, FromArgMatches as _};
+
+    use super::*;
+
+    /// Returns the variant and the solution that these arguments select.
+    fn selected(file: &str, arguments: [&str; 2]) -> (Option<String>, String) {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(file);
+        let command = RunArgs::augment_args(Command::new("run"));
+        let words = ["run".as_ref(), file.as_os_str()];
+        let words = words.into_iter().chain(arguments.iter().map(AsRef::as_ref));
+        let matches = command.get_matches_from(words);
+        let args = RunArgs::from_arg_matches(&matches).expect("these arguments are sound");
+        let runs = runs_of(&args, &file).expect("the scenario is there");
+        let [run] = &runs[..] else { panic!("{} runs", runs.len()) };
+        (run.variant.clone(), run.play.to_string())
+    }
+
+    #[test]
+    fn earlier_names_of_variants_and_solutions_are_accepted() {
+        let (variant, _) = selected("catalogue/N-06-flapping-link.toml", ["--variant", "two"]);
+        assert_eq!(variant.as_deref(), Some("two election timeouts"));
+        let (_, play) = selected("drills/M-12-rolling-restart.toml", ["--play", "no gate"]);
+        assert_eq!(play, "without waiting");
+    }
+}
