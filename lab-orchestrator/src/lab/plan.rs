@@ -235,7 +235,6 @@ impl Lab {
         let ended_for_loop = ended.clone();
         let inputs = Inputs {
             requests: request_receiver,
-            link_events,
             observed,
             processes,
             found,
@@ -252,6 +251,7 @@ impl Lab {
                 engine_version,
                 addresses,
                 certificates: certificates.clone(),
+                dialler: Dialler::new(credentials(certificates.as_deref(), ROOT)),
                 directory: directory.clone(),
                 outputs: outputs.clone(),
                 fabric,
@@ -262,6 +262,7 @@ impl Lab {
                 make_clients: plan.clients,
             },
             writer,
+            link_events,
         );
         let mut running = JoinSet::new();
         running.spawn(lab.run(run, plan.hold_back, inputs));

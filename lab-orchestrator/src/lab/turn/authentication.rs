@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use http::Uri;
 use lab_protocol::{Authentication, Event};
+use lab_terminal::with_causes;
 use node_protocol::ClusterId;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{Loop, with_causes};
+use super::context::Context;
 use crate::lab::users::{PROBE, enable_authentication, has_authentication};
 use crate::security::{Certificates, Security};
 use crate::workload::Dialler;
@@ -28,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 #[derive(Debug, Default)]
 pub(super) struct AuthenticationTest {
     /// The attempt in progress. It returns whether the cluster has authentication.
-    pub(super) running: JoinSet<Result<bool, String>>,
+    running: JoinSet<Result<bool, String>>,
     /// The cluster of the last attempt; `None` if another attempt is due.
     tested: Option<ClusterId>,
     /// Whether a failure is in the journal already.
@@ -40,58 +41,65 @@ impl AuthenticationTest {
     pub(super) fn repeat(&mut self) {
         self.tested = None;
     }
-}
 
-impl Loop {
+    /// Waits for the result of the attempt; `None` if there is no attempt. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Result<bool, String>> {
+        self.running.join_next().await?.ok()
+    }
+
+    /// Ends the attempt in progress.
+    pub(super) async fn end(&mut self) {
+        self.running.shutdown().await;
+    }
+
     /// Notes that a new cluster begins. In a lab with users, it gets them when it has a leader.
-    pub(super) fn plan_users(&mut self) {
-        self.authentication = AuthenticationTest::default();
-        if self.parts.record.security == Security::Users {
-            self.report_authentication(Authentication::Planned);
+    pub(super) fn plan_users(&mut self, lab: &mut Context) {
+        *self = Self::default();
+        if lab.parts.record.security == Security::Users {
+            report(lab, Authentication::Planned);
         }
     }
 
     /// Begins an attempt, if one is due and the cluster has a leader.
-    pub(super) fn test_authentication(&mut self) {
-        let Some(certificates) = &self.parts.certificates else { return };
-        let test = &mut self.authentication;
-        if !test.running.is_empty() {
+    pub(super) fn begin_if_due(&mut self, lab: &Context) {
+        let Some(certificates) = &lab.parts.certificates else { return };
+        if !self.running.is_empty() {
             return;
         }
-        let due = self.journal.with_state(|state| {
+        let due = lab.journal.with_state(|state| {
             let leader = &state.members[&state.leader()?];
-            let (_, cluster) = leader.id.filter(|(_, cluster)| test.tested != Some(*cluster))?;
+            let (_, cluster) = leader.id.filter(|(_, cluster)| self.tested != Some(*cluster))?;
             let must_enable = state.authentication == Authentication::Planned;
             Some((cluster, leader.plan.client_url.parse().ok()?, must_enable))
         });
         let Some((cluster, leader, must_enable)) = due else { return };
-        test.tested = Some(cluster);
-        let root = must_enable.then(|| self.dialler.clone());
-        test.running.spawn(attempt(certificates.clone(), root, leader));
+        self.tested = Some(cluster);
+        let root = must_enable.then(|| lab.parts.dialler.clone());
+        self.running.spawn(attempt(certificates.clone(), root, leader));
     }
 
     /// Handles the result of an attempt.
-    pub(super) fn handle_authentication_test(&mut self, result: Result<bool, String>) {
+    pub(super) fn handle_result(&mut self, lab: &mut Context, result: Result<bool, String>) {
         match result {
-            Ok(true) => self.report_authentication(Authentication::On),
-            Ok(false) => self.report_authentication(Authentication::Off),
+            Ok(true) => report(lab, Authentication::On),
+            Ok(false) => report(lab, Authentication::Off),
             Err(why) => {
-                self.authentication.repeat();
-                let state = self.journal.with_state(|state| state.authentication);
+                self.repeat();
+                let state = lab.journal.with_state(|state| state.authentication);
                 if state == Authentication::Planned
-                    && !std::mem::replace(&mut self.authentication.has_failure_note, true)
+                    && !std::mem::replace(&mut self.has_failure_note, true)
                 {
                     let text = format!("the lab tries again to enable authentication: {why}");
-                    self.append(Event::Note { text });
+                    lab.journal.note(text);
                 }
             }
         }
     }
+}
 
-    fn report_authentication(&mut self, now: Authentication) {
-        if self.journal.with_state(|state| state.authentication) != now {
-            self.append(Event::Authentication(now));
-        }
+fn report(lab: &mut Context, now: Authentication) {
+    if lab.journal.with_state(|state| state.authentication) != now {
+        lab.journal.append(Event::Authentication(now));
     }
 }
 

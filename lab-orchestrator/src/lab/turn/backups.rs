@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use lab_protocol::{Backup, BackupVerdict, Event, without_scheme};
-use lab_terminal::Tool;
+use lab_terminal::{Tool, with_causes};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -27,7 +27,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::{Loop, with_causes};
+use super::context::Context;
+use super::tools::tool_program;
 use crate::clock::{RunClock, wall_millis};
 use crate::security::{CertificateFiles, ROOT};
 use crate::supervisor::end_with_lab;
@@ -94,47 +95,45 @@ impl Backups {
             None => std::future::pending().await, // Cannot happen: `self` has a sender.
         }
     }
-}
 
-impl Loop {
     /// Replaces the settings of the backups.
-    pub(super) fn set_backups(&mut self, every_millis: u64, keep: u32, verify: bool) {
+    pub(super) fn set(&mut self, lab: &mut Context, every_millis: u64, keep: u32, verify: bool) {
         let settings = BackupSettings { every_millis, keep, verify };
         self.end_tool();
         if every_millis > 0 {
-            self.start_tool(settings);
+            self.start_tool(lab, settings);
         }
-        self.append(Event::BackupsChanged { every_millis, keep, verify });
+        lab.journal.append(Event::BackupsChanged { every_millis, keep, verify });
     }
 
     /// Restarts the tool, so that it uses the current members.
-    pub(super) fn renew_backups(&mut self) {
-        if let Some((settings, _)) = self.backups.current {
+    pub(super) fn renew(&mut self, lab: &mut Context) {
+        if let Some((settings, _)) = self.current {
             self.end_tool();
-            self.start_tool(settings);
+            self.start_tool(lab, settings);
         }
     }
 
     fn end_tool(&mut self) {
-        if let Some((_, token)) = self.backups.current.take() {
+        if let Some((_, token)) = self.current.take() {
             token.cancel();
         }
         // Reaps the tools that have ended.
-        while self.backups.running.try_join_next().is_some() {}
+        while self.running.try_join_next().is_some() {}
     }
 
-    fn start_tool(&mut self, settings: BackupSettings) {
+    fn start_tool(&mut self, lab: &mut Context, settings: BackupSettings) {
         let BackupSettings { every_millis, keep, verify } = settings;
-        let desk = match self.parts.directory.desk() {
+        let desk = match lab.parts.directory.desk() {
             Ok(desk) => desk,
             Err(error) => {
                 let text = format!("no backups are taken: {}", with_causes(&error));
-                self.append(Event::Note { text });
+                lab.journal.note(text);
                 return;
             }
         };
         let endpoints: Vec<_> =
-            self.parts.plans.iter().map(|plan| without_scheme(&plan.client_url)).collect();
+            lab.parts.plans.iter().map(|plan| without_scheme(&plan.client_url)).collect();
         let mut words = vec![
             format!("--endpoints={}", endpoints.join(",")),
             "-w=json".to_owned(),
@@ -145,28 +144,32 @@ impl Loop {
         ];
         words.extend(verify.then(|| "--verify".to_owned()));
         let token = CancellationToken::new();
-        self.backups.number += 1;
+        self.number += 1;
         let tool = BackupTool {
-            program: self.program(Tool::RaftCtl),
+            program: tool_program(&lab.parts.engine, Tool::RaftCtl),
             words,
-            certificates: self.parts.certificates.as_ref().map(|it| it.of_user(ROOT)),
+            certificates: lab.parts.certificates.as_ref().map(|it| it.of_user(ROOT)),
             desk,
-            number: self.backups.number,
-            clock: self.parts.clock,
-            sender: self.backups.sender.clone(),
+            number: self.number,
+            clock: lab.parts.clock,
+            sender: self.sender.clone(),
             token: token.clone(),
         };
-        self.backups.running.spawn(tool.run(self.backups.run_lock.clone()));
-        self.backups.current = Some((settings, token));
+        self.running.spawn(tool.run(self.run_lock.clone()));
+        self.current = Some((settings, token));
     }
 
     /// Handles a report of the tool.
-    pub(super) fn handle_tool_report(&mut self, report: ToolReport) {
+    pub(super) fn handle_report(&mut self, lab: &mut Context, report: ToolReport) {
         match report {
-            ToolReport::Backup(backup) => self.append(Event::Backup(backup)),
-            ToolReport::Ended(number) if number == self.backups.number => {
-                self.backups.current = None;
-                self.append(Event::BackupsChanged { every_millis: 0, keep: 0, verify: false });
+            ToolReport::Backup(backup) => lab.journal.append(Event::Backup(backup)),
+            ToolReport::Ended(number) if number == self.number => {
+                self.current = None;
+                lab.journal.append(Event::BackupsChanged {
+                    every_millis: 0,
+                    keep: 0,
+                    verify: false,
+                });
             }
             // A newer tool has already replaced it.
             ToolReport::Ended(_) => {}
@@ -174,24 +177,24 @@ impl Loop {
     }
 
     /// Ends the tool, and handles its last reports.
-    pub(super) async fn end_backups(&mut self) {
+    pub(super) async fn end(&mut self, lab: &mut Context) {
         self.end_tool();
         loop {
             tokio::select! {
-                report = self.backups.reports.recv() => {
+                report = self.reports.recv() => {
                     if let Some(report) = report {
-                        self.handle_tool_report(report);
+                        self.handle_report(lab, report);
                     }
                 }
-                ended = self.backups.running.join_next() => {
+                ended = self.running.join_next() => {
                     if ended.is_none() {
                         break;
                     }
                 }
             }
         }
-        while let Ok(report) = self.backups.reports.try_recv() {
-            self.handle_tool_report(report);
+        while let Ok(report) = self.reports.try_recv() {
+            self.handle_report(lab, report);
         }
     }
 }

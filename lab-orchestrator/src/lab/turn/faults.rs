@@ -8,11 +8,14 @@ use lab_protocol::{
 };
 use node_files::RealFiles;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::{Await, Loop, run_blocking};
+use super::context::Context;
+use super::run_blocking;
 use crate::engine::control::{self, Order as ControlOrder};
 use crate::engine::strace::{self, Tracers};
+use crate::lab::pending::Await;
 use crate::supervisor::Order;
 
 /// Time for a reply at a control socket. A member that takes longer is paused or starved, and
@@ -41,6 +44,10 @@ pub(super) struct Faults {
     scheduled: Vec<(Instant, Command)>,
     /// Injects disk faults into members without a control socket.
     tracers: Option<Tracers>,
+    /// Orders at members' control sockets that have no reply yet.
+    controls: JoinSet<ControlReply>,
+    /// Members that must start, because an intermittent fault no longer keeps them down.
+    due_starts: Vec<MemberNo>,
 }
 
 /// The reply to an order at a control socket, or the result of injecting a fault by strace.
@@ -77,79 +84,93 @@ impl Faults {
         let all = self.active.iter().map(|active| active.fault);
         all.filter(|fault| fault.member() == Some(member) && strace::can_inject(*fault)).collect()
     }
-}
 
-impl Loop {
+    /// Waits for the next reply; `None` if no order is in progress. Cancel safe.
+    pub(super) async fn next_reply(&mut self) -> Option<ControlReply> {
+        self.controls.join_next().await?.ok()
+    }
+
+    /// Returns the members that an intermittent fault has crashed, and that must start now.
+    pub(super) fn take_due_starts(&mut self) -> Vec<MemberNo> {
+        std::mem::take(&mut self.due_starts)
+    }
+
     /// Injects a fault. Returns the event that completes the command; `None` if it is already
     /// complete.
     pub(super) async fn inject(
         &mut self,
+        lab: &mut Context,
         id: CommandId,
         fault: Fault,
         millis: Option<u64>,
     ) -> Result<Option<Await>, String> {
         let until = millis.map(|millis| Instant::now() + Duration::from_millis(millis));
         let until_micros =
-            millis.map(|millis| self.parts.clock.now_micros() + millis.saturating_mul(1_000));
+            millis.map(|millis| lab.parts.clock.now_micros() + millis.saturating_mul(1_000));
         let began = Event::FaultBegan { fault, until_micros };
         let order = control::order_to_begin(fault);
-        let by_strace = order.is_some() && !self.has_control_socket();
+        let by_strace = order.is_some() && !lab.parts.engine.has_control_socket();
         if by_strace && !strace::can_inject(fault) {
             return Err(format!(
                 "{} has no control socket, and the lab cannot inject this fault from outside",
-                self.parts.engine_version
+                lab.parts.engine_version
             ));
         }
-        self.remove_fault(fault).await;
+        self.remove_fault(lab, fault);
         let is_intermittent = matches!(fault, Fault::Restarting { .. } | Fault::Flapping { .. });
         // The loop begins the effect of an intermittent fault in its next turn.
         let switch_at = is_intermittent.then(Instant::now);
-        self.faults.active.push(ActiveFault { fault, until, switch_at, acts_now: false });
+        self.active.push(ActiveFault { fault, until, switch_at, acts_now: false });
         match (fault, order) {
             (_, Some(_)) if by_strace => {
                 let member = fault.member().expect("a disk is a member's");
-                self.inject_disk_faults(id, member, Some(began), Vec::new());
+                self.inject_disk_faults(lab, id, member, Some(began), Vec::new());
                 return Ok(Some(Await::ControlReply(id, member)));
             }
             (_, Some(order)) => {
                 let member = fault.member().expect("a disk or a clock is a member's");
                 // A member that does not run gets the order when it starts.
-                if self.running_members().contains(&member) {
-                    self.order_member(id, member, order, Some(began));
+                if lab.is_running(member) {
+                    self.order_member(lab, id, member, order, Some(began));
                     return Ok(Some(Await::ControlReply(id, member)));
                 }
             }
             (_, None) => {
-                if let Err(why) = self.change_process_fault(fault, true).await {
-                    self.remove_fault(fault).await;
+                if let Err(why) = change_process_fault(lab, fault, true).await {
+                    self.remove_fault(lab, fault);
                     return Err(why);
                 }
             }
         }
-        self.append(began);
+        lab.journal.append(began);
         Ok(None)
     }
 
     /// Lifts a fault. Returns the event that completes the command; `None` if it is already
     /// complete.
-    pub(super) async fn lift(&mut self, id: CommandId, fault: Fault) -> Option<Await> {
-        self.remove_fault(fault).await;
+    pub(super) async fn lift(
+        &mut self,
+        lab: &mut Context,
+        id: CommandId,
+        fault: Fault,
+    ) -> Option<Await> {
+        self.remove_fault(lab, fault);
         let ended = Event::FaultEnded { fault };
         let Some(order) = control::order_to_end(fault) else {
             // The process may have ended meanwhile; then nothing is left to undo.
-            self.change_process_fault(fault, false).await.ok();
-            self.append(ended);
+            change_process_fault(lab, fault, false).await.ok();
+            lab.journal.append(ended);
             return None;
         };
         let member = fault.member().expect("a disk or a clock is a member's");
-        if self.running_members().contains(&member) {
-            match self.has_control_socket() {
-                true => self.order_member(id, member, order, Some(ended)),
-                false => self.inject_disk_faults(id, member, Some(ended), Vec::new()),
+        if lab.is_running(member) {
+            match lab.parts.engine.has_control_socket() {
+                true => self.order_member(lab, id, member, order, Some(ended)),
+                false => self.inject_disk_faults(lab, id, member, Some(ended), Vec::new()),
             }
             return Some(Await::ControlReply(id, member));
         }
-        self.append(ended);
+        lab.journal.append(ended);
         None
     }
 
@@ -157,14 +178,15 @@ impl Loop {
     /// run, only checks that strace is installed.
     fn inject_disk_faults(
         &mut self,
+        lab: &Context,
         id: CommandId,
         member: MemberNo,
         then: Option<Event>,
         faults_to_end: Vec<Fault>,
     ) {
-        let faults = self.faults.disk_faults(member);
-        let pid = self.pid_of(member);
-        let tracers = self.faults.tracers.get_or_insert_with(Tracers::start);
+        let faults = self.disk_faults(member);
+        let pid = pid_of(lab, member);
+        let tracers = self.tracers.get_or_insert_with(Tracers::start);
         let injected = pid.map(|pid| tracers.set(member, pid, faults));
         self.controls.spawn(async move {
             let result = match injected {
@@ -175,28 +197,18 @@ impl Loop {
         });
     }
 
-    /// Injects the disk faults of a member again after its process has started.
-    pub(super) fn reapply_disk_faults(&mut self, member: MemberNo) {
-        let faults = self.faults.disk_faults(member);
-        if !faults.is_empty() && !self.has_control_socket() {
-            self.inject_disk_faults(CommandId(0), member, None, faults);
-        }
-    }
-
     /// Removes a fault from the list. If an intermittent fault acts now, restores its link or
     /// process.
-    async fn remove_fault(&mut self, fault: Fault) {
-        let index = self.faults.active.iter().position(|active| fault.replaces(active.fault));
+    fn remove_fault(&mut self, lab: &Context, fault: Fault) {
+        let index = self.active.iter().position(|active| fault.replaces(active.fault));
         let Some(index) = index else { return };
-        let removed = self.faults.active.remove(index);
+        let removed = self.active.remove(index);
         match removed.fault {
             Fault::Flapping { link, .. } if removed.acts_now => {
-                self.parts.fabric.set_condition(link, LinkCondition::Open);
+                lab.parts.fabric.set_condition(link, LinkCondition::Open);
             }
-            Fault::Restarting { member, .. }
-                if removed.acts_now && !self.running_members().contains(&member) =>
-            {
-                self.start_or_note(member).await;
+            Fault::Restarting { member, .. } if removed.acts_now && !lab.is_running(member) => {
+                self.due_starts.push(member);
             }
             _ => {}
         }
@@ -205,24 +217,20 @@ impl Loop {
     /// Schedules commands for the time after this delay.
     pub(super) fn schedule(&mut self, millis: u64, commands: Vec<Command>) {
         let at = Instant::now() + Duration::from_millis(millis);
-        self.faults.scheduled.extend(commands.into_iter().map(|command| (at, command)));
-    }
-
-    /// Whether members of this lab have a control socket.
-    fn has_control_socket(&self) -> bool {
-        self.parts.engine.has_control_socket()
+        self.scheduled.extend(commands.into_iter().map(|command| (at, command)));
     }
 
     /// Gives a member an order at its control socket. The event `then` is appended after the reply
     /// or the timeout, unless the member refuses the order.
-    pub(super) fn order_member(
+    fn order_member(
         &mut self,
+        lab: &Context,
         id: CommandId,
         member: MemberNo,
         order: ControlOrder,
         then: Option<Event>,
     ) {
-        let socket = self.parts.directory.control_socket(member);
+        let socket = lab.parts.directory.control_socket(member);
         self.controls.spawn(async move {
             let sent = control::send_order_when_ready(&socket, &order, REPLY_TIMEOUT);
             let result = match sent.await {
@@ -237,18 +245,18 @@ impl Loop {
     }
 
     /// Handles a reply: appends the event of the order and completes its command.
-    pub(super) fn handle_control_reply(&mut self, reply: ControlReply) {
+    pub(super) fn handle_reply(&mut self, lab: &mut Context, reply: ControlReply) {
         let ControlReply { id, member, mut result, then, faults_to_end } = reply;
         let is_lasting = matches!(then, Some(Event::FaultBegan { .. } | Event::FaultEnded { .. }));
-        if is_lasting && !self.running_members().contains(&member) {
+        if is_lasting && !lab.is_running(member) {
             // The process has ended. The next one starts with the faults that are active then.
             result = Ok(());
         }
         match (&result, then) {
-            (Ok(()), Some(event)) => self.append(event),
+            (Ok(()), Some(event)) => lab.journal.append(event),
             // The fault never took effect, so the next process does not get it either.
             (Err(_), Some(Event::FaultBegan { fault, .. })) => {
-                self.faults.active.retain(|active| active.fault != fault);
+                self.active.retain(|active| active.fault != fault);
             }
             // After a restart of the process, strace could not inject its faults again.
             (Err(why), None) if !faults_to_end.is_empty() => {
@@ -256,51 +264,47 @@ impl Loop {
                     let text = format!(
                         "This fault has ended: {fault}. Its process was started again, and {why}."
                     );
-                    self.append(Event::Note { text });
-                    self.faults.active.retain(|active| active.fault != fault);
-                    self.append(Event::FaultEnded { fault });
+                    lab.journal.note(text);
+                    self.active.retain(|active| active.fault != fault);
+                    lab.journal.append(Event::FaultEnded { fault });
                 }
             }
             (Ok(()), None) | (Err(_), _) => {}
         }
-        for (pending, result) in
-            self.pending_commands.complete(Await::ControlReply(id, member), &result)
-        {
-            self.finish_command(pending.id, pending.reply, result);
-        }
+        lab.journal.complete(Await::ControlReply(id, member), &result);
     }
 
     /// Switches the intermittent faults that are due, and returns the commands that are due,
     /// including those that end faults whose time is over.
-    pub(super) async fn handle_due_faults(&mut self) -> Vec<Command> {
+    pub(super) async fn handle_due(&mut self, lab: &mut Context) -> Vec<Command> {
         let now = Instant::now();
         let is_expired = |active: &ActiveFault| active.until.is_some_and(|until| until <= now);
-        let mut due: Vec<_> = (self.faults.active.iter().filter(|active| is_expired(active)))
+        let mut due: Vec<_> = (self.active.iter().filter(|active| is_expired(active)))
             .map(|active| Command::Lift { fault: active.fault })
             .collect();
         // Forget the end times that have passed, so that each fault is lifted only once.
-        for active in &mut self.faults.active {
+        for active in &mut self.active {
             active.until = active.until.filter(|until| *until > now);
         }
-        self.faults.scheduled.retain(|(at, command)| {
+        self.scheduled.retain(|(at, command)| {
             let is_due = *at <= now;
             if is_due {
                 due.push(command.clone());
             }
             !is_due
         });
-        let to_switch: Vec<_> = (0..self.faults.active.len())
-            .filter(|index| self.faults.active[*index].switch_at.is_some_and(|at| at <= now))
+        let to_switch: Vec<_> = (0..self.active.len())
+            .filter(|index| self.active[*index].switch_at.is_some_and(|at| at <= now))
             .collect();
         for index in to_switch {
-            self.switch_fault(index, now).await;
+            self.switch_fault(lab, index, now).await;
         }
         due
     }
 
     /// Begins or ends the effect of an intermittent fault, and sets the time of the next change.
-    async fn switch_fault(&mut self, index: usize, now: Instant) {
-        let active = &mut self.faults.active[index];
+    async fn switch_fault(&mut self, lab: &mut Context, index: usize, now: Instant) {
+        let active = &mut self.active[index];
         active.acts_now = !active.acts_now;
         let (fault, acts_now) = (active.fault, active.acts_now);
         if let Fault::Flapping { up_millis, down_millis, .. }
@@ -312,13 +316,13 @@ impl Loop {
         match fault {
             Fault::Flapping { link, .. } => {
                 let condition = if acts_now { LinkCondition::Cut } else { LinkCondition::Open };
-                self.parts.fabric.set_condition(link, condition);
+                lab.parts.fabric.set_condition(link, condition);
             }
             Fault::Restarting { member, .. } => {
-                let runs = self.running_members().contains(&member);
+                let runs = lab.is_running(member);
                 match (acts_now, runs) {
-                    (true, true) => self.parts.supervisor.order(Order::Crash(member)).await,
-                    (false, false) => self.start_or_note(member).await,
+                    (true, true) => lab.parts.supervisor.order(Order::Crash(member)).await,
+                    (false, false) => self.due_starts.push(member),
                     (true, false) | (false, true) => {}
                 }
             }
@@ -326,20 +330,17 @@ impl Loop {
         }
     }
 
-    /// Starts a member. If that fails, appends a note with the reason.
-    async fn start_or_note(&mut self, member: MemberNo) {
-        if let Err(why) = self.start(member).await {
-            self.append(Event::Note { text: why });
-        }
-    }
-
     /// Writes the faults of a member's disk and clocks to the file that it reads when it starts.
-    pub(super) async fn write_start_faults(&mut self, member: MemberNo) -> Result<(), String> {
-        let orders = self.faults.start_orders(member);
-        if orders.is_empty() || !self.has_control_socket() {
+    pub(super) async fn write_start_faults(
+        &mut self,
+        lab: &mut Context,
+        member: MemberNo,
+    ) -> Result<(), String> {
+        let orders = self.start_orders(member);
+        if orders.is_empty() || !lab.parts.engine.has_control_socket() {
             return Ok(());
         }
-        let socket = self.parts.directory.control_socket(member);
+        let socket = lab.parts.directory.control_socket(member);
         let written = run_blocking(move || {
             orders.iter().try_for_each(|order| control::add_start_order(&socket, order))
         });
@@ -348,63 +349,40 @@ impl Loop {
         })
     }
 
-    /// Applies the lasting faults of a process again after its start.
-    pub(super) async fn reapply_process_faults(&mut self, member: MemberNo) {
-        let process_faults: Vec<_> = (self.faults.active.iter().map(|active| active.fault))
+    /// Applies the lasting faults of a process and its disk again after its start.
+    pub(super) async fn reapply(&mut self, lab: &mut Context, member: MemberNo) {
+        let process_faults: Vec<_> = (self.active.iter().map(|active| active.fault))
             .filter(|fault| fault.place() == FaultPlace::Process(member))
             .collect();
         for fault in process_faults {
-            if let Err(why) = self.change_process_fault(fault, true).await {
-                self.append(Event::Note { text: why });
+            if let Err(why) = change_process_fault(lab, fault, true).await {
+                lab.journal.note(why);
             }
         }
-    }
-
-    /// Begins (`begins`) or ends the effect of a fault on its process. Does nothing for faults that
-    /// do not act on a process.
-    async fn change_process_fault(&mut self, fault: Fault, begins: bool) -> Result<(), String> {
-        match fault {
-            Fault::Starved { member, percent } => {
-                let percent = begins.then_some(percent);
-                self.parts.supervisor.order(Order::Starve { member, percent }).await;
-            }
-            Fault::FewFiles { member, files } => {
-                if let Some(pid) = self.pid_of(member) {
-                    limit_files(pid, begins.then_some(files))
-                        .map_err(|error| format!("{member}'s open files: {error}"))?;
-                }
-            }
-            _ => {}
+        let faults = self.disk_faults(member);
+        if !faults.is_empty() && !lab.parts.engine.has_control_socket() {
+            self.inject_disk_faults(lab, CommandId(0), member, None, faults);
         }
-        Ok(())
-    }
-
-    /// The process of a member, if it runs.
-    fn pid_of(&self, member: MemberNo) -> Option<u32> {
-        self.journal.with_state(|state| match state.members.get(&member)?.process {
-            Process::Up { pid } | Process::Paused { pid } => Some(pid),
-            Process::Planned | Process::Down { .. } => None,
-        })
     }
 
     /// Ends all faults, at the end of the lab or of a cluster.
-    pub(super) async fn end_faults(&mut self) {
-        self.faults.scheduled.clear();
+    pub(super) async fn end(&mut self, lab: &mut Context) {
+        self.scheduled.clear();
         // Detaches strace from every process.
-        self.faults.tracers = None;
-        while let Some(ActiveFault { fault, .. }) = self.faults.active.pop() {
+        self.tracers = None;
+        while let Some(ActiveFault { fault, .. }) = self.active.pop() {
             if let (Some(order), Some(member)) = (control::order_to_end(fault), fault.member())
-                && self.has_control_socket()
+                && lab.parts.engine.has_control_socket()
             {
-                let socket = self.parts.directory.control_socket(member);
+                let socket = lab.parts.directory.control_socket(member);
                 // The outer timeout includes connecting. Errors do not matter: all processes end
                 // soon.
                 let sent = control::send_order(&socket, &order, LAST_REPLY_TIMEOUT);
                 timeout(LAST_REPLY_TIMEOUT, sent).await.ok();
             }
             // The process may have ended already.
-            self.change_process_fault(fault, false).await.ok();
-            self.append(Event::FaultEnded { fault });
+            change_process_fault(lab, fault, false).await.ok();
+            lab.journal.append(Event::FaultEnded { fault });
         }
         self.controls.abort_all();
     }
@@ -413,12 +391,13 @@ impl Loop {
     /// command.
     pub(super) fn order_by_command(
         &mut self,
+        lab: &Context,
         id: CommandId,
         member: MemberNo,
         order: ControlOrder,
     ) -> Result<Option<Await>, String> {
-        if !self.has_control_socket() {
-            let engine = &self.parts.engine_version;
+        if !lab.parts.engine.has_control_socket() {
+            let engine = &lab.parts.engine_version;
             return Err(format!("{engine} has no control socket"));
         }
         let then = match &order {
@@ -433,29 +412,49 @@ impl Loop {
             ControlOrder::Timers { ticks } => Some(Event::TimersSet { member, ticks: *ticks }),
             _ => None,
         };
-        self.order_member(id, member, order, then);
+        self.order_member(lab, id, member, order, then);
         Ok(Some(Await::ControlReply(id, member)))
     }
+}
 
-    /// Damages a file of a member that does not run.
-    pub(super) async fn damage_member(
-        &mut self,
-        member: MemberNo,
-        file: MemberFile,
-        damage: Damage,
-    ) -> Result<(), String> {
-        let default_dir = self.parts.directory.data_path(member);
-        let data_dir = self.data_dirs.get(&member).cloned().unwrap_or(default_dir);
-        let files = self.parts.engine.files();
-        let path = run_blocking(move || files.damage(&RealFiles, &data_dir, file, damage)).await?;
-        self.append(Event::FileDamaged { member, file, damage, path });
-        Ok(())
+/// Damages a file of a member that does not run.
+pub(super) async fn damage_member(
+    lab: &mut Context,
+    member: MemberNo,
+    file: MemberFile,
+    damage: Damage,
+) -> Result<(), String> {
+    let data_dir = lab.processes.data_dir(&lab.parts, member);
+    let files = lab.parts.engine.files();
+    let path = run_blocking(move || files.damage(&RealFiles, &data_dir, file, damage)).await?;
+    lab.journal.append(Event::FileDamaged { member, file, damage, path });
+    Ok(())
+}
+
+/// Begins (`begins`) or ends the effect of a fault on its process. Does nothing for faults that
+/// do not act on a process.
+async fn change_process_fault(lab: &mut Context, fault: Fault, begins: bool) -> Result<(), String> {
+    match fault {
+        Fault::Starved { member, percent } => {
+            let percent = begins.then_some(percent);
+            lab.parts.supervisor.order(Order::Starve { member, percent }).await;
+        }
+        Fault::FewFiles { member, files } => {
+            if let Some(pid) = pid_of(lab, member) {
+                limit_files(pid, begins.then_some(files))
+                    .map_err(|error| format!("{member}'s open files: {error}"))?;
+            }
+        }
+        _ => {}
     }
+    Ok(())
+}
 
-    /// Remembers that a member was ordered to end its own process, so that its end is not reported
-    /// as unexpected.
-    pub(super) fn expect_end(&mut self, member: MemberNo) {
-        self.ending.insert(member);
+/// The process of a member, if it runs.
+fn pid_of(lab: &Context, member: MemberNo) -> Option<u32> {
+    match lab.process(member)? {
+        Process::Up { pid } | Process::Paused { pid } => Some(pid),
+        Process::Planned | Process::Down { .. } => None,
     }
 }
 

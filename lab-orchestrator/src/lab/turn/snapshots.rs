@@ -1,13 +1,12 @@
-//! Database files on the desk (the working directory of the terminal): the loop lists them, and
-//! damages one if a command says so.
+//! Database files on the desk (the working directory of the terminal): the loop lists them.
 //!
 //! A scan reads each new file completely, so it runs on a thread of its own.
 
 use lab_protocol::Event;
-use lab_terminal::{Desk, SnapshotList, damage_snapshot};
+use lab_terminal::{Desk, SnapshotList};
 use tokio::task::JoinSet;
 
-use super::{Loop, run_blocking, with_causes};
+use super::context::Context;
 
 /// Database files that were found on the desk.
 #[derive(Default)]
@@ -32,44 +31,31 @@ impl Snapshots {
             }
         }
     }
-}
 
-impl Loop {
     /// Starts a scan of the desk.
-    pub(super) fn scan_desk(&mut self) {
-        if !self.snapshots.scanning.is_empty() {
-            self.snapshots.scan_again = true;
+    pub(super) fn scan(&mut self, lab: &Context) {
+        if !self.scanning.is_empty() {
+            self.scan_again = true;
             return;
         }
         // If the desk cannot be created, the commands that need it report the error.
-        let Ok(root) = self.parts.directory.desk() else { return };
-        let known = self.snapshots.known.clone();
-        self.snapshots.scanning.spawn_blocking(move || known.scan(&Desk::real(root)));
+        let Ok(root) = lab.parts.directory.desk() else { return };
+        let known = self.known.clone();
+        self.scanning.spawn_blocking(move || known.scan(&Desk::real(root)));
     }
 
     /// Handles the result of a scan: appends an event if the list has changed.
-    pub(super) fn handle_desk_scan(&mut self) {
-        if let Some(found) = self.snapshots.found.take() {
+    pub(super) fn handle_scan(&mut self, lab: &mut Context) {
+        if let Some(found) = self.found.take() {
             let now = found.files();
-            let changed = now != self.snapshots.known.files();
-            self.snapshots.known = found;
+            let changed = now != self.known.files();
+            self.known = found;
             if changed {
-                self.append(Event::Snapshots(now));
+                lab.journal.append(Event::Snapshots(now));
             }
         }
-        if std::mem::take(&mut self.snapshots.scan_again) {
-            self.scan_desk();
+        if std::mem::take(&mut self.scan_again) {
+            self.scan(lab);
         }
-    }
-
-    /// Flips one bit in the middle of a file. The run's seed and the file's name determine the bit.
-    pub(super) async fn damage_snapshot(&mut self, name: &str) -> Result<(), String> {
-        let name = self.variables().expand(name)?;
-        let desk = Desk::real(self.parts.directory.desk().map_err(|error| with_causes(&error))?);
-        let (in_use, seed) = (self.dirs_in_use(&desk), self.parts.seed);
-        let note = run_blocking(move || damage_snapshot(&desk, &name, &in_use, seed)).await?;
-        self.append(note);
-        self.scan_desk();
-        Ok(())
     }
 }

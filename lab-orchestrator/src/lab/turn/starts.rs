@@ -1,10 +1,14 @@
-//! Starts the process of a member.
+//! Starts members. A start needs several parts of the loop: the faults that the new process gets,
+//! the users of a new cluster, and for a new member also the clients and the backups.
 
-use lab_protocol::MemberNo;
+use lab_protocol::{CommandId, Event, MemberNo, Process};
+use lab_terminal::NodeLine;
 
-use super::{Loop, run_blocking, with_causes};
-use crate::engine::{self, Engine, JoinMode, StartSettings};
-use crate::supervisor::{Order, has_cluster};
+use super::members::add_to_record;
+use super::{Loop, run_blocking};
+use crate::lab::change::AddedMember;
+use crate::lab::pending::Await;
+use crate::supervisor::{MAX_MEMBERS, has_cluster};
 
 impl Loop {
     /// Orders a member's process to start.
@@ -13,73 +17,78 @@ impl Loop {
     }
 
     /// Orders a member's process to start, with flags that a person typed.
-    pub(super) async fn start_with(
+    async fn start_with(
         &mut self,
         member: MemberNo,
         typed: Option<&[String]>,
     ) -> Result<(), String> {
-        if self.starting.contains(&member) {
-            return Err(format!("{member} is being started already"));
-        }
-        let directory = &self.parts.directory;
-        // Creates the missing directories. A member that runs in another data directory needs only
-        // the one for its output and control socket.
-        match self.data_dirs.get(&member) {
-            Some(_) => directory.member_dir(member),
-            None => directory.data_dir(member),
-        }
-        .map_err(|error| with_causes(&error))?;
-        self.write_start_faults(member).await?;
-        let settings = self.start_settings(member, typed);
-        if self.parts.certificates.is_some() {
-            let (directory, data_dir) = (self.parts.directory.clone(), settings.data_dir.clone());
+        let lab = &mut self.lab;
+        lab.processes.prepare_start(&lab.parts, member)?;
+        self.faults.write_start_faults(lab, member).await?;
+        let settings = lab.processes.start_settings(&lab.parts, member, typed);
+        if lab.parts.certificates.is_some() {
+            let (directory, data_dir) = (lab.parts.directory.clone(), settings.data_dir.clone());
             let has_data = move || {
                 let has_files = data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
                 has_files || has_cluster(directory.root())
             };
             if !run_blocking(has_data).await {
-                self.plan_users();
+                self.authentication.plan_users(lab);
             }
         }
-        self.restored.remove(&member);
-        if let Engine::Etcd(_) = self.parts.engine {
-            let data_dir = settings.data_dir.clone();
-            let found = run_blocking(move || engine::read_restored(&data_dir)).await;
-            self.restored.extend(found.map(|found| (member, found)));
-        }
-        let launch = self.parts.engine.launch(&settings);
-        self.parts.supervisor.order(Order::Start(Box::new(launch))).await;
-        self.starting.insert(member);
+        lab.processes.launch(&lab.parts, &settings).await;
         Ok(())
     }
 
-    /// Returns everything that is needed to start a member.
-    pub(super) fn start_settings(
-        &self,
-        member: MemberNo,
-        typed: Option<&[String]>,
-    ) -> StartSettings {
-        let parts = &self.parts;
-        let record = &parts.record;
-        let index = usize::from(member.0) - 1;
-        let joined = record.added.iter().find(|joined| joined.member == member);
-        let default_dir = || parts.directory.data_path(member);
-        let data_dir = self.data_dirs.get(&member).cloned().unwrap_or_else(default_dir);
-        StartSettings {
-            member,
-            cluster: match joined {
-                Some(joined) => JoinMode::Joins(joined.initial_cluster.clone()),
-                None => JoinMode::Founds((1..=record.members).map(MemberNo).collect()),
-            },
-            token: self.tokens.get(&member).unwrap_or(&record.token).clone(),
-            data_dir,
-            ports: parts.ports.members[index],
-            certificates: parts.certificates.as_ref().map(|it| it.of_member(member)),
-            proxy_url: parts.fabric.proxy_url(member).expect("every member has a proxy"),
-            control: parts.directory.control_socket(member),
-            power: parts.power.then(|| parts.directory.power_dir(member)),
-            output: parts.outputs[&member].clone(),
-            typed: typed.map(<[String]>::to_vec),
+    /// Starts the members that intermittent faults no longer keep down.
+    pub(super) async fn start_after_faults(&mut self) {
+        for member in self.faults.take_due_starts() {
+            if let Err(why) = self.start(member).await {
+                self.lab.journal.note(why);
+            }
         }
+    }
+
+    /// Starts the member that a command has added. The command is done when its process runs.
+    pub(super) async fn start_added_member(&mut self, command: CommandId, added: AddedMember) {
+        let AddedMember { member, id, cluster, learner, initial_cluster } = added;
+        let plan = add_to_record(&mut self.lab, &mut self.clients, member, initial_cluster).await;
+        self.lab.journal.append(Event::MemberAdded { plan, id, cluster, learner });
+        self.backups.renew(&mut self.lab);
+        let answered = Await::ChangeAnswered(command);
+        match self.start(member).await {
+            Ok(()) => self.lab.journal.pending.replace(answered, &[Await::Up(member)]),
+            Err(why) => self.lab.journal.complete(answered, &Err(why)),
+        }
+    }
+
+    /// Starts a member with the typed flags.
+    pub(super) async fn start_typed_member(&mut self, node: &NodeLine) -> Result<Await, String> {
+        let NodeLine { member, data_dir, flags } = node;
+        match self.lab.process(*member) {
+            None if member.0 > MAX_MEMBERS => {
+                return Err(format!(
+                    "the members of a lab are m1 to m{MAX_MEMBERS}; there is no {member}"
+                ));
+            }
+            None => {
+                let cluster = flags.iter().find_map(|flag| flag.strip_prefix("--initial-cluster="));
+                let plan = add_to_record(
+                    &mut self.lab,
+                    &mut self.clients,
+                    *member,
+                    cluster.unwrap_or_default().to_owned(),
+                )
+                .await;
+                self.lab.journal.append(Event::Seated { plan });
+            }
+            Some(Process::Up { .. } | Process::Paused { .. }) => {
+                return Err(format!("{member} runs already; crash or stop it first"));
+            }
+            Some(Process::Planned | Process::Down { .. }) => {}
+        }
+        self.lab.processes.data_dirs.insert(*member, data_dir.clone());
+        self.start_with(*member, Some(flags.as_slice())).await?;
+        Ok(Await::Up(*member))
     }
 }

@@ -1,0 +1,156 @@
+//! Runs the commands that are typed into the page's terminal.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use lab_protocol::{Command, CommandId, Event, MemberNo, TerminalOutput};
+use lab_terminal::{
+    Desk, LabCertificates, MAX_LINES, MemberAddresses, NodeLine, Typed, Variables, added_id,
+    check_line_before, damage_snapshot, with_causes,
+};
+use tokio::task::JoinSet;
+
+use super::context::Context;
+use super::run_blocking;
+use super::tools::{installed_program, run_tool};
+use crate::lab::pending::Await;
+use crate::security::ROOT;
+
+/// The terminal's lines in progress, and its variables.
+#[derive(Default)]
+pub(super) struct Terminal {
+    lines: JoinSet<TerminalOutput>,
+    /// Member id in the output of the last `member add`.
+    last_added_id: Option<String>,
+    /// Variables that the user has set.
+    exported: BTreeMap<String, String>,
+}
+
+/// The work that is left after the terminal has taken a line.
+pub(super) enum LineWork {
+    /// The line is complete.
+    Nothing,
+    /// The line runs, and [`Terminal::next`] returns its output.
+    Running,
+    /// The loop must start this member.
+    Start(NodeLine),
+    /// The loop must carry out this command for the process of one member.
+    Process(Command),
+}
+
+impl Terminal {
+    /// Reads a line, and runs it unless it is about a member's process.
+    pub(super) async fn run_line(
+        &mut self,
+        lab: &mut Context,
+        id: CommandId,
+        line: &str,
+    ) -> Result<LineWork, String> {
+        if self.lines.len() >= MAX_LINES {
+            return Err(format!("{MAX_LINES} lines are in progress already; wait for one"));
+        }
+        lab.journal.with_state(|state| check_line_before(&state.terminal, id))?;
+        let desk = Desk::real(lab.parts.directory.desk().map_err(|error| with_causes(&error))?);
+        match lab_terminal::read(line, &self.variables(lab), &desk)? {
+            None => Ok(LineWork::Nothing),
+            Some(Typed::Node(node)) => Ok(LineWork::Start(node)),
+            Some(Typed::Process(command)) => Ok(LineWork::Process(command)),
+            Some(Typed::Print(out)) => {
+                let output = TerminalOutput { id, out, errors: String::new(), code: 0 };
+                lab.journal.append(Event::Said(Box::new(output)));
+                Ok(LineWork::Nothing)
+            }
+            Some(Typed::Export(exported)) => {
+                self.exported = exported;
+                Ok(LineWork::Nothing)
+            }
+            Some(Typed::Builtin(builtin)) => {
+                builtin.check_not_in_use(&desk, &dirs_in_use(lab, &desk))?;
+                self.lines.spawn(run_blocking(move || builtin.output(id, &desk)));
+                Ok(LineWork::Running)
+            }
+            Some(Typed::Tool { tool, words, mut variables, certificates }) => {
+                variables.extend(certificate_variables(lab, certificates).await?);
+                let program = installed_program(&lab.parts.engine, tool);
+                self.lines.spawn(run_tool(id, program, words, variables, desk));
+                Ok(LineWork::Running)
+            }
+        }
+    }
+
+    /// Waits for the end of a line; `None` if no line is in progress. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<TerminalOutput> {
+        self.lines.join_next().await?.ok()
+    }
+
+    /// Ends the lines in progress.
+    pub(super) async fn end_lines(&mut self) {
+        self.lines.shutdown().await;
+    }
+
+    /// Handles the end of a line: appends its output and completes its command.
+    pub(super) fn handle_line_end(&mut self, lab: &mut Context, output: TerminalOutput) {
+        let id = output.id;
+        if let Some(added) = added_id(&output.out) {
+            self.last_added_id = Some(added.to_owned());
+        }
+        lab.journal.append(Event::Said(Box::new(output)));
+        lab.journal.complete(Await::LineEnded(id), &Ok(()));
+    }
+
+    /// The variables of the terminal.
+    fn variables(&self, lab: &Context) -> Variables {
+        let ports = (1..).map(MemberNo).zip(&lab.parts.ports.members);
+        let addresses = ports.map(|(member, ports)| MemberAddresses {
+            member,
+            client_url: lab.parts.addresses.client_url(*ports),
+            peer_url: lab.parts.addresses.peer_url(member),
+            listen_peer_url: lab.parts.addresses.listen_peer_url(*ports),
+        });
+        let record = &lab.parts.record;
+        let mut variables = Variables::of_addresses(addresses, record.members, &record.token);
+        let (running, added_id) = (lab.running_members(), self.last_added_id.as_deref());
+        lab.journal
+            .with_state(|state| variables.add_state(state, &lab.parts.plans, &running, added_id));
+        variables.exported.clone_from(&self.exported);
+        variables
+    }
+
+    /// Flips one bit in the middle of a file, whose name may contain variables. The run's seed and
+    /// the file's name determine the bit.
+    pub(super) async fn damage_snapshot(
+        &mut self,
+        lab: &mut Context,
+        name: &str,
+    ) -> Result<(), String> {
+        let name = self.variables(lab).expand(name)?;
+        let desk = Desk::real(lab.parts.directory.desk().map_err(|error| with_causes(&error))?);
+        let (in_use, seed) = (dirs_in_use(lab, &desk), lab.parts.seed);
+        let note = run_blocking(move || damage_snapshot(&desk, &name, &in_use, seed)).await?;
+        lab.journal.append(note);
+        Ok(())
+    }
+}
+
+/// Returns the variables that give a client these files. Issues a certificate that is missing.
+async fn certificate_variables(
+    lab: &Context,
+    LabCertificates { has_ca, name }: LabCertificates,
+) -> Result<Vec<(String, String)>, String> {
+    let Some(certificates) = lab.parts.certificates.clone() else { return Ok(Vec::new()) };
+    let has_own = name.is_some();
+    let issue = move || certificates.issue_to_user(name.as_deref().unwrap_or(ROOT));
+    let files = run_blocking(issue).await.map_err(|error| with_causes(&error))?;
+    let all = files.variables().into_iter().zip([has_ca, has_own, has_own]);
+    let wanted = all.filter(|(_, is_wanted)| *is_wanted);
+    Ok(wanted.map(|((name, path), _)| (name.to_owned(), path.display().to_string())).collect())
+}
+
+/// Returns the running members with their data directories.
+fn dirs_in_use(lab: &Context, desk: &Desk) -> Vec<(MemberNo, PathBuf)> {
+    let with_dir = |member| {
+        let typed = lab.processes.data_dirs.get(&member).cloned();
+        (member, typed.unwrap_or_else(|| desk.root().join(format!("{member}.etcd"))))
+    };
+    lab.running_members().into_iter().map(with_dir).collect()
+}
