@@ -24,9 +24,8 @@ use crate::{
     course,
     feed::{Feed, page_millis},
     model::{
-        Connection, Store, Summary,
+        Connection, Store, Summary, TourSummary,
         course::{Achieved, Course},
-        tour::TourSummary,
     },
     settings::{self, DARK_MODE, REDUCED_MOTION},
     view::{

@@ -21,7 +21,7 @@ mod writes;
 
 use lab_state::LabState;
 
-use super::{Connection, Summary, step, wording};
+use super::{step, wording};
 use cluster::Cluster;
 pub use offer::{Offer, OfferedAction};
 use writes::Writes;
@@ -129,37 +129,7 @@ impl Headline {
     }
 
     /// Returns a headline about the page itself.
-    fn of_page(title: &'static str, text: &str) -> Self {
+    pub(super) fn of_page(title: &'static str, text: &str) -> Self {
         Self { title, text: text.to_owned(), ..Self::default() }
     }
-}
-
-/// Returns the headline that the page shows. It has no hint and no button if the user cannot change
-/// the cluster, or if a lesson or drill says what to do (`guided`).
-pub fn headline(summary: &Summary, guided: bool) -> Headline {
-    match summary.connection {
-        Connection::NoRun => {
-            return Headline::of_page("No run is open", "You can drop a run file on this page.");
-        }
-        _ if !summary.has_state => {
-            return Headline::of_page("Waiting for the lab", "Its processes are about to start.");
-        }
-        Connection::Lost => {
-            let text = "This page shows the last state it sent.";
-            return Headline::of_page("The lab does not answer", text);
-        }
-        Connection::Live | Connection::Connecting | Connection::NoSession => {}
-    }
-    let mut headline = summary.headline.clone();
-    let can_act = summary.may_command && !summary.is_viewer && summary.moment_micros.is_none();
-    if guided || !can_act {
-        (headline.hint, headline.offers) = ("", Vec::new());
-    } else if summary.pace.is_some_and(|pace| pace.paused) {
-        headline.hint = "The simulated lab is paused: press Go on.";
-    }
-    let is_recording = !summary.may_command && !summary.is_viewer && summary.pace.is_some();
-    if is_recording && !summary.is_fogged() && summary.members.iter().all(|it| it.role.is_none()) {
-        headline.hint = "The recording begins. Press Play, or Next for the first election.";
-    }
-    headline
 }

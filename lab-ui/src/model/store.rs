@@ -1,12 +1,13 @@
 //! The page's copy of the lab's state, updated by the frames that arrive.
 
+mod tour;
+
 use lab_protocol::MemberNo;
 use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame};
 
+pub use self::tour::{Tour, TourSummary};
 use super::branches::{BranchList, KeptBranches};
-use super::{
-    Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step, tour::Tour,
-};
+use super::{Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step};
 
 /// Connection to the lab.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -283,6 +283,42 @@ impl Summary {
         .without_hidden_parts()
     }
 
+    /// Returns the headline that the page shows. It has no hint and no button if the user cannot change
+    /// the cluster, or if a lesson or drill says what to do (`guided`).
+    pub fn shown_headline(&self, guided: bool) -> Headline {
+        match self.connection {
+            Connection::NoRun => {
+                return Headline::of_page(
+                    "No run is open",
+                    "You can drop a run file on this page.",
+                );
+            }
+            _ if !self.has_state => {
+                return Headline::of_page(
+                    "Waiting for the lab",
+                    "Its processes are about to start.",
+                );
+            }
+            Connection::Lost => {
+                let text = "This page shows the last state it sent.";
+                return Headline::of_page("The lab does not answer", text);
+            }
+            Connection::Live | Connection::Connecting | Connection::NoSession => {}
+        }
+        let mut headline = self.headline.clone();
+        let can_act = self.may_command && !self.is_viewer && self.moment_micros.is_none();
+        if guided || !can_act {
+            (headline.hint, headline.offers) = ("", Vec::new());
+        } else if self.pace.is_some_and(|pace| pace.paused) {
+            headline.hint = "The simulated lab is paused: press Go on.";
+        }
+        let is_recording = !self.may_command && !self.is_viewer && self.pace.is_some();
+        if is_recording && !self.is_fogged() && self.members.iter().all(|it| it.role.is_none()) {
+            headline.hint = "The recording begins. Press Play, or Next for the first election.";
+        }
+        headline
+    }
+
     /// Returns the members that were not removed, ascending.
     pub fn current_members(&self) -> Vec<MemberNo> {
         let is_current = |member: &&MemberSummary| member.standing != Standing::Removed;

@@ -6,7 +6,7 @@ use super::{
     Colour, Picture, Point, flight,
     geometry::{ARC_DISTANCE, Area, Curve, RingLayout},
     picture::{Align, Face, FontSize, Look, Pen, Shape},
-    ring::{self, RingView},
+    ring_view::{self, RingView},
 };
 use crate::model::{
     clients::{self, Fate, RequestGroup},
@@ -33,7 +33,7 @@ pub(super) fn draw_links(view: &RingView<'_>, picture: &mut Picture) {
         let curve = link_to(view.layout, bar, centre);
         match condition {
             LinkCondition::Cut => flight::draw_cut(&curve, false, picture),
-            _ if ring::is_disturbed(view.state, condition) => {
+            _ if ring_view::is_disturbed(view.state, condition) => {
                 let pen = Pen::dashed(Colour::Fault, 1.6, 2.0, 4.0);
                 picture.shape(Shape::Curve(curve), Look::lined(pen));
                 let at = Point::new(curve.from.x + 6.0, bar.top - 4.0);

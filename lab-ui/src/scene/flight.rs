@@ -10,7 +10,7 @@ use super::{
     geometry::{Area, Curve},
     labels::Labels,
     picture::{Align, Dash, Face, FontSize, Look, Pen, Shape, TextContent},
-    ring::{self, RingView},
+    ring_view::{self, RingView},
 };
 use crate::model::Flight;
 
@@ -25,7 +25,7 @@ pub(super) fn draw_links(
 ) -> LinkTexts {
     let mut texts = LinkTexts::default();
     for &link in
-        view.state.links.keys().filter(|link| !ring::has_removed_member(view.state, **link))
+        view.state.links.keys().filter(|link| !ring_view::has_removed_member(view.state, **link))
     {
         let Some(curve) = view.layout.curve(link) else { continue };
         let hovered = view.hovered == Some(link);
@@ -34,7 +34,7 @@ pub(super) fn draw_links(
         if view.state.faults.iter().any(|active| flaps(active.fault)) {
             texts.faults.push((curve, "flaps".into()));
         }
-        match ring::condition(view.state, link) {
+        match ring_view::condition(view.state, link) {
             LinkCondition::Cut => draw_cut(&curve, hovered, picture),
             LinkCondition::Delayed { millis, jitter_millis } => {
                 let pen = Pen::dashed(Colour::Fault, 1.6, 8.0, 3.0);
@@ -64,7 +64,7 @@ pub(super) fn draw_links(
                 };
                 texts.faults.push((curve, text.into()));
             }
-            LinkCondition::Open if ring::is_idle(view.state, link) => {
+            LinkCondition::Open if ring_view::is_idle(view.state, link) => {
                 let look = Look::lined(Pen::dashed(Colour::Line, 1.0, 2.0, 5.0));
                 picture.shape(Shape::Curve(curve), look);
                 if hovered {

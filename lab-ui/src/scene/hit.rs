@@ -6,7 +6,7 @@ use lab_state::LabState;
 use super::{
     Point,
     geometry::{ARC_DISTANCE, RingLayout},
-    ring,
+    ring_view,
 };
 
 /// Largest distance between the pointer and the link that it hits, in pixels. This is wide enough
@@ -37,7 +37,7 @@ pub fn target_at(state: &LabState, layout: &RingLayout, pointer: Point) -> Optio
     state
         .links
         .keys()
-        .filter(|link| !ring::has_removed_member(state, **link))
+        .filter(|link| !ring_view::has_removed_member(state, **link))
         .filter_map(|&link| Some((link, layout.curve(link)?.distance(pointer))))
         .filter(|(_, distance)| *distance <= LINK_REACH)
         .min_by(|(_, a), (_, b)| a.total_cmp(b))

@@ -21,6 +21,7 @@ pub mod log_lanes;
 pub mod palette;
 pub mod picture;
 pub mod ring;
+pub mod ring_view;
 pub mod tape;
 pub mod twins;
 

@@ -3,17 +3,18 @@
 
 use std::rc::Rc;
 
-use lab_protocol::{Fault, Link, LinkCondition, MemberNo, Process, TelemetryState};
+use lab_protocol::{Fault, MemberNo, Process, TelemetryState};
 use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{Role, Status};
 
 use super::{
     Colour, Picture, Point, clients, flight,
-    geometry::{ARC_DISTANCE, RingLayout, Side},
+    geometry::{ARC_DISTANCE, Side},
     labels::Labels,
     picture::{Align, Face, FontSize, Look, Pen, Shape, TextContent},
+    ring_view::RingView,
 };
-use crate::model::{Flights, wording};
+use crate::model::wording;
 
 /// Typeface of a member's name, in its circle. The size is in half pixels.
 const NAME_FACE: Face = Face::Mono(700, FontSize(40));
@@ -27,27 +28,6 @@ const SMALL_TERM_FACE: Face = Face::Mono(600, FontSize(20));
 const TERM_FACE: Face = Face::Mono(600, FontSize(25));
 /// Typeface of the text about the leader that the member reports.
 const LEADER_FACE: Face = Face::Sans(400, FontSize(25));
-
-/// Input of the drawing.
-#[derive(Debug)]
-pub struct RingView<'a> {
-    /// The lab's state.
-    pub state: &'a LabState,
-    /// Recent messages.
-    pub flights: &'a Flights,
-    /// Places of the members.
-    pub layout: &'a RingLayout,
-    /// The lab's time, microseconds of the run.
-    pub now_micros: u64,
-    /// Time up to which messages are drawn, microseconds of the run.
-    pub shown_micros: u64,
-    /// The picture stands still.
-    pub is_still: bool,
-    /// Selected member.
-    pub selected: Option<MemberNo>,
-    /// Link under the pointer, or with the focus.
-    pub hovered: Option<Link>,
-}
 
 /// Draws the ring.
 pub fn draw(view: &RingView<'_>, labels: &mut Labels, picture: &mut Picture) {
@@ -428,39 +408,11 @@ fn follows(leader: MemberNo) -> &'static str {
     }
 }
 
-/// Returns whether a link is unused because one of its members does not run.
-pub(super) fn is_idle(state: &LabState, link: Link) -> bool {
-    let down = |no| {
-        state
-            .members
-            .get(&no)
-            .is_none_or(|member| matches!(member.process, Process::Down { .. } | Process::Planned))
-    };
-    down(link.from) || down(link.to)
-}
-
-/// Returns whether one of a link's members was removed from the cluster.
-pub(super) fn has_removed_member(state: &LabState, link: Link) -> bool {
-    [link.from, link.to].iter().any(|end| {
-        state.members.get(end).is_some_and(|member| member.standing == Standing::Removed)
-    })
-}
-
-/// Returns whether a link in this condition is drawn as disturbed.
-pub(super) fn is_disturbed(state: &LabState, condition: LinkCondition) -> bool {
-    !state.is_link_usual(condition)
-}
-
-/// Returns the condition in which a link is drawn.
-pub(super) fn condition(state: &LabState, link: Link) -> LinkCondition {
-    let condition = state.links.get(&link).map(|link| link.condition);
-    condition.filter(|condition| is_disturbed(state, *condition)).unwrap_or(LinkCondition::Open)
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::model::fixtures::planned;
+    use crate::model::{Flights, fixtures::planned};
+    use crate::scene::geometry::RingLayout;
 
     /// Draws a ring of members that have not started.
     pub(crate) fn planned_ring(count: u8, size: (f32, f32)) -> (RingLayout, Picture) {

@@ -15,7 +15,7 @@ use yew::prelude::*;
 
 use self::{answers::Answers, questions::Questions};
 use super::{Action, elements::focus, marks::explained};
-use crate::model::{course::Entry, tour::TourSummary, wording};
+use crate::model::{TourSummary, course::Entry, wording};
 
 /// Properties of [`Lesson`].
 #[derive(Clone, PartialEq, Properties)]

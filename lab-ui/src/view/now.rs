@@ -7,7 +7,7 @@ use yew::prelude::*;
 use super::{Action, marks::explained};
 use crate::model::{
     Summary,
-    headline::{Availability, Headline, Offer, OfferedAction, headline},
+    headline::{Availability, Headline, Offer, OfferedAction},
 };
 
 /// Properties of [`Now`].
@@ -27,7 +27,8 @@ pub struct NowProps {
 #[component]
 pub fn Now(props: &NowProps) -> Html {
     let NowProps { summary, guided, disabled_reason, on_action } = props;
-    let Headline { availability, title, measured, text, hint, offers } = headline(summary, *guided);
+    let Headline { availability, title, measured, text, hint, offers } =
+        summary.shown_headline(*guided);
     let colour = match availability {
         Availability::Idle => None,
         Availability::Available => Some("holds"),

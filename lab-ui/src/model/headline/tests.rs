@@ -9,6 +9,7 @@ use node_protocol::{ClusterId, MemberId, Role, Status, Term};
 
 use super::*;
 use crate::model::fixtures::{plan, run_started};
+use crate::model::{Connection, Summary};
 
 /// A lab with three voters.
 struct Lab {
@@ -637,7 +638,7 @@ fn only_a_user_who_can_act_and_has_no_guide_gets_a_button() {
             "",
         ),
     ] {
-        let headline = headline(&summary, guided);
+        let headline = summary.shown_headline(guided);
         assert_eq!(line(&headline), expected);
         assert!(headline.hint.starts_with(hint) && headline.hint.is_empty() == hint.is_empty());
     }

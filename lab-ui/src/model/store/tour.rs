@@ -12,7 +12,8 @@
 use lab_protocol::KeyMoment;
 use lab_state::{LessonState, Pace, RunHead};
 
-use super::{Store, playback::Playback};
+use super::Store;
+use crate::model::playback::Playback;
 
 /// A picture that is less than this behind the lab becomes live again.
 const NEARLY_LIVE_MICROS: u64 = 300_000;
