@@ -17,18 +17,14 @@ use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
 use crate::engine::{Addresses, Engine, initial_cluster};
-use crate::workload::{CallError, Connection, Dialler, classify};
+use crate::workload::{CallError, Connection, Dialler, EtcdError, classify};
 
 /// Timeout of a call: longer than the member's own timeout (5 s and two election timeouts), so that
 /// the member's answer arrives.
 const DEADLINE: Duration = Duration::from_secs(15);
 
-/// Part of the error with which etcd refuses a change until all voters have been connected for five
-/// seconds.
-const UNHEALTHY: &str = "unhealthy cluster";
-
-/// Time during which a change is retried if etcd refuses it as [`UNHEALTHY`]. This happens in a new
-/// cluster.
+/// Time during which a change is retried if etcd refuses it as [`EtcdError::Unhealthy`]. This
+/// happens in a new cluster.
 const UNHEALTHY_RETRY_TIME: Duration = Duration::from_secs(7);
 
 /// Time between two attempts.
@@ -80,7 +76,8 @@ pub(super) async fn request_change(
             match make_change(&connection, addresses, change).await {
                 // etcd has not proposed the change, so it is safe to try again.
                 Err(status)
-                    if status.message().contains(UNHEALTHY) && Instant::now() < retry_until =>
+                    if EtcdError::of(status.message()) == Some(EtcdError::Unhealthy)
+                        && Instant::now() < retry_until =>
                 {
                     sleep(RETRY).await;
                 }
@@ -116,7 +113,7 @@ pub(super) async fn request_change(
 fn may_have_happened(code: Code, message: &str) -> bool {
     match code {
         Code::DeadlineExceeded | Code::Cancelled | Code::Unknown | Code::Internal => true,
-        Code::Unavailable => message.contains("timed out"),
+        Code::Unavailable => EtcdError::of(message) == Some(EtcdError::TimedOut),
         _ => false,
     }
 }

@@ -10,7 +10,7 @@ use etcd_api::etcdserverpb::{
 use tonic::{Code, Status};
 
 use crate::security::{APP, ROOT};
-use crate::workload::Connection;
+use crate::workload::{Connection, EtcdError};
 
 /// Name in the certificate of the client that tests the authentication. It is no user.
 pub(super) const PROBE: &str = "raftlab-probe";
@@ -50,7 +50,7 @@ pub(super) async fn enable_authentication(root: &Connection) -> Result<(), Statu
 /// Accepts the refusal of a user or a role that exists already.
 fn allow_existing<T>(result: Result<T, Status>) -> Result<(), Status> {
     match result {
-        Err(status) if status.message().ends_with("exists") => Ok(()),
+        Err(status) if EtcdError::of(status.message()) == Some(EtcdError::AlreadyExists) => Ok(()),
         other => other.map(drop),
     }
 }

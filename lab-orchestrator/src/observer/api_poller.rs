@@ -23,17 +23,13 @@ use super::etcd_log::{EtcdLog, LoggedState};
 use super::{ExpectedReports, LabGone, MAX_RETRY_PAUSE, MIN_RETRY_PAUSE, QUIET_AFTER};
 use crate::clock::RunClock;
 use crate::supervisor::{Lines, OutputLine};
-use crate::workload::{Connection, Dialler};
+use crate::workload::{Connection, Dialler, EtcdError};
 
 /// Pause between an answer and the next request.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Longest time between two status events, even without a change.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// An error that every follower without a leader reports. It is not noted, because the status
-/// already shows that there is no leader.
-const NO_LEADER: &str = "etcdserver: no leader";
 
 /// The expected member at an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -255,7 +251,11 @@ impl ApiPoller {
         self.report_identity(identity, reported).await?;
         self.report_telemetry(TelemetryState::Live, reported).await?;
         self.state.is_learner = answer.status.is_learner;
-        let errors = answer.status.errors.iter().filter(|error| !error.contains(NO_LEADER));
+        let errors = answer
+            .status
+            .errors
+            .iter()
+            .filter(|error| EtcdError::of(error) != Some(EtcdError::NoLeader));
         let errors: Vec<_> = errors.map(String::as_str).collect();
         if !errors.is_empty() {
             self.note_once(format!("{member} says: {}", errors.join("; "))).await?;

@@ -40,6 +40,8 @@ use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
+use super::EtcdError;
+
 /// Timeout of a TCP connection attempt. The handshakes have none, because a fault can delay them.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -125,11 +127,13 @@ impl CallError {
 
     /// Whether the member requires another user or a correct password.
     pub fn needs_user(&self) -> bool {
-        let Self::Refused { code, message } = self else { return false };
-        matches!(code, Code::Unauthenticated | Code::PermissionDenied)
-            || ["user name is empty", "authentication failed", "permission denied"]
-                .iter()
-                .any(|text| message.contains(text))
+        matches!(self, Self::Refused { code: Code::Unauthenticated | Code::PermissionDenied, .. })
+            || self.is(EtcdError::NeedsUser)
+    }
+
+    /// Whether the member answered with this error.
+    pub(crate) fn is(&self, error: EtcdError) -> bool {
+        matches!(self, Self::Refused { message, .. } if EtcdError::of(message) == Some(error))
     }
 
     /// Returns the error's text with advice, for the first call to a cluster of the user.

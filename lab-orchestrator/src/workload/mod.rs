@@ -38,6 +38,7 @@ mod caller;
 mod client;
 mod connection;
 mod errand;
+mod etcd_error;
 mod mix_watches;
 mod pool;
 mod read_back;
@@ -46,6 +47,7 @@ mod watcher;
 pub use client::Client;
 pub(crate) use connection::classify;
 pub use connection::{CallError, Connection, DialError, Dialler};
+pub(crate) use etcd_error::EtcdError;
 pub use node_tls::Credentials;
 pub use pool::ClientPool;
 

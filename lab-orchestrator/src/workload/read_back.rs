@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::EtcdError;
 use super::all_keys::AllKeys;
 use super::connection::classify;
 use super::{Connection, Dialler};
@@ -231,7 +232,7 @@ async fn read_hash(
             let answer = answer.into_inner();
             Ok(Ok((answer.hash, answer.compact_revision)))
         }
-        Err(status) if status.message().contains("has been compacted") => {
+        Err(status) if EtcdError::of(status.message()) == Some(EtcdError::Compacted) => {
             Ok(Err(HashError::Compacted))
         }
         Err(status) => Err(classify(&status).to_string()),

@@ -50,11 +50,6 @@ pub(super) fn is_certain_refusal(error: &CallError) -> bool {
     matches!(error, CallError::Refused { .. }) && error.is_certain_failure()
 }
 
-/// Whether a write was refused because the cluster's quota is reached.
-pub(super) fn is_full(error: &CallError) -> bool {
-    matches!(error, CallError::Refused { message, .. } if message.contains("space exceeded"))
-}
-
 impl Contact {
     /// Returns a contact without a connection; it tries the member at `first` first.
     pub(super) fn new(dialler: Dialler, members: Vec<Uri>, first: usize, written: Written) -> Self {

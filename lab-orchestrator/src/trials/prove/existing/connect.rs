@@ -14,7 +14,7 @@ use super::super::contact::{Contact, is_unsupported};
 use super::super::written::Written;
 use super::quota::ensure_room;
 use crate::cli::draw_seed;
-use crate::workload::{CallError, Dialler};
+use crate::workload::{CallError, Dialler, EtcdError};
 
 /// Time limit for the answer of an endpoint.
 const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -116,7 +116,9 @@ async fn statuses_with_leader(dialler: &Dialler, members: &[Uri]) -> Vec<Result<
     loop {
         let answers = join_all(members.iter().map(|origin| status(dialler, origin))).await;
         let mut errors = answers.iter().flatten().flat_map(|status| &status.errors);
-        if !errors.any(|error| error.contains("no leader")) || Instant::now() > deadline {
+        if !errors.any(|error| EtcdError::of(error) == Some(EtcdError::NoLeader))
+            || Instant::now() > deadline
+        {
             return answers;
         }
         sleep(Duration::from_millis(200)).await;

@@ -15,7 +15,7 @@ use tokio::time::{sleep, sleep_until};
 use super::super::contact::{Contact, is_unsupported};
 use super::super::written::Written;
 use super::connect::{ExistingCluster, range_end};
-use crate::workload::{CallError, Connection, Dialler};
+use crate::workload::{CallError, Connection, Dialler, EtcdError};
 
 /// Time limit for the removal of all keys and leases.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -115,7 +115,7 @@ impl Remover<'_> {
                 // Kine has no leases, only keys with a time to live.
                 Err(error) if is_unsupported(&error) => return Ok(()),
                 // The lease has ended, or was never granted.
-                Err(CallError::Refused { message, .. }) if message.contains("not found") => {}
+                Err(error) if error.is(EtcdError::LeaseNotFound) => {}
                 Err(error) => return Err(error).context("revoke a lease"),
             }
         }

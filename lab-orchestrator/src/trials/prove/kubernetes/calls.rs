@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::super::contact::{Contact, is_full, is_unsupported};
+use super::super::contact::{Contact, is_unsupported};
 use super::observations::{
     Change, CompactedRead, Guard, Lease, Observations, Outcome, Scope, View, Write,
 };
-use crate::workload::CallError;
+use crate::workload::{CallError, EtcdError};
 
 /// The key that the compactors write: only the client whose write succeeds may compact.
 pub(super) const COMPACT_KEY: &str = "compact_rev_key";
@@ -121,15 +121,10 @@ fn outcome(answer: Result<TxnResponse, CallError>) -> Outcome {
             Outcome::Conflict { revision, found }
         }
         // etcd can apply a write that it refuses because of its quota.
-        Err(error) if is_full(&error) => Outcome::Unknown(error.to_string()),
+        Err(error) if error.is(EtcdError::NoSpace) => Outcome::Unknown(error.to_string()),
         Err(error) if error.is_certain_failure() => Outcome::Refused(error.to_string()),
         Err(error) => Outcome::Unknown(error.to_string()),
     }
-}
-
-/// Whether a read was refused because its revision is compacted.
-fn is_compacted(error: &CallError) -> bool {
-    matches!(error, CallError::Refused { message, .. } if message.contains("has been compacted"))
 }
 
 /// Returns the smallest key that is greater than this one.
@@ -224,7 +219,7 @@ impl Caller<'_> {
                 Ok(page) => page,
                 Err(error) => {
                     let mut observations = self.shared.observations.lock();
-                    if is_compacted(&error) {
+                    if error.is(EtcdError::Compacted) {
                         let compacted_read = compacted_read(true, &observations);
                         observations.compacted_reads.push(compacted_read);
                     } else if error.is_certain_failure() && !matches!(error, CallError::NotSent(_))
@@ -312,7 +307,7 @@ impl Caller<'_> {
     async fn is_compacted_at(&mut self, revision: i64) -> bool {
         let key = Bytes::from(self.shared.key("none"));
         let read = self.range(RangeRequest { key, revision, ..RangeRequest::default() });
-        read.await.is_err_and(|error| is_compacted(&error))
+        read.await.is_err_and(|error| error.is(EtcdError::Compacted))
     }
 
     /// Requests a lease, and returns its id; `None` if it was not granted.
@@ -384,7 +379,7 @@ impl Caller<'_> {
             Err(error) => error,
         };
         // A refusal is correct if another compactor requested this revision or a higher one.
-        let is_expected = is_compacted(&error)
+        let is_expected = error.is(EtcdError::Compacted)
             && (requested_before >= revision || observations.compaction_requested > revision);
         let sent = !matches!(error, CallError::NotSent(_));
         if error.is_certain_failure() && sent && !is_expected {
@@ -404,7 +399,7 @@ impl Caller<'_> {
         let answer = self.range(RangeRequest { key, revision, ..RangeRequest::default() }).await;
         let refused = match answer {
             Ok(_) => false,
-            Err(error) if is_compacted(&error) => true,
+            Err(error) if error.is(EtcdError::Compacted) => true,
             Err(_) => return,
         };
         let mut observations = self.shared.observations.lock();

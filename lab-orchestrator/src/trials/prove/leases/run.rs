@@ -32,7 +32,7 @@ use super::super::contact::{Contact, is_certain_refusal, is_unsupported};
 use super::super::rule::Rule;
 use super::observations::{ALLOWANCE, EndObserved, Lease, Leases, Renewal, TWO_WRITES};
 use crate::cli::ProgressLine;
-use crate::workload::CallError;
+use crate::workload::{CallError, EtcdError};
 
 /// Timeout of a request. After this time the client repeats the request at another member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -393,7 +393,7 @@ impl LeaseClient<'_> {
             });
             match granted.await {
                 Ok(answer) => break (u64::try_from(answer.ttl).unwrap_or(0), answer.id),
-                Err(CallError::Refused { message, .. }) if message.contains("already exists") => {
+                Err(error) if error.is(EtcdError::AlreadyExists) => {
                     break (u64::from(ttl_seconds), id);
                 }
                 Err(error) if is_final(&error) => return Err(error).context("grant a lease"),
@@ -444,7 +444,7 @@ impl LeaseClient<'_> {
                 .call_once(REQUEST_TIMEOUT, |member| async move { member.kv().txn(request).await });
             match put.await {
                 Ok(_) => return Ok(true),
-                Err(CallError::Refused { message, .. }) if message.contains("lease not found") => {
+                Err(error) if error.is(EtcdError::LeaseNotFound) => {
                     return Ok(false);
                 }
                 Err(error) if is_final(&error) => return Err(error),

@@ -17,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::super::cluster::{Owner, ProofCluster};
 use super::super::common::CommonOptions;
-use super::super::contact::{Contact, is_full, is_unsupported};
+use super::super::contact::{Contact, is_unsupported};
 use super::super::rule::Rule;
 use super::events::{Delays, Events, Memory, WatchLog, WatchRange, is_enough_unread};
 use super::stall::{PausableSocket, ReadPause};
 use super::streams::{LARGE_GROUP, Shared, StreamLog, group_prefix, run_watches, value};
 use crate::cli::ProgressLine;
-use crate::workload::{CallError, Connection};
+use crate::workload::{CallError, Connection, EtcdError};
 
 /// Number of watches on one connection.
 const WATCHES_PER_CONNECTION: u64 = 100;
@@ -168,7 +168,7 @@ impl Writer {
                     }
                     return Ok(());
                 }
-                Err(error) if is_unsupported(&error) || is_full(&error) => {
+                Err(error) if is_unsupported(&error) || error.is(EtcdError::NoSpace) => {
                     return Err(error).context("put a key");
                 }
                 Err(error) if Instant::now() > deadline => bail!("write: {error}"),
@@ -516,7 +516,7 @@ async fn compact(contact: &mut Contact, revision: i64) -> Result<(), CallError> 
     match compacted.await {
         Ok(_) => Ok(()),
         // An earlier attempt, which got no answer, has made this compaction.
-        Err(CallError::Refused { message, .. }) if message.contains("has been compacted") => Ok(()),
+        Err(error) if error.is(EtcdError::Compacted) => Ok(()),
         Err(error) => Err(error),
     }
 }
