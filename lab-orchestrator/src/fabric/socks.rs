@@ -314,7 +314,7 @@ async fn send_reply(stream: &mut TcpStream, reply: Reply) -> io::Result<()> {
 }
 
 /// Why a target was not connected.
-enum DialError {
+pub(super) enum DialError {
     Refused,
     Unreachable,
     CallerLeft,
@@ -323,7 +323,7 @@ enum DialError {
 /// Connects to a member as the links allow. The dial hangs while either direction is cut, because
 /// the request or the answer would be lost. It takes as long as the delays of both directions
 /// together.
-async fn dial(
+pub(super) async fn dial(
     caller: Option<&TcpStream>,
     table: &LinkTable,
     from: MemberNo,

@@ -341,21 +341,30 @@ async fn dialling_a_member_that_is_down_is_refused() {
 }
 
 #[tokio::test]
-async fn the_fabric_adds_little_latency() {
+async fn an_open_link_passes_messages_without_waiting_for_a_timer() {
     let pair = Pair::new().await;
     let (mut m1, mut m2) = pair.connect().await;
-    let ping = frame(FrameKind::Heartbeat, 1, 0);
-    let mut round_trips = Vec::new();
-    for _ in 0..300 {
-        let began = Instant::now();
-        m1.write_all(&ping).await.expect("written");
-        read_frame(&mut m2).await;
-        round_trips.push(began.elapsed());
+    // The paused clock stands still while a blocking task runs, so no timer expires. If a message
+    // waits for one, the task gives up, and the clock jumps.
+    tokio::time::pause();
+    let (_release, released) = std::sync::mpsc::sync_channel::<()>(0);
+    let blocking =
+        tokio::task::spawn_blocking(move || released.recv_timeout(Duration::from_secs(60)));
+    for seq in 1..=300 {
+        m1.write_all(&frame(FrameKind::Heartbeat, seq, 0)).await.expect("written");
+        assert_eq!(read_frame(&mut m2).await.seq, seq);
     }
-    round_trips.sort();
-    // This limit is high, because both ends and an unoptimised fabric share one thread. The test
-    // detects delays by a timer or by Nagle's algorithm.
-    assert!(round_trips[150] < Duration::from_millis(2), "{:?}", round_trips[150]);
+    assert!(!blocking.is_finished(), "a message has waited for a timer");
+}
+
+#[tokio::test]
+async fn small_frames_are_not_held_back_by_the_kernel() {
+    let pair = Pair::new().await;
+    let address = pair.m2.local_addr().expect("an address");
+    let Ok(target) = super::socks::dial(None, &pair.fabric.table, M1, M2, address).await else {
+        panic!("m2 listens")
+    };
+    assert!(target.nodelay().expect("an option"), "Nagle's algorithm is on");
 }
 
 #[tokio::test]
