@@ -30,6 +30,8 @@ mod other_file;
 mod restore;
 mod restored_dir;
 mod status;
+#[cfg(test)]
+mod tests;
 
 pub use file::{FileError, Integrity, RowsError};
 pub use other_file::OtherFile;

@@ -1,14 +1,14 @@
 //! Starts clusters of `raft-node` or etcd, and calls them with `etcdctl`.
 
-use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::Instant;
+use std::process::{Command, Stdio};
 
 use crate::etcd::Programs;
+use crate::process::Process;
 use crate::transport::Transport;
-use crate::wait::{POLL_INTERVAL, TIMEOUT};
+use crate::wait::{TIMEOUT, wait_for};
+use crate::workspace::program;
 
 /// Number of first members of a cluster.
 pub const FIRST_MEMBERS: usize = 3;
@@ -34,7 +34,7 @@ pub struct Cluster<'a> {
     kind: Kind<'a>,
     flags: &'a [String],
     transport: Transport<'a>,
-    processes: [Option<Child>; MAX_MEMBERS],
+    processes: [Option<Process>; MAX_MEMBERS],
     /// Whether each member was started at least once.
     was_started: [bool; MAX_MEMBERS],
     /// Client URL of each member.
@@ -42,12 +42,6 @@ pub struct Cluster<'a> {
     /// Peer URL of each member.
     pub peer_urls: Vec<String>,
     folder: tempfile::TempDir,
-}
-
-impl Drop for Cluster<'_> {
-    fn drop(&mut self) {
-        (1..=MAX_MEMBERS).for_each(|member| self.crash(member));
-    }
 }
 
 impl<'a> Cluster<'a> {
@@ -88,8 +82,8 @@ impl<'a> Cluster<'a> {
         cluster
     }
 
-    /// Restores a snapshot into three data directories, with `etcdctl` or with the `raft-ctl` beside
-    /// `raft-node`. Starts no member: see [`Self::run`].
+    /// Restores a snapshot into three data directories, with `etcdctl` or with `raft-ctl`.
+    /// Starts no member: see [`Self::run`].
     pub fn restore(
         programs: &'a Programs,
         kind: Kind<'a>,
@@ -100,7 +94,7 @@ impl<'a> Cluster<'a> {
         let cluster = Self::new(programs, kind, ports, flags, Transport::Plaintext);
         let program = match kind {
             Kind::Etcd => programs.etcdctl.clone(),
-            Kind::RaftNode(path) => Path::new(path).with_file_name("raft-ctl"),
+            Kind::RaftNode(_) => program("raft-ctl"),
         };
         for member in 1..=FIRST_MEMBERS {
             let output = Command::new(&program)
@@ -162,13 +156,9 @@ impl<'a> Cluster<'a> {
             Kind::RaftNode(path) => path.into(),
         };
         let at = member - 1;
-        let output = File::options()
-            .create(true)
-            .append(true)
-            .open(self.folder.path().join(format!("m{member}.log")))
-            .expect("a file for its output");
         let (client, peer) = (&self.client_urls[at], &self.peer_urls[at]);
-        let child = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .args(self.identity_flags(member))
             .args(["--listen-client-urls", client, "--advertise-client-urls", client])
             .args(["--listen-peer-urls", peer])
@@ -177,30 +167,19 @@ impl<'a> Cluster<'a> {
                 if member > FIRST_MEMBERS { "existing" } else { "new" },
             ])
             .args(self.transport.member_flags())
-            .args(self.flags)
-            .stdin(Stdio::null())
-            .stdout(output.try_clone().expect("a second handle"))
-            .stderr(output)
-            .spawn()
-            .expect("a member starts");
-        self.processes[at] = Some(child);
+            .args(self.flags);
+        self.processes[at] = Some(Process::start(&mut command));
         self.was_started[at] = true;
     }
 
     /// Kills a member, if it runs.
     pub fn crash(&mut self, member: usize) {
-        if let Some(mut child) = self.processes[member - 1].take() {
-            // The process may have exited already.
-            child.kill().ok();
-            child.wait().ok();
-        }
+        self.processes[member - 1] = None;
     }
 
     /// Sends a signal to a member, such as SIGSTOP or SIGCONT.
     pub fn signal(&self, member: usize, signal: rustix::process::Signal) {
-        let child = self.processes[member - 1].as_ref().expect("it runs");
-        let process = rustix::process::Pid::from_child(child);
-        rustix::process::kill_process(process, signal).expect("it is our child");
+        self.processes[member - 1].as_ref().expect("it runs").signal(signal);
     }
 
     /// Returns the client URLs of `members`. If `members` is empty, returns those of all members
@@ -262,21 +241,15 @@ impl<'a> Cluster<'a> {
 
     /// Repeats a call until it succeeds. `what` describes the awaited result for the error message.
     pub fn await_answer(&self, what: &str, words: &[&str]) {
-        let since = Instant::now();
-        loop {
+        wait_for(what, || {
             let output = self.call(&[], words, "");
-            if !output.contains("ended with") {
-                return;
-            }
-            assert!(since.elapsed() < TIMEOUT, "{what}: no answer in {TIMEOUT:?}: {output}");
-            std::thread::sleep(POLL_INTERVAL);
-        }
+            if output.contains("ended with") { Err(output) } else { Ok(()) }
+        });
     }
 
     /// Waits until a member is listed as started; returns its id.
     pub fn await_started(&self, member: usize) -> u64 {
-        let since = Instant::now();
-        loop {
+        wait_for(&format!("m{member} to be listed as started"), || {
             let list = self.call(&[], &["member", "list"], "");
             let found = list.lines().find_map(|line| {
                 let columns: Vec<_> = line.split(", ").collect();
@@ -285,11 +258,7 @@ impl<'a> Cluster<'a> {
                 (name == format!("m{member}") && !client_url.is_empty())
                     .then(|| u64::from_str_radix(id, 16).ok())?
             });
-            if let Some(id) = found {
-                return id;
-            }
-            assert!(since.elapsed() < TIMEOUT, "m{member} is not listed as started: {list}");
-            std::thread::sleep(POLL_INTERVAL);
-        }
+            found.ok_or(list)
+        })
     }
 }

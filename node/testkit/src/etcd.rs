@@ -15,11 +15,11 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// Finds the installed programs; prints a message and returns `None` if they are missing.
+    /// Finds the installed programs.
     ///
     /// # Panics
-    /// If they are missing in CI.
-    pub fn find() -> Option<Self> {
+    /// If they are missing.
+    pub fn find() -> Self {
         let folder = std::env::var_os("RAFTLAB_ETCD").map(PathBuf::from).unwrap_or_default();
         let (etcd, etcdctl) = (folder.join("etcd"), folder.join("etcdctl"));
         let version = |program: &PathBuf, flag: &str| {
@@ -28,11 +28,8 @@ impl Programs {
             output.lines().next()?.rsplit(' ').next().map(str::to_owned)
         };
         let found = version(&etcdctl, "version").and_then(|_| version(&etcd, "--version"));
-        if found.is_none() {
-            assert!(std::env::var_os("CI").is_none(), "CI must have etcd and etcdctl");
-            eprintln!("NOT RUN: install etcd and etcdctl (Debian: etcd-server, etcd-client)");
-        }
-        found.map(|version| Self { etcd, etcdctl, version })
+        let version = found.expect("install etcd and etcdctl (Debian: etcd-server, etcd-client)");
+        Self { etcd, etcdctl, version }
     }
 
     /// Whether etcd has at least this version, such as `3.5` or `3.5.30`.

@@ -5,7 +5,7 @@
 //! | a program of this workspace | [`program`] |
 //! | ports | [`free_ports`] |
 //! | a child process that ends with the test | [`Process`] |
-//! | to wait | [`wait_for`], [`eventually`] |
+//! | to wait | [`wait_for`], [`eventually`], [`in_time`] |
 //! | a short and a full length | [`long`] |
 //! | real etcd, and the same cluster of `raft-node` | [`Programs`], [`Cluster`] |
 //!
@@ -33,5 +33,7 @@ pub use ports::free_ports;
 pub use process::Process;
 pub use scrape::{Scrape, Series, http_get};
 pub use transport::Transport;
-pub use wait::{Attempt, POLL_INTERVAL, TIMEOUT, eventually, wait_for, wait_within};
+pub use wait::{
+    Attempt, POLL_INTERVAL, TIMEOUT, eventually, eventually_within, in_time, wait_for, wait_within,
+};
 pub use workspace::{program, raft_node, repository, target_folder};

@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::ops::{Deref, DerefMut};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tempfile::TempPath;
 
 use crate::wait::wait_for;
@@ -21,30 +22,50 @@ pub struct Process {
     log: Option<PathBuf>,
     /// Deletes the log, unless the test has named the file.
     _temporary: Option<TempPath>,
+    /// Whether the process has its own process group, which is killed with it.
+    has_group: bool,
 }
 
 impl Process {
     /// Starts a command without input, and records its output: see [`Self::output`].
     pub fn start(command: &mut Command) -> Self {
-        let log = tempfile::NamedTempFile::new().expect("a temporary file").into_temp_path();
-        let mut process = Self::start_with_log(command, &log);
-        process._temporary = Some(log);
-        process
+        Self::record(command.stdin(Stdio::null()), None)
     }
 
     /// Like [`Self::start`], and appends the output to the file `log`.
     pub fn start_with_log(command: &mut Command, log: &Path) -> Self {
-        let file = File::options().create(true).append(true).open(log).expect("a file for output");
+        Self::record(command.stdin(Stdio::null()), Some(log))
+    }
+
+    /// Like [`Self::start`], with a pipe as the input. It is open until the test takes `stdin`.
+    pub fn start_with_input(command: &mut Command) -> Self {
+        Self::record(command.stdin(Stdio::piped()), None)
+    }
+
+    /// Like [`Self::spawn`], for a program that starts others, such as a shell. They get a process
+    /// group, and all of them are killed together.
+    pub fn spawn_group(command: &mut Command) -> Self {
+        let mut process = Self::spawn(command.process_group(0));
+        process.has_group = true;
+        process
+    }
+
+    /// Starts a command with its output in the file `log`, or else in a temporary file.
+    fn record(command: &mut Command, log: Option<&Path>) -> Self {
+        let create = || tempfile::NamedTempFile::new().expect("a temporary file").into_temp_path();
+        let temporary = log.is_none().then(create);
+        let log = log.or(temporary.as_deref()).expect("one of them is there").to_owned();
+        let file = File::options().create(true).append(true).open(&log).expect("a file for output");
         let second = file.try_clone().expect("a second handle");
-        let mut process = Self::spawn(command.stdin(Stdio::null()).stdout(file).stderr(second));
-        process.log = Some(log.to_owned());
+        let mut process = Self::spawn(command.stdout(file).stderr(second));
+        (process.log, process._temporary) = (Some(log), temporary);
         process
     }
 
     /// Starts a command with the input and output that it has.
     pub fn spawn(command: &mut Command) -> Self {
         match command.spawn() {
-            Ok(child) => Self { child, log: None, _temporary: None },
+            Ok(child) => Self { child, log: None, _temporary: None, has_group: false },
             Err(error) => panic!("failed to start {:?}: {error}", command.get_program()),
         }
     }
@@ -81,6 +102,9 @@ impl Process {
     /// Kills the process, if it runs, and waits for its end.
     pub fn crash(&mut self) {
         // The process may have ended already.
+        if std::mem::take(&mut self.has_group) {
+            kill_process_group(Pid::from_child(&self.child), Signal::KILL).ok();
+        }
         self.child.kill().ok();
         self.child.wait().ok();
     }

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
 
-/// Time limit for a page, and for an awaited value.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::wait::{TIMEOUT, wait_for};
 
 /// The metrics of a member at one moment.
 #[derive(Debug)]
@@ -49,15 +47,12 @@ impl Scrape {
     /// # Panics
     /// If that takes more than a minute.
     pub fn wait_for(url: &str, selector: &str, is_expected: impl Fn(f64) -> bool) -> Self {
-        let since = Instant::now();
-        loop {
-            let seen = match Self::of(url).map(|scrape| (scrape.sum(selector), scrape)) {
-                Ok((Some(sum), scrape)) if is_expected(sum) => return scrape,
-                other => other.map(|(sum, _)| sum),
-            };
-            assert!(since.elapsed() < TIMEOUT, "{selector} at {url} is still {seen:?}");
-            std::thread::sleep(Duration::from_millis(200));
-        }
+        wait_for(&format!("{selector} at {url}"), || {
+            match Self::of(url).map(|scrape| (scrape.sum(selector), scrape)) {
+                Ok((Some(sum), scrape)) if is_expected(sum) => Ok(scrape),
+                other => Err(other.map(|(sum, _)| sum)),
+            }
+        })
     }
 
     /// Returns the sum of the selected series; `None` if there is none. `selector` is a name and

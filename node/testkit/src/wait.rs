@@ -70,7 +70,16 @@ pub fn wait_within<A: Attempt>(
 }
 
 /// Like [`wait_for`], in an asynchronous test. An attempt that hangs is ended at the time limit.
-pub async fn eventually<A: Attempt>(what: &str, mut attempt: impl AsyncFnMut() -> A) -> A::Found {
+pub async fn eventually<A: Attempt>(what: &str, attempt: impl AsyncFnMut() -> A) -> A::Found {
+    eventually_within(TIMEOUT, what, attempt).await
+}
+
+/// Like [`eventually`], for work that takes minutes.
+pub async fn eventually_within<A: Attempt>(
+    limit: Duration,
+    what: &str,
+    mut attempt: impl AsyncFnMut() -> A,
+) -> A::Found {
     let mut last = String::new();
     let attempts = async {
         loop {
@@ -81,6 +90,15 @@ pub async fn eventually<A: Attempt>(what: &str, mut attempt: impl AsyncFnMut() -
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let found = tokio::time::timeout(TIMEOUT, attempts).await;
-    found.unwrap_or_else(|_| panic!("waited {TIMEOUT:?} for {what}{last}"))
+    let found = tokio::time::timeout(limit, Box::pin(attempts)).await;
+    found.unwrap_or_else(|_| panic!("waited {limit:?} for {what}{last}"))
+}
+
+/// Waits for a future.
+///
+/// # Panics
+/// After [`TIMEOUT`].
+pub async fn in_time<T>(what: &str, future: impl Future<Output = T>) -> T {
+    let result = tokio::time::timeout(TIMEOUT, Box::pin(future)).await;
+    result.unwrap_or_else(|_| panic!("waited {TIMEOUT:?} for {what}"))
 }

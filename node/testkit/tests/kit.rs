@@ -1,8 +1,9 @@
 //! Tests the ports, processes and waits that other tests rely on.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, test_kill_process};
@@ -28,6 +29,18 @@ fn a_process_has_its_output_recorded_and_ends_when_it_is_dropped() {
     let id = Pid::from_child(&process);
     drop(process);
     test_kill_process(id).expect_err("the process has ended");
+}
+
+#[test]
+fn the_children_of_a_group_end_with_it() {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "sleep 600 & echo started; wait"]).stdout(Stdio::piped());
+    let mut process = Process::spawn_group(&mut shell);
+    let mut output = BufReader::new(process.stdout.take().expect("a pipe"));
+    output.read_line(&mut String::new()).expect("the child is started");
+    drop(process);
+    // The pipe ends only when `sleep` has ended too.
+    assert_eq!(output.read(&mut [0]).expect("the end"), 0);
 }
 
 #[test]

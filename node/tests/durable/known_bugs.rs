@@ -17,8 +17,7 @@ const WIPED_MEMBER: &str = "core/tests/one_thread/known_bugs.rs::a_wiped_member_
 const LEASE_OUTLIVES: &str =
     "core/tests/one_thread/known_bugs.rs::a_lease_survives_changes_of_the_leader_and_expires_later";
 const TWO_SNAPSHOTS: &str = "core/tests/one_thread/known_bugs.rs::after_two_snapshots_at_once_the_member_has_the_newer_state";
-const RAISED_REVISION: &str =
-    "restore/tests/carried.rs::a_restore_can_raise_the_revision_and_then_compacts_all_older_ones";
+const RAISED_REVISION: &str = "ctl/tests/system/etcd/carried.rs::a_restore_can_raise_the_revision_and_then_compacts_all_older_ones";
 const FAILED_WRITE: &str = "core/src/storage/tests.rs::a_failed_write_is_final";
 const INTERRUPTED_COMPACTION: &str =
     "core/src/kv/tests/rules.rs::a_compaction_interrupted_by_a_crash_is_finished_after_the_restart";

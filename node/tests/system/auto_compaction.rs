@@ -1,13 +1,12 @@
 //! Automatic compaction: old revisions are removed without a request, newer ones stay readable.
 
-use std::time::{Duration, Instant};
-
 use etcd_api::etcdserverpb::RangeRequest;
 use etcd_api::etcdserverpb::kv_client::KvClient;
+use testkit::eventually;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use super::member::{Member, TIMEOUT, Urls};
+use super::member::{Member, Urls};
 
 /// Number of puts. The last one has revision `PUTS + 1`.
 const PUTS: u8 = 20;
@@ -37,11 +36,8 @@ async fn write_values(member: &Member) {
 
 /// Waits until a revision is compacted.
 async fn await_compacted(client: &mut KvClient<Channel>, revision: i64) {
-    let since = Instant::now();
-    while value_at(client, revision).await.is_some() {
-        assert!(since.elapsed() < TIMEOUT, "revision {revision} is still there");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let what = format!("the compaction of revision {revision}");
+    eventually(&what, async || value_at(client, revision).await.is_none()).await;
 }
 
 #[tokio::test]

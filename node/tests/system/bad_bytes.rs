@@ -244,14 +244,13 @@ async fn invalid_bytes_neither_stop_a_member_nor_change_its_data() {
     let mut random = ChaCha8Rng::seed_from_u64(7);
     let urls = Urls::of(3);
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-    // A warning for each rejected connection would fill the pipe, which is not read here.
     let start = |n: usize| urls.start_with(n, folders[n].path(), &["--log-level", "error"]);
     let mut members: Vec<Member> = (0..3).map(start).collect();
     for key in ["a", "b", "c"] {
         members[0].put(key, key.into()).await;
     }
     for member in &members {
-        member.get("c").await.expect("it has all of them");
+        member.read("c").await;
     }
     let before = [
         comparable_data(&members[0]).await,
@@ -296,7 +295,7 @@ async fn invalid_bytes_neither_stop_a_member_nor_change_its_data() {
         assert_eq!(comparable_data(member).await, before[n], "the data of m{n}");
     }
     members[0].put("after", "all".into()).await;
-    assert_eq!(members[2].get("after").await.expect("an answer"), b"all");
+    assert_eq!(members[2].read("after").await, b"all");
     for mut member in members {
         let (code, log) = member.stop();
         assert!(code == Some(0) && !log.contains("panicked"), "{log}");

@@ -2,20 +2,19 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use etcd_api::etcdserverpb::{
-    RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse, kv_client::KvClient,
-    watch_client::WatchClient, watch_request::RequestUnion,
+    RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
+    watch_request::RequestUnion,
 };
-use futures_util::{StreamExt, future::join_all, stream};
+use futures_util::{StreamExt, stream};
 use prost::Message;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
-use testkit::Scrape;
+use testkit::{Scrape, TIMEOUT};
 use tonic::{Streaming, transport::Channel};
 
-use crate::member::{Member, TIMEOUT, Urls};
+use crate::member::{Member, Urls};
 
 /// Types and flags of HTTP/2 frames (RFC 9113 §6).
 const DATA: u8 = 0;
@@ -107,28 +106,31 @@ fn call(stream: u32, path: &str) -> Vec<u8> {
     frame(HEADERS, END_HEADERS, stream, &headers.concat())
 }
 
+/// Returns the frames of a read that the client cancels, as it does at a time limit.
+fn cancelled_call(stream: u32) -> [Vec<u8>; 3] {
+    let request = message(&RangeRequest { key: "k".into(), ..Default::default() });
+    let cancel = frame(RST_STREAM, 0, stream, &8_u32.to_be_bytes());
+    [call(stream, "/etcdserverpb.KV/Range"), frame(DATA, END_STREAM, stream, &request), cancel]
+}
+
 fn message(message: &impl Message) -> Vec<u8> {
     let length = u32::try_from(message.encoded_len()).unwrap().to_be_bytes();
     [&[0], &length[..], &message.encode_to_vec()].concat()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_watch_survives_calls_that_time_out_while_the_member_is_paused() {
-    let (member, _, _folder) = start(&[]).await;
-    let channel = member.channel().await;
-    let mut watch = open_watch(channel.clone()).await;
-    let process = Pid::from_child(&member.process);
-    kill_process(process, Signal::STOP).unwrap();
-    join_all((0..300).map(|_| async {
-        let mut kv = KvClient::new(channel.clone());
-        let read = kv.range(RangeRequest { key: "k".into(), ..Default::default() });
-        tokio::time::timeout(Duration::from_secs(1), read).await.ok();
-    }))
-    .await;
-    // Gives the client time to send the cancellations.
-    tokio::time::sleep(Duration::from_millis(200)).await;
-    kill_process(process, Signal::CONT).unwrap();
-    assert_watch_works(&member, &mut watch).await;
+    let (member, address, _folder) = start(&[]).await;
+    let mut client = RawClient::connect(&address);
+    client.watch(1);
+    client.receive(DATA);
+    member.process.signal(Signal::STOP);
+    client.send((3..).step_by(2).take(300).flat_map(cancelled_call));
+    member.process.signal(Signal::CONT);
+    client.assert_open();
+    member.put("k", Vec::new()).await;
+    let response = WatchResponse::decode(&client.receive(DATA)[5..]).expect("a response");
+    assert_eq!(response.events.len(), 1);
 }
 
 #[tokio::test]
@@ -138,10 +140,7 @@ async fn thousands_of_cancelled_or_refused_calls_do_not_end_a_connection() {
     let streams = |count| (1..).step_by(2).take(count);
 
     let mut client = RawClient::connect(&address);
-    client.send(streams(5_000).flat_map(|stream| {
-        let cancel = frame(RST_STREAM, 0, stream, &8_u32.to_be_bytes());
-        [call(stream, "/etcdserverpb.KV/Range"), frame(DATA, END_STREAM, stream, &request), cancel]
-    }));
+    client.send(streams(5_000).flat_map(cancelled_call));
     client.assert_open();
 
     // The member refuses these calls before their requests arrive.

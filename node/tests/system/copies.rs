@@ -4,7 +4,7 @@ use std::fs;
 use std::ops::ControlFlow;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{CompactionRequest, DeleteRangeRequest};
@@ -13,8 +13,9 @@ use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_restore::{Integrity, Restore, RestoreError, Status, directory};
 use node_service::copy::COPY_DELAY;
+use testkit::eventually;
 
-use super::member::{Member, TIMEOUT, Urls};
+use super::member::{Member, Urls};
 use super::tools::{file_versions, restore_alone, succeed};
 
 /// Restores a copied file as the only member of a new cluster. Without `skip_hash_check` the
@@ -44,7 +45,7 @@ fn restore(urls: &Urls, copy: &Path, into: &Path) {
 async fn count_keys(member: &Member, written: usize) -> usize {
     let mut has = Vec::new();
     for n in 0..written {
-        has.push(!member.get(&format!("key{n}")).await.expect("an answer").is_empty());
+        has.push(!member.read(&format!("key{n}")).await.is_empty());
     }
     let count = has.iter().filter(|has| **has).count();
     assert!(has[..count].iter().all(|has| *has), "the first {count} of {has:?}");
@@ -60,11 +61,7 @@ async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_st
     let mut member = Member::start(&data);
     member.put("key0", "first".into()).await;
     // After its start, the member writes the first `snap/db` in the background.
-    let since = Instant::now();
-    while !database.is_file() {
-        assert!(since.elapsed() < TIMEOUT, "there is no copy");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    eventually("the first copy", async || database.is_file()).await;
     for n in 0..WRITTEN {
         member.put(&format!("key{n}"), "value".into()).await;
     }
@@ -100,15 +97,13 @@ async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_st
 
 /// Waits until the copy in a data directory fulfils a condition.
 async fn await_copy(data_dir: &Path, condition: impl Fn(&Status) -> bool) {
-    let since = Instant::now();
-    loop {
-        let status = Status::read(&RealFiles, &directory::database(data_dir));
-        if status.as_ref().is_ok_and(&condition) {
-            return;
+    eventually("a newer copy", async || {
+        match Status::read(&RealFiles, &directory::database(data_dir)) {
+            Ok(status) if condition(&status) => Ok(()),
+            other => Err(other),
         }
-        assert!(since.elapsed() < TIMEOUT, "the copy stays at {status:?}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    })
+    .await;
 }
 
 async fn delete(member: &Member, key: &'static str) {
@@ -119,40 +114,6 @@ async fn delete(member: &Member, key: &'static str) {
 async fn compact(member: &Member, revision: i64) {
     let request = CompactionRequest { revision, physical: true };
     KvClient::new(member.channel().await).compact(request).await.expect("it is compacted");
-}
-
-#[tokio::test]
-async fn a_quiet_member_appends_its_last_write_and_then_writes_nothing() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let (data, urls) = (folder.path().join("data"), Urls::of(1));
-    let database = directory::database(&data);
-    let mut member = urls.start(0, &data);
-    // Each update writes the last rows again. They must be a small part of the file, or the member
-    // replaces the file to make it smaller.
-    for n in 0..20 {
-        member.put(&format!("key{n}"), vec![1; 25_000]).await;
-    }
-    // The crash comes before the next update, so the restarted member must make up for it.
-    member.crash();
-    let member = urls.start(0, &data);
-    await_copy(&data, |copy| copy.revision == 21).await;
-    // The first update of a process writes the whole file.
-    member.put("first", "value".into()).await;
-    await_copy(&data, |copy| copy.revision == 22).await;
-    let inode = || fs::metadata(&database).expect("a copy").ino();
-    let before = inode();
-    member.put("second", "value".into()).await;
-    await_copy(&data, |copy| copy.revision == 23).await;
-    assert_eq!(inode(), before, "the file is not written again");
-    let idle = file_versions(&directory::snap_dir(&data));
-    tokio::time::sleep(COPY_DELAY + Duration::from_millis(500)).await;
-    assert_eq!(file_versions(&directory::snap_dir(&data)), idle);
-
-    // etcd's own tools accept a file with unused pages.
-    let Some(programs) = testkit::Programs::find() else { return };
-    let mut etcdctl = std::process::Command::new(programs.etcdctl);
-    let output = succeed(etcdctl.args(["snapshot", "status", "-w", "json"]).arg(&database)).0;
-    assert!(String::from_utf8_lossy(&output).contains("\"revision\":23"));
 }
 
 #[tokio::test]
@@ -175,8 +136,8 @@ async fn a_deleted_key_does_not_return_if_its_deletion_is_compacted_before_it_is
     );
     let restored = urls.start(0, &into);
     restored.put("after", "restored".into()).await;
-    assert_eq!(restored.get("deleted").await.expect("an answer"), b"");
-    assert_eq!(restored.get("last").await.expect("an answer"), b"value");
+    assert_eq!(restored.read("deleted").await, b"");
+    assert_eq!(restored.read("last").await, b"value");
 }
 
 #[tokio::test]
@@ -193,4 +154,44 @@ async fn the_copy_follows_a_received_snapshot() {
     await_copy(&data(0), |copy| copy.revision >= 42).await;
     members[2] = urls.start(2, &data(2));
     await_copy(&data(2), |copy| copy.revision >= 42).await;
+}
+
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_quiet_member_appends_its_last_write_and_then_writes_nothing() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let (data, urls) = (folder.path().join("data"), Urls::of(1));
+        let database = directory::database(&data);
+        let mut member = urls.start(0, &data);
+        // Each update writes the last rows again. They must be a small part of the file, or the member
+        // replaces the file to make it smaller.
+        for n in 0..20 {
+            member.put(&format!("key{n}"), vec![1; 25_000]).await;
+        }
+        // The crash comes before the next update, so the restarted member must make up for it.
+        member.crash();
+        let member = urls.start(0, &data);
+        await_copy(&data, |copy| copy.revision == 21).await;
+        // The first update of a process writes the whole file.
+        member.put("first", "value".into()).await;
+        await_copy(&data, |copy| copy.revision == 22).await;
+        let inode = || fs::metadata(&database).expect("a copy").ino();
+        let before = inode();
+        member.put("second", "value".into()).await;
+        await_copy(&data, |copy| copy.revision == 23).await;
+        assert_eq!(inode(), before, "the file is not written again");
+        let idle = file_versions(&directory::snap_dir(&data));
+        // No event shows that nothing is written, so the time of the next update must pass.
+        tokio::time::sleep(COPY_DELAY + Duration::from_millis(500)).await;
+        assert_eq!(file_versions(&directory::snap_dir(&data)), idle);
+
+        // etcd's own tools accept a file with unused pages.
+        let programs = testkit::Programs::find();
+        let mut etcdctl = std::process::Command::new(programs.etcdctl);
+        let output = succeed(etcdctl.args(["snapshot", "status", "-w", "json"]).arg(&database)).0;
+        assert!(String::from_utf8_lossy(&output).contains("\"revision\":23"));
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::alarm_request::AlarmAction;
@@ -18,9 +18,10 @@ use node_core::kv::{Change, Op, Table};
 use node_core::recover;
 use node_core::storage::{DataDirectory, Disk, FlushBatch, State, StateError, StateOptions};
 use tempfile::TempDir;
+use testkit::eventually;
 use tonic::Code;
 
-use super::member::{Member, TIMEOUT, Urls, change_members};
+use super::member::{Member, Urls, change_members};
 
 const CHECK_FLAG: &str = "--experimental-initial-corrupt-check";
 
@@ -82,7 +83,6 @@ impl Trio {
     async fn start(flags: &[&'static str]) -> Self {
         let urls = Urls::of(3);
         let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-        // The log is read only at the end. It must fit into its pipe.
         let flags = [flags, &["--log-level=error"]].concat();
         let members = (0..3).map(|n| urls.start_with(n, folders[n].path(), &flags)).collect();
         let trio = Self { members, urls, folders, flags };
@@ -92,7 +92,7 @@ impl Trio {
 
     /// Stops a member that has applied the whole log, damages its state, and starts it again.
     async fn damage(&mut self, n: usize, damage: impl FnOnce(&Path)) {
-        eventually("a read", async || self.members[n].get("key").await.ok()).await;
+        self.members[n].read("key").await;
         let (code, log) = self.members[n].stop();
         assert_eq!(code, Some(0), "{log}");
         damage(self.folders[n].path());
@@ -169,18 +169,6 @@ impl Trio {
     }
 }
 
-/// Repeats an attempt until it returns a value.
-async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let since = Instant::now();
-    loop {
-        if let Some(value) = attempt().await {
-            return value;
-        }
-        assert!(since.elapsed() < TIMEOUT, "waited in vain for {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 #[tokio::test]
 async fn the_alarm_names_a_damaged_member_and_stops_writes_until_it_is_removed() {
     let mut trio = Trio::start(PERIODIC).await;
@@ -194,7 +182,7 @@ async fn the_alarm_names_a_damaged_member_and_stops_writes_until_it_is_removed()
         assert_eq!(refused.expect_err("refused").message(), "etcdserver: corrupt cluster");
     }
     assert_eq!(trio.status(1).await.errors, [format!("memberID:{damaged} alarm:CORRUPT ")]);
-    assert_eq!(trio.members[1].get("key").await.expect("reads continue"), b"secret");
+    assert_eq!(trio.members[1].read("key").await, b"secret");
 
     // The alarm returns while the damage is there. A damaged leader names itself.
     trio.make_leader(2).await;
@@ -266,7 +254,6 @@ async fn writes_compactions_crashes_and_snapshots_raise_no_alarm() {
                 let revision = trio.status(0).await.header.expect("a header").revision;
                 trio.compact(revision - i64::from(step % 2 == 0)).await;
             }
-            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
     assert_eq!(trio.alarm(AlarmAction::Get, 0).await, []);
@@ -287,35 +274,32 @@ async fn a_member_with_different_keys_stops_before_it_serves_clients() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     let mut members: Vec<Member> = (0..3).map(|n| urls.start(n, folders[n].path())).collect();
     members[0].put("key", "secret".into()).await;
-    assert_eq!(members[2].get("key").await.expect("an answer"), b"secret");
+    assert_eq!(members[2].read("key").await, b"secret");
     let (code, log) = members[2].stop();
     assert_eq!(code, Some(0), "{log}");
 
     // The keys are equal, and the peers confirm it.
     members[2] = urls.start_with(2, folders[2].path(), &[CHECK_FLAG]);
-    assert_eq!(members[2].get("key").await.expect("an answer"), b"secret");
+    assert_eq!(members[2].read("key").await, b"secret");
     let (code, log) = members[2].stop();
     assert_eq!(code, Some(0), "{log}");
     assert_eq!(log.matches("has the same keys").count(), 2, "{log}");
 
     falsify(folders[2].path(), b"public");
     for _ in 0..2 {
-        let since = Instant::now();
-        let (code, log) = loop {
+        let (code, log) = eventually("the lock of the directory", async || {
             members[2] = urls.start_with(2, folders[2].path(), &[CHECK_FLAG]);
             let (code, log) = members[2].wait_for_exit();
             // A parallel test can start a process at this moment. For a short time, that process
             // inherits the open files of this one, and with them the lock that `falsify` took.
-            let is_locked = log.contains("another process uses the data directory");
-            if !is_locked || since.elapsed() > TIMEOUT {
-                break (code, log);
-            }
-        };
+            (!log.contains("another process uses the data directory")).then_some((code, log))
+        })
+        .await;
         assert_eq!(code, Some(1), "{log}");
         assert!(log.contains("found data inconsistency with peers"), "{log}");
         assert!(!log.contains("ready to serve"), "{log}");
     }
     // Without the check the member starts, because its disk is undamaged.
     members[2] = urls.start(2, folders[2].path());
-    assert_eq!(members[2].get("key").await.expect("an answer"), b"public");
+    assert_eq!(members[2].read("key").await, b"public");
 }

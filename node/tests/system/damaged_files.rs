@@ -3,9 +3,8 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
-use super::member::{Member, TIMEOUT, Urls};
+use super::member::{Member, Urls, find_leader};
 
 /// A value that is easy to find in the files.
 const NEEDLE: &str = "a value that is easily found again";
@@ -99,33 +98,25 @@ async fn the_sender_of_a_damaged_snapshot_stops_and_the_others_continue() {
     let urls = Urls::of(3);
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     folders.iter().for_each(|folder| without_copies(folder.path()));
-    let mut members: Vec<Member> = (0..3).map(|n| urls.start(n, folders[n].path())).collect();
+    // The leader must not change while it is busy with large values.
+    let start = |n: usize| urls.start_with(n, folders[n].path(), &["--election-timeout=5000"]);
+    let mut members: Vec<Member> = (0..3).map(start).collect();
     members[0].put("key", NEEDLE.into()).await;
-    let mut leader = 0;
-    while !members[leader].leads().await {
-        leader = (leader + 1) % 3;
-    }
+    let leader = find_leader(&members).await;
     let (stopped, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    members[stopped].process.kill().expect("it runs");
+    members[stopped].crash();
     // Write more than the leader caches in RAM.
     for n in 0..90 {
         members[leader].put(&format!("large-{n}"), vec![n; 1 << 20]).await;
     }
     assert!(members[leader].leads().await, "it is still the leader");
     assert!(damage(&state_file(folders[leader].path())) > 0, "it was flushed long ago");
-    members[stopped].process.wait().expect("it was killed");
-    members[stopped] = urls.start(stopped, folders[stopped].path());
+    members[stopped] = start(stopped);
     let (code, log) = members[leader].wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     check_error(&log, &state_file(folders[leader].path()));
 
     // The two remaining members have all writes, including the undamaged value.
     members[other].put("after", "x".into()).await;
-    let since = Instant::now();
-    loop {
-        match members[stopped].get("key").await {
-            Ok(value) => return assert_eq!(value, NEEDLE.as_bytes()),
-            Err(error) => assert!(since.elapsed() < TIMEOUT, "it has not caught up: {error}"),
-        }
-    }
+    assert_eq!(members[stopped].read("key").await, NEEDLE.as_bytes());
 }

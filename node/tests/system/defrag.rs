@@ -3,17 +3,17 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_api::etcdserverpb::{CompactionRequest, StatusRequest};
+use testkit::eventually;
 
-use super::member::{TIMEOUT, Urls};
+use super::member::Urls;
 
 /// Runs `defrag`. Returns its output and exit code.
 fn defrag(data_dir: &Path) -> (String, Option<i32>) {
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-node"))
+    let output = Command::new(testkit::raft_node())
         .args(["defrag", "--data-dir"])
         .arg(data_dir)
         .output()
@@ -41,15 +41,11 @@ async fn a_data_directory_is_defragmented_while_no_member_runs_on_it() {
 
     let mut member = urls.start(0, folder.path());
     let mut maintenance = MaintenanceClient::new(member.channel().await);
-    let since = Instant::now();
-    loop {
+    eventually("the removal of the old rows", async || {
         let status = maintenance.status(StatusRequest {}).await.expect("it answers").into_inner();
-        if status.db_size_in_use < 2 << 20 {
-            break;
-        }
-        assert!(since.elapsed() < TIMEOUT, "{} bytes of rows", status.db_size_in_use);
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        if status.db_size_in_use < 2 << 20 { Ok(()) } else { Err(status) }
+    })
+    .await;
     let (log, code) = defrag(folder.path());
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("a member runs on") && log.contains("stop it first"), "{log}");
@@ -66,8 +62,8 @@ async fn a_data_directory_is_defragmented_while_no_member_runs_on_it() {
     assert!(size() < before / 2, "{} of {before} bytes: {log}", size());
     let member = urls.start(0, folder.path());
     member.put("after", "x".into()).await;
-    assert_eq!(member.get("small").await.expect("it answers"), b"kept too");
-    assert_eq!(member.get("large").await.expect("it answers"), [19; 1 << 20]);
+    assert_eq!(member.read("small").await, b"kept too");
+    assert_eq!(member.read("large").await, [19; 1 << 20]);
 }
 
 #[test]

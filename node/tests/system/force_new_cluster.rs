@@ -3,14 +3,16 @@
 
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::{Member as Listed, MemberListRequest};
+use testkit::eventually;
 
 use super::member::{Member, Urls};
 
 /// Requests the cluster id and the members from one member.
 async fn list_members(member: &Member) -> (u64, Vec<Listed>) {
     let mut cluster = ClusterClient::new(member.channel().await);
-    let answer = cluster.member_list(MemberListRequest { linearizable: true }).await;
-    let answer = answer.expect("a list").into_inner();
+    let request = MemberListRequest { linearizable: true };
+    let answer = eventually("a list", async || cluster.member_list(request).await).await;
+    let answer = answer.into_inner();
     (answer.header.expect("a header").cluster_id, answer.members)
 }
 
@@ -39,7 +41,7 @@ async fn a_survivor_continues_alone_with_all_keys_and_the_same_cluster_id() {
     for (round, flags) in [forced, &[], forced].into_iter().enumerate() {
         let mut member = urls.start_with(0, folders[0].path(), flags);
         for n in 0..20 {
-            let value = member.get(&format!("key{n}")).await.expect("an answer");
+            let value = member.read(&format!("key{n}")).await;
             assert_eq!(value, b"value", "key{n} in round {round}");
         }
         member.put("after", format!("round {round}").into()).await;
@@ -58,14 +60,14 @@ async fn force_new_cluster_is_refused_while_another_member_runs() {
     // The port is open, although the member cannot become leader.
     other.channel().await;
     let mut refused = urls.start_with(0, folders[0].path(), &["--force-new-cluster"]);
-    let (code, log) = refused.stop();
+    let (code, log) = refused.wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("--force-new-cluster is refused: member "), "{log}");
     assert!(log.contains(" m1 of this cluster answers at "), "{log}");
 
     // Nothing was changed: the cluster still works with two members.
     let member = urls.start(0, folders[0].path());
-    assert_eq!(member.get("key19").await.expect("a quorum answers"), b"value");
+    assert_eq!(member.read("key19").await, b"value");
     let (now, listed) = list_members(&member).await;
     assert_eq!((now, listed.len()), (cluster, 3));
 }
@@ -88,6 +90,6 @@ async fn a_force_removed_member_that_returns_stops_the_survivor() {
         );
         old.crash();
         forced = urls.start(0, folders[0].path());
-        assert_eq!(forced.get("after").await.expect("it serves"), b"forced", "{time}");
+        assert_eq!(forced.read("after").await, b"forced", "{time}");
     }
 }

@@ -1,7 +1,7 @@
 //! All members are killed under load, and the keys are rescued from the disk of one of them.
 //!
-//! `cargo gate last-disk` sets `RAFTLAB_LAST_DISK_ROUNDS` and `RAFTLAB_LAST_DISK_CLUSTERS`. Only then
-//! is the lag of the copy compared with its limit, because that needs a machine without other work.
+//! Only the long test compares the lag of the copy with its limit, because that needs a machine
+//! without other work.
 //!
 //! The clients' responses show which writes a member had: all writes up to the highest revision
 //! that this member has acknowledged. And each acknowledged write is on two of the three disks.
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -21,11 +21,12 @@ use etcd_api::mvccpb::KeyValue;
 use node_bolt::{Reader, schema};
 use prost::Message as _;
 use rand::{Rng as _, SeedableRng as _};
+use testkit::{Process, eventually};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 
-use super::member::{TIMEOUT, Urls, change_members};
+use super::member::{Urls, change_members};
 use super::tools::{file_versions, restore_alone, save_directory, succeed};
 
 /// The stated lag of the copy. The states here are so small that 20 times the writing time is less.
@@ -59,17 +60,6 @@ struct Figures {
     had_uncommitted: bool,
 }
 
-/// A process of `raft-node`; killed on drop.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
-
 /// Returns the addresses of a member for clients and for peers.
 fn free_addresses() -> [String; 2] {
     let ports = testkit::free_ports(2);
@@ -79,16 +69,15 @@ fn free_addresses() -> [String; 2] {
 fn start(n: usize, addresses: &[[String; 2]], data_dir: &Path) -> Process {
     let initial = addresses.iter().enumerate().map(|(n, [_, peer])| format!("m{n}=http://{peer}"));
     let [client, peer] = addresses[n].clone().map(|address| format!("http://{address}"));
-    let process = Command::new(testkit::raft_node())
+    let mut command = Command::new(testkit::raft_node());
+    command
         .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof", "--log-level", "error"])
         .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
         .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
         .args(["--initial-cluster", &initial.collect::<Vec<_>>().join(",")])
         .arg("--data-dir")
-        .arg(data_dir)
-        .stdin(Stdio::piped())
-        .spawn();
-    Process(process.expect("the program starts"))
+        .arg(data_dir);
+    Process::start_with_input(&mut command)
 }
 
 fn client(address: &str) -> KvClient<Channel> {
@@ -100,14 +89,8 @@ fn client(address: &str) -> KvClient<Channel> {
 async fn read_keys(address: &str) -> BTreeSet<Vec<u8>> {
     let (key, range_end) = (vec![0].into(), vec![0].into());
     let request = RangeRequest { key, range_end, keys_only: true, ..RangeRequest::default() };
-    let since = Instant::now();
-    loop {
-        match client(address).range(request.clone()).await {
-            Ok(found) => return found.into_inner().kvs.iter().map(|kv| kv.key.to_vec()).collect(),
-            Err(error) => assert!(since.elapsed() < TIMEOUT, "no keys: {error}"),
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let found = eventually("the keys", async || client(address).range(request.clone()).await).await;
+    found.into_inner().kvs.iter().map(|kv| kv.key.to_vec()).collect()
 }
 
 /// Writes new keys through one member until `stop` is cancelled.
@@ -165,28 +148,27 @@ async fn run_and_kill(
             writers.spawn(write(address.clone(), member, writer, stop.clone()));
         }
     }
-    let since = Instant::now();
-    while copy.is_some_and(|copy| !copy.exists() || keys_in_file(copy).is_empty()) {
-        assert!(since.elapsed() < TIMEOUT, "the copy stays empty");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    if let Some(copy) = copy {
+        eventually("keys in the copy", async || copy.exists() && !keys_in_file(copy).is_empty())
+            .await;
     }
     tokio::time::sleep(delay).await;
-    members.iter_mut().for_each(|member| member.0.kill().expect("it is our child"));
+    members.iter_mut().for_each(|member| member.kill().expect("it is our child"));
     let killed_at = Instant::now();
     drop(members);
     stop.cancel();
     (writers.join_all().await.into_iter().flatten().collect(), killed_at)
 }
 
-async fn round(seed: u64, is_gate: bool) -> Figures {
+async fn round(seed: u64, is_long: bool) -> Figures {
     let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
     let folder = tempfile::tempdir().expect("a directory");
     let path = |name: &str| folder.path().join(name);
     let chosen = random.random_range(0..MEMBERS);
     let copy = path(&format!("m{chosen}/member/snap/db"));
     let delay =
-        Duration::from_millis(random.random_range(if is_gate { 500..14_000 } else { 0..500 }));
-    let (writes, killed_at) = run_and_kill(folder.path(), delay, (!is_gate).then_some(&copy)).await;
+        Duration::from_millis(random.random_range(if is_long { 500..14_000 } else { 0..500 }));
+    let (writes, killed_at) = run_and_kill(folder.path(), delay, (!is_long).then_some(&copy)).await;
 
     fs::copy(&copy, path("copied.db")).expect("the member has a copy");
     let copied = restored_keys(&path("copied.db"), &["--skip-hash-check"]).await;
@@ -222,9 +204,12 @@ async fn round(seed: u64, is_gate: bool) -> Figures {
 }
 
 #[test]
-fn the_last_disk_has_all_writes_of_its_member_and_a_recent_copy() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let rounds = number("RAFTLAB_LAST_DISK_ROUNDS");
+fn the_last_disk_has_all_writes_of_its_member_and_a_copy() {
+    recover(None, 1);
+}
+
+/// Runs the rounds of the long test on some clusters side by side, or else one short round.
+pub(crate) fn recover(rounds: Option<u64>, clusters: u64) {
     let next_round = AtomicU64::new(0);
     let run_rounds = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -234,8 +219,7 @@ fn the_last_disk_has_all_writes_of_its_member_and_a_recent_copy() {
         seeds.map(|seed| runtime.block_on(round(seed, rounds.is_some()))).collect::<Vec<_>>()
     };
     let mut all: Vec<Figures> = std::thread::scope(|scope| {
-        let clusters = 0..number("RAFTLAB_LAST_DISK_CLUSTERS").unwrap_or(1);
-        let threads: Vec<_> = clusters.map(|_| scope.spawn(run_rounds)).collect();
+        let threads: Vec<_> = (0..clusters).map(|_| scope.spawn(run_rounds)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("all rounds pass")).collect()
     });
     all.sort_by_key(|figures| figures.lag);

@@ -1,9 +1,11 @@
 //! Tests of the program `raft-node`: single members and clusters, each member in its own process.
+//!
+//! The path of a test shows which tools it needs. A module whose name ends with `etcd` or `openssl`
+//! needs that program; `netns` needs `ip` and the permission to create namespaces.
 
 mod auto_compaction;
 mod bad_bytes;
 mod client_connections;
-mod configurations;
 mod copies;
 mod corruption;
 mod ctl_bytes;
@@ -13,8 +15,10 @@ mod etcd;
 mod force_new_cluster;
 mod gateway;
 mod last_disk;
+mod long;
 mod member;
 mod metrics;
+mod netns;
 mod network;
 mod other_files;
 mod recovery_pages;
@@ -27,9 +31,9 @@ mod settings;
 mod sizes;
 mod supervised;
 mod tls_access;
-mod tls_certificates;
 mod tls_guide;
 mod tls_members;
+mod tls_openssl;
 mod tools;
 mod wal_dir;
 mod wiped;

@@ -1,31 +1,19 @@
 //! Starts members as processes of `raft-node`, and calls them.
 
-use std::io::Read;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_api::etcdserverpb::{PutRequest, RangeRequest, StatusRequest};
+use testkit::{Process, eventually};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 
-/// Time limit for every step.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-
 /// A member as a process.
 pub(crate) struct Member {
-    pub(crate) process: Child,
+    pub(crate) process: Process,
     client_url: String,
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.process.kill().ok();
-        self.process.wait().ok();
-    }
 }
 
 /// URLs of the members of a cluster, for clients and for peers.
@@ -79,7 +67,8 @@ impl Urls {
         let initial: Vec<String> =
             self.0.iter().enumerate().map(|(n, [_, peer])| format!("m{n}={peer}")).collect();
         let [client, peer] = &self.0[n];
-        let process = Command::new(env!("CARGO_BIN_EXE_raft-node"))
+        let mut command = Command::new(testkit::raft_node());
+        command
             .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof"])
             .arg("--data-dir")
             .arg(data_dir)
@@ -89,13 +78,8 @@ impl Urls {
             // Keep few entries, so that a member that was down needs a snapshot.
             .args(["--snapshot-count", "10", "--experimental-snapshot-catchup-entries", "5"])
             .args(flags)
-            .envs(variables.iter().copied())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the program starts");
-        Member { process, client_url: client.clone() }
+            .envs(variables.iter().copied());
+        Member { process: Process::start_with_input(&mut command), client_url: client.clone() }
     }
 }
 
@@ -103,17 +87,24 @@ impl Urls {
 pub(crate) async fn change_members<T>(
     mut request: impl AsyncFnMut() -> Result<Response<T>, Status>,
 ) -> T {
-    let since = Instant::now();
-    loop {
-        match request().await {
-            Ok(answer) => return answer.into_inner(),
-            Err(status) => {
-                let can_retry = status.message().contains("unhealthy") && since.elapsed() < TIMEOUT;
-                assert!(can_retry, "the membership change was refused: {status}");
+    let answer = eventually("connected members", async || match request().await {
+        Err(status) if status.message().contains("unhealthy") => Err(status),
+        answer => Ok(answer),
+    });
+    answer.await.expect("the membership change is accepted").into_inner()
+}
+
+/// Waits until one of the members reports itself as the leader. Returns its index.
+pub(crate) async fn find_leader(members: &[Member]) -> usize {
+    eventually("a leader", async || {
+        for (n, member) in members.iter().enumerate() {
+            if member.leads().await {
+                return Some(n);
             }
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        None
+    })
+    .await
 }
 
 impl Member {
@@ -124,8 +115,7 @@ impl Member {
 
     /// Kills the process.
     pub(crate) fn crash(&mut self) {
-        self.process.kill().expect("it runs or has run");
-        self.process.wait().expect("it is our child");
+        self.process.crash();
     }
 
     /// Closes the standard input and waits for the end of the process. Returns its exit code and
@@ -137,33 +127,12 @@ impl Member {
 
     /// Waits until the process ends by itself. Returns its exit code and its log.
     pub(crate) fn wait_for_exit(&mut self) -> (Option<i32>, String) {
-        let mut stderr = self.process.stderr.take().expect("it is read only once");
-        // Read while waiting, because a full pipe would block the process.
-        let reading = std::thread::spawn(move || {
-            let mut log = String::new();
-            stderr.read_to_string(&mut log).expect("it is text");
-            log
-        });
-        let since = Instant::now();
-        loop {
-            if let Some(status) = self.process.try_wait().expect("it is our child") {
-                return (status.code(), reading.join().expect("it ends with the process"));
-            }
-            assert!(since.elapsed() < TIMEOUT, "the process is still there");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        (self.process.wait_for_exit().code(), self.process.output())
     }
 
     pub(crate) async fn channel(&self) -> Channel {
         let endpoint = Endpoint::from_shared(self.client_url.clone()).expect("a URL");
-        let since = Instant::now();
-        loop {
-            match endpoint.connect().await {
-                Ok(channel) => return channel,
-                Err(error) => assert!(since.elapsed() < TIMEOUT, "no answer: {error}"),
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("a connection", async || endpoint.connect().await).await
     }
 
     /// Whether this member reports itself as the leader.
@@ -173,7 +142,12 @@ impl Member {
         status.leader != 0 && status.header.is_some_and(|header| header.member_id == status.leader)
     }
 
-    /// Reads a key.
+    /// Reads a key. Repeats this until there is a leader.
+    pub(crate) async fn read(&self, key: &str) -> Vec<u8> {
+        eventually("a read", async || self.get(key).await).await
+    }
+
+    /// Tries once to read a key.
     pub(crate) async fn get(&self, key: &str) -> Result<Vec<u8>, Status> {
         let mut client = KvClient::new(self.channel().await);
         let request = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
@@ -184,13 +158,8 @@ impl Member {
     /// Writes a key. Repeats this until there is a leader.
     pub(crate) async fn put(&self, key: &str, value: Vec<u8>) {
         let mut client = KvClient::new(self.channel().await);
-        let since = Instant::now();
-        loop {
-            let (key, value) = (key.to_owned().into(), value.clone().into());
-            match client.put(PutRequest { key, value, ..PutRequest::default() }).await {
-                Ok(_) => return,
-                Err(error) => assert!(since.elapsed() < TIMEOUT, "not written: {error}"),
-            }
-        }
+        let (key, value) = (key.to_owned().into(), value.into());
+        let request = PutRequest { key, value, ..PutRequest::default() };
+        eventually("a write", async || client.put(request.clone()).await).await;
     }
 }

@@ -113,7 +113,8 @@ async fn send_traffic(channel: &Channel) -> impl Sized + use<> {
 
 /// Checks the values of one member against known traffic. Returns its last scrape.
 async fn check_values(programs: &Programs, kind: Kind<'_>) -> Scrape {
-    let flags = ["--metrics=extensive".to_owned()];
+    // An election would fail some of the calls.
+    let flags = ["--metrics=extensive", "--election-timeout=3000"].map(str::to_owned);
     let cluster = Cluster::start(programs, kind, &free_ports(2 * MAX_MEMBERS), &flags);
     let url = &cluster.client_urls[0];
     let channel = Channel::from_shared(url.clone()).unwrap().connect().await.unwrap();
@@ -159,38 +160,6 @@ fn shape(scrape: &Scrape, name: &str) -> BTreeSet<String> {
         _ => label.to_owned(),
     };
     labels.filter_map(|label| label.split_once('=')).map(describe).collect()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn known_traffic_gives_the_same_metrics_as_in_etcd() {
-    let Some(programs) = Programs::find() else { return };
-    let theirs = check_values(&programs, Kind::Etcd).await;
-    let ours = check_values(&programs, Kind::RaftNode(env!("CARGO_BIN_EXE_raft-node"))).await;
-    for name in REQUIRED.split_whitespace() {
-        assert!(ours.types.contains_key(name), "{name} is missing");
-    }
-    for (name, kind) in &ours.types {
-        let may_be_zero = ZERO_WHILE_HEALTHY.split_whitespace().any(|listed| listed == name);
-        let value = ours.sum(name).or_else(|| ours.sum(&format!("{name}_count")));
-        assert!(may_be_zero || value > Some(0.0), "{name} has no value");
-        let Some(their_kind) = theirs.types.get(name) else {
-            // etcd creates some series with the first failure. 3.4 has fewer metrics, and 3.5 has
-            // dropped a name that old dashboards use.
-            let is_ours = ["raftlab_build_info", "etcd_debugging_mvcc_db_total_size_in_bytes"]
-                .contains(&name.as_str());
-            assert!(is_ours || may_be_zero || !programs.is_since("3.5"), "etcd has no {name}");
-            continue;
-        };
-        assert_eq!(kind, their_kind, "type of {name}");
-        assert_eq!(shape(&ours, name), shape(&theirs, name), "labels and buckets of {name}");
-    }
-    let applied = r#"etcd_server_apply_duration_seconds_count version="v3" op="Put""#;
-    assert_eq!(ours.sum(&format!(r#"{applied} success="true""#)), Some(12.0));
-    assert_eq!(ours.sum(&format!(r#"{applied} success="false""#)), Some(1.0));
-    // The system knows the time of its boot only to a second.
-    let age = UNIX_EPOCH.elapsed().unwrap().as_secs_f64()
-        - ours.sum("process_start_time_seconds").unwrap();
-    assert!((-2.0..600.0).contains(&age), "the process is {age} s old");
 }
 
 fn with_timeout<T>(message: T) -> Request<T> {
@@ -252,4 +221,41 @@ async fn a_member_without_a_quorum_counts_failures_and_gives_no_stale_answer() {
     assert_eq!(member.stop().0, Some(0));
     let _member = start(0);
     Scrape::wait_for(url, "etcd_debugging_mvcc_keys_total", |keys| keys == 2.0);
+}
+
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn known_traffic_gives_the_same_metrics_as_in_etcd() {
+        let programs = Programs::find();
+        let theirs = check_values(&programs, Kind::Etcd).await;
+        let ours = check_values(&programs, Kind::RaftNode(&testkit::raft_node())).await;
+        for name in REQUIRED.split_whitespace() {
+            assert!(ours.types.contains_key(name), "{name} is missing");
+        }
+        for (name, kind) in &ours.types {
+            let may_be_zero = ZERO_WHILE_HEALTHY.split_whitespace().any(|listed| listed == name);
+            let value = ours.sum(name).or_else(|| ours.sum(&format!("{name}_count")));
+            assert!(may_be_zero || value > Some(0.0), "{name} has no value");
+            let Some(their_kind) = theirs.types.get(name) else {
+                // etcd creates some series with the first failure. 3.4 has fewer metrics, and 3.5 has
+                // dropped a name that old dashboards use.
+                let is_ours = ["raftlab_build_info", "etcd_debugging_mvcc_db_total_size_in_bytes"]
+                    .contains(&name.as_str());
+                assert!(is_ours || may_be_zero || !programs.is_since("3.5"), "etcd has no {name}");
+                continue;
+            };
+            assert_eq!(kind, their_kind, "type of {name}");
+            assert_eq!(shape(&ours, name), shape(&theirs, name), "labels and buckets of {name}");
+        }
+        let applied = r#"etcd_server_apply_duration_seconds_count version="v3" op="Put""#;
+        assert_eq!(ours.sum(&format!(r#"{applied} success="true""#)), Some(12.0));
+        assert_eq!(ours.sum(&format!(r#"{applied} success="false""#)), Some(1.0));
+        // The system knows the time of its boot only to a second.
+        let age = UNIX_EPOCH.elapsed().unwrap().as_secs_f64()
+            - ours.sum("process_start_time_seconds").unwrap();
+        assert!((-2.0..600.0).contains(&age), "the process is {age} s old");
+    }
 }

@@ -3,12 +3,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use testkit::Programs;
+use testkit::{Process, Programs, wait_for};
 
-use super::member::{Member, TIMEOUT, Urls};
+use super::member::{Member, Urls};
 use super::tools::{fail, file_versions, raft_ctl, restore_alone, save_directory, succeed};
 
 /// Starts `raft-node`, which must refuse the directory and leave it unchanged. Returns its log.
@@ -91,41 +90,44 @@ async fn each_kind_of_file_is_named_by_all_commands() {
     assert!(!path("nowhere").exists() && !path("member").exists());
 }
 
-#[test]
-fn the_directory_of_an_etcd_is_named_and_not_changed() {
-    let Some(Programs { etcd, .. }) = Programs::find() else { return };
-    // With the smaller count, etcd writes snapshot files.
-    for snapshot_count in ["100000", "2"] {
-        let folder = tempfile::tempdir().expect("a directory");
-        let (data_dir, urls) = (folder.path().join("data"), Urls::of(1));
-        let [client, peer] = [urls.client(0), urls.peer(0)].map(|host| format!("http://{host}"));
-        let mut command = Command::new(&etcd);
-        command
-            .args(["--snapshot-count", snapshot_count])
-            .args(["--heartbeat-interval", "10", "--election-timeout", "100"])
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}"), "--data-dir"]);
-        let mut process = command.arg(&data_dir).stderr(Stdio::null()).spawn().expect("it starts");
-        let (since, mut written) = (Instant::now(), 0);
-        while written < 8 && since.elapsed() < TIMEOUT {
-            let put = raft_ctl().args(["--endpoints", &client, "put", "a", "1"]).output();
-            written += usize::from(put.is_ok_and(|put| put.status.success()));
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        process.kill().expect("it is our child");
-        process.wait().expect("it is our child");
-        assert_eq!(written, 8, "etcd does not serve");
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
 
-        let log = refused_start(&data_dir);
-        for words in ["data directory of an etcd", "etcdctl snapshot save", "snapshot restore"] {
-            assert!(log.contains(words), "no {words:?} in: {log}");
+    #[test]
+    fn the_directory_of_an_etcd_is_named_and_not_changed() {
+        let Programs { etcd, .. } = Programs::find();
+        // With the smaller count, etcd writes snapshot files.
+        for snapshot_count in ["100000", "2"] {
+            let folder = tempfile::tempdir().expect("a directory");
+            let (data_dir, urls) = (folder.path().join("data"), Urls::of(1));
+            let [client, peer] =
+                [urls.client(0), urls.peer(0)].map(|host| format!("http://{host}"));
+            let mut command = Command::new(&etcd);
+            command
+                .args(["--snapshot-count", snapshot_count])
+                .args(["--heartbeat-interval", "10", "--election-timeout", "100"])
+                .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
+                .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+                .args(["--initial-cluster", &format!("default={peer}"), "--data-dir"]);
+            let etcd = Process::start(command.arg(&data_dir));
+            for _ in 0..8 {
+                let put = || raft_ctl().args(["--endpoints", &client, "put", "a", "1"]).output();
+                wait_for("a write", || put().expect("raft-ctl starts").status.success());
+            }
+            drop(etcd);
+
+            let log = refused_start(&data_dir);
+            for words in ["data directory of an etcd", "etcdctl snapshot save", "snapshot restore"]
+            {
+                assert!(log.contains(words), "no {words:?} in: {log}");
+            }
+            let refusal = fail(&mut save_directory(&data_dir, &folder.path().join("none.db")), 5);
+            assert!(refusal.contains("start that etcd"), "{refusal}");
+            // An etcd with --wal-dir has no log here.
+            fs::remove_dir_all(data_dir.join("member/wal")).expect("etcd has a log");
+            let log = refused_start(&data_dir);
+            assert!(log.contains("--wal-dir") && log.contains("snapshot restore"), "{log}");
         }
-        let refusal = fail(&mut save_directory(&data_dir, &folder.path().join("none.db")), 5);
-        assert!(refusal.contains("start that etcd"), "{refusal}");
-        // An etcd with --wal-dir has no log here.
-        fs::remove_dir_all(data_dir.join("member/wal")).expect("etcd has a log");
-        let log = refused_start(&data_dir);
-        assert!(log.contains("--wal-dir") && log.contains("snapshot restore"), "{log}");
     }
 }

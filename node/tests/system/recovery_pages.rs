@@ -43,22 +43,6 @@ async fn the_restore_works_beside_the_directory_of_a_survivor() {
     }
 }
 
-#[test]
-fn the_page_warns_if_etcdctl_leaves_a_directory_after_a_refused_restore() {
-    let Some(programs) = Programs::find() else { return };
-    let folder = tempfile::tempdir().expect("a directory");
-    fs::write(folder.path().join("backup.db"), [7; 8192]).expect("written");
-    let leaves_directory = |mut client: Command, name: &str| {
-        let restore = client.args(["snapshot", "restore", "backup.db", "--data-dir", name]);
-        let output = restore.current_dir(folder.path()).output().expect("it starts");
-        assert!(!output.status.success(), "{name}: the file is no snapshot");
-        folder.path().join(name).exists()
-    };
-    assert!(!leaves_directory(raft_ctl(), "ours"));
-    let warns = RECOVERY.contains("can leave the new directory behind: remove it");
-    assert!(!leaves_directory(Command::new(programs.etcdctl), "theirs") || warns);
-}
-
 /// `cargo gate bootstrap-netns` runs this command with the token, which a joining member ignores.
 #[test]
 fn the_command_of_a_replacement_is_that_of_the_lost_member_with_a_new_identity() {
@@ -71,4 +55,25 @@ fn the_command_of_a_replacement_is_that_of_the_lost_member_with_a_new_identity()
         .replace("--initial-cluster-token my-first-cluster ", "")
         .replace("state new", "state existing");
     assert_eq!(command_of("m4"), derived);
+}
+
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
+
+    #[test]
+    fn the_page_warns_if_etcdctl_leaves_a_directory_after_a_refused_restore() {
+        let programs = Programs::find();
+        let folder = tempfile::tempdir().expect("a directory");
+        fs::write(folder.path().join("backup.db"), [7; 8192]).expect("written");
+        let leaves_directory = |mut client: Command, name: &str| {
+            let restore = client.args(["snapshot", "restore", "backup.db", "--data-dir", name]);
+            let output = restore.current_dir(folder.path()).output().expect("it starts");
+            assert!(!output.status.success(), "{name}: the file is no snapshot");
+            folder.path().join(name).exists()
+        };
+        assert!(!leaves_directory(raft_ctl(), "ours"));
+        let warns = RECOVERY.contains("can leave the new directory behind: remove it");
+        assert!(!leaves_directory(Command::new(programs.etcdctl), "theirs") || warns);
+    }
 }

@@ -3,7 +3,7 @@
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
 
-use super::member::{Member, Urls, change_members};
+use super::member::{Member, Urls, change_members, find_leader};
 
 /// etcd-io/etcd#13196, etcd-io/website#1095: removed members returned and took part again.
 #[tokio::test]
@@ -12,10 +12,7 @@ async fn a_removed_member_exits_at_each_start_and_reports_why() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     let mut members: Vec<Member> = (0..3).map(|n| urls.start(n, folders[n].path())).collect();
     members[0].put("key", "before".into()).await;
-    let mut leader = 0;
-    while !members[leader].leads().await {
-        leader = (leader + 1) % 3;
-    }
+    let leader = find_leader(&members).await;
     // Remove the leader first, which transfers leadership, then one of the remaining two.
     let [other, stays] = [(leader + 1) % 3, (leader + 2) % 3];
     for removed in [leader, other] {
@@ -35,5 +32,5 @@ async fn a_removed_member_exits_at_each_start_and_reports_why() {
         members[removed].process.kill().expect("it runs or has run");
         members[stays].put("key", "after".into()).await;
     }
-    assert_eq!(members[stays].get("key").await.expect("an answer"), b"after");
+    assert_eq!(members[stays].read("key").await, b"after");
 }

@@ -4,9 +4,10 @@ use etcd_api::etcdserverpb::PutRequest;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_api::etcdserverpb::{StatusRequest, StatusResponse};
-use tokio::task::JoinSet;
+use futures_util::future::join_all;
+use testkit::eventually;
 
-use super::member::{Member, TIMEOUT, Urls};
+use super::member::{Member, Urls, find_leader};
 
 /// Number of entries in the log. A member refuses writes if more than 5,000 entries wait to be
 /// applied.
@@ -23,40 +24,33 @@ async fn status(member: &Member) -> StatusResponse {
 async fn a_restarted_member_of_an_idle_cluster_accepts_writes() {
     let urls = Urls::of(3);
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-    let mut members: Vec<Member> = (0..3).map(|n| urls.start(n, folders[n].path())).collect();
+    // An election would add an entry to the log, and the cluster would not be idle.
+    let start = |n: usize| urls.start_with(n, folders[n].path(), &["--election-timeout=50000"]);
+    let mut members: Vec<Member> = (0..3).map(start).collect();
     members[0].put("key", "first".into()).await;
-    let channel = members[0].channel().await;
-    let mut writers = JoinSet::new();
-    for writer in 0..60 {
-        let mut client = KvClient::new(channel.clone());
-        writers.spawn(async move {
+    let mut client = KvClient::new(members[0].channel().await);
+    let write = |writer| {
+        let mut client = client.clone();
+        async move {
             for n in 0..ENTRIES / 60 {
                 let key = format!("{writer}/{n}").into();
                 let put = PutRequest { key, value: "value".into(), ..PutRequest::default() };
-                client.put(put).await.expect("the put succeeds");
+                eventually("a write", async || client.put(put.clone()).await).await;
             }
-        });
-    }
-    writers.join_all().await;
+        }
+    };
+    join_all((0..60).map(write)).await;
 
-    let mut follower = 0;
-    while members[follower].leads().await {
-        follower += 1;
-    }
+    let follower = (find_leader(&members).await + 1) % 3;
     // Wait until the follower has applied all entries. Then there is nothing to apply after its
     // restart.
     let last = status(&members[(follower + 1) % 3]).await.raft_index;
     let applied = async || status(&members[follower]).await.raft_applied_index;
-    let caught_up = async {
-        while applied().await < last {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, caught_up).await.expect("the follower catches up");
+    eventually("the follower to catch up", async || applied().await >= last).await;
 
     members[follower].crash();
-    members[follower] = urls.start(follower, folders[follower].path());
-    let mut client = KvClient::new(members[follower].channel().await);
+    members[follower] = start(follower);
+    client = KvClient::new(members[follower].channel().await);
     let recovered = status(&members[follower]).await;
     assert!(recovered.raft_applied_index > 0, "the applied index is recovered: {recovered:?}");
     assert!(recovered.raft_term > 0, "the term is recovered: {recovered:?}");

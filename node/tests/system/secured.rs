@@ -1,61 +1,39 @@
-//! Shared parts of the TLS tests: members with log files, the book's commands, and clients.
+//! Shared parts of the TLS tests: members, the book's commands, and clients.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::fs::{self};
+use std::path::Path;
+use std::process::Command;
 
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{PutRequest, RangeRequest};
 use node_tls::TlsOptions;
+use testkit::{Process, eventually};
 use tonic::transport::Channel;
-
-use super::member::TIMEOUT;
 
 /// The page whose commands the tests run.
 pub(crate) const GUIDE: &str = include_str!("../../../book/src/securing.md");
 
-/// A member that is configured by `ETCD_` variables, and logs to a file.
-pub(crate) struct LoggedMember {
-    process: Child,
-    log: PathBuf,
-}
+/// A member that is configured by `ETCD_` variables.
+pub(crate) struct LoggedMember(Process);
 
 impl LoggedMember {
     /// Starts a member in the working directory `dir`.
     pub(crate) fn start(dir: &Path, settings: &BTreeMap<String, String>) -> Self {
-        let log = dir.join(format!("{}.log", settings["ETCD_NAME"]));
-        let process = Command::new(env!("CARGO_BIN_EXE_raft-node"))
-            .arg("--exit-on-stdin-eof")
-            .envs(settings)
-            .current_dir(dir)
-            .stdin(Stdio::piped())
-            .stderr(File::create(&log).expect("a new file"))
-            .spawn()
-            .expect("the program starts");
-        Self { process, log }
+        let mut command = Command::new(testkit::raft_node());
+        command.arg("--exit-on-stdin-eof").envs(settings).current_dir(dir);
+        Self(Process::start_with_input(&mut command))
     }
 
     pub(crate) async fn wait_for_log(&self, text: &str) {
-        wait_for_text(&self.log, text).await;
+        eventually(&format!("`{text}` in the log"), async || self.0.output().contains(text)).await;
     }
 
     /// Stops the member in order, and waits for its end.
     pub(crate) async fn stop(&mut self) {
-        drop(self.process.stdin.take());
-        let has_ended = async || {
-            self.process.try_wait().expect("it is our child").ok_or("it still runs".to_owned())
-        };
-        assert!(eventually(has_ended).await.success());
-    }
-}
-
-impl Drop for LoggedMember {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.process.kill().ok();
-        self.process.wait().ok();
+        drop(self.0.stdin.take());
+        eventually("the end of the member", async || !self.0.is_running()).await;
+        assert!(self.0.wait_for_exit().success());
     }
 }
 
@@ -89,23 +67,10 @@ pub(crate) async fn run(command: Command) {
     assert!(output.status.success(), "{shown}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Repeats an attempt until it succeeds.
-pub(crate) async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let since = Instant::now();
-    loop {
-        match attempt().await {
-            Ok(value) => return value,
-            Err(why) => assert!(since.elapsed() < TIMEOUT, "{why}"),
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 pub(crate) async fn wait_for_text(file: &Path, text: &str) {
-    eventually(async || {
+    eventually(&format!("`{text}` in {}", file.display()), async || {
         let found = fs::read_to_string(file).unwrap_or_default();
-        let missing = || format!("{} lacks \"{text}\":\n{found}", file.display());
-        found.contains(text).then_some(()).ok_or_else(missing)
+        if found.contains(text) { Ok(()) } else { Err(found) }
     })
     .await;
 }

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use etcd_api::etcdserverpb::StatusRequest;
@@ -15,15 +15,15 @@ use node::config_file;
 use node_service::config::{Config, LogOutput};
 use node_tls::TlsOptions;
 use serde_json::Value;
-use testkit::Certificates;
+use testkit::{Certificates, Process, eventually};
 
-use super::secured::{connect, eventually, put, wait_for_text};
+use super::secured::{connect, put, wait_for_text};
 
 const READY: &str = "ready to serve client requests";
 
 /// A member on free ports, with its standard error in the file `stderr`.
 struct Started {
-    process: Child,
+    process: Process,
     url: String,
 }
 
@@ -32,25 +32,12 @@ impl Started {
         let ports = testkit::free_ports(2);
         let url = format!("{scheme}://127.0.0.1:{}", ports[0]);
         let peer = format!("http://127.0.0.1:{}", ports[1]);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-node"));
+        let mut command = Command::new(testkit::raft_node());
         command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
         command.current_dir(dir).env_clear().stdin(Stdio::null());
         command.stderr(File::create(dir.join("stderr")).unwrap());
-        Self { process: configure(&mut command).spawn().expect("it starts"), url }
-    }
-
-    async fn exit_code(&mut self) -> Option<i32> {
-        let ended = async || self.process.try_wait().unwrap().ok_or("it still runs".to_owned());
-        eventually(ended).await.code()
-    }
-}
-
-impl Drop for Started {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.process.kill().ok();
-        self.process.wait().ok();
+        Self { process: Process::spawn(configure(&mut command)), url }
     }
 }
 
@@ -77,11 +64,10 @@ async fn variables_arguments_and_paths_need_not_be_utf8() {
         command.args([bytes(b"--data-dir=d\xff"), bytes(b"--log-outputs=stderr,log\xff")])
     });
     let options = TlsOptions { insecure_skip_tls_verify: true, ..TlsOptions::default() };
-    eventually(async || put(&member.url, &options, "key").await).await;
+    eventually("a write", async || put(&member.url, &options, "key").await).await;
     wait_for_text(&dir.join(bytes(b"log\xff")), READY).await;
-    member.process.kill().unwrap();
-    member.exit_code().await;
-    let defrag = Command::new(env!("CARGO_BIN_EXE_raft-node"))
+    member.process.crash();
+    let defrag = Command::new(testkit::raft_node())
         .args(["defrag", "--data-dir"])
         .arg(dir.join(bytes(b"d\xff")))
         .output()
@@ -113,7 +99,7 @@ async fn without_a_terminal_all_lines_are_json_and_the_version_is_the_compared_o
     let version = &status.get_ref().version;
     let page = include_str!("../../../book/src/differences.md");
     assert!(page.contains(&format!("answers as etcd {version} does")), "{version}");
-    let printed = Command::new(env!("CARGO_BIN_EXE_raft-node")).arg("--version").output().unwrap();
+    let printed = Command::new(testkit::raft_node()).arg("--version").output().unwrap();
     assert!(printed.stdout.starts_with(format!("etcd Version: {version}\n").as_bytes()));
 }
 
@@ -127,7 +113,7 @@ async fn the_reason_of_a_failed_start_is_in_the_file_and_on_standard_error() {
             command.args(["--data-dir=file/d", "--log-level=FATAL"]);
             command.args(["--log-format", format, "--log-outputs", format])
         });
-        assert_eq!(member.exit_code().await, Some(1));
+        assert_eq!(member.process.wait_for_exit().code(), Some(1));
         assert!(read(format).starts_with(start) && read(format).contains("file/d"));
         assert!(read("stderr").starts_with("raft-node: "), "{}", read("stderr"));
     }
@@ -157,7 +143,7 @@ async fn a_full_log_file_is_renamed_and_compressed_and_only_surplus_files_are_de
     });
     wait_for_text(&dir.join("etcd.log"), READY).await;
     assert!(!json_lines(&dir.join("etcd.log")).is_empty());
-    let newest = eventually(async || {
+    let newest = eventually("the rotation of the files", async || {
         let names = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name());
         let mut names: Vec<_> = names.map(|name| name.into_string().unwrap()).collect();
         names.sort();

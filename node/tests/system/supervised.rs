@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
+use testkit::in_time;
 use tokio::net::UnixDatagram;
 use tokio::time::timeout;
 
-use super::member::{Member, TIMEOUT, Urls};
+use super::member::{Member, Urls, find_leader};
 
 /// With these flags, no election timeout passes within [`BEFORE_ANY_TIMEOUT`].
 const LONG_TIMEOUT: &[&str] = &["--election-timeout", "50000"];
@@ -18,7 +19,7 @@ fn folders() -> [TempDir; 3] {
 }
 
 fn terminate(member: &Member) {
-    kill_process(Pid::from_child(&member.process), Signal::TERM).expect("it runs");
+    member.process.signal(Signal::TERM);
 }
 
 async fn put_before_any_timeout(member: &Member, situation: &str) {
@@ -28,7 +29,7 @@ async fn put_before_any_timeout(member: &Member, situation: &str) {
 
 async fn next_report(socket: &UnixDatagram) -> String {
     let mut bytes = [0; 256];
-    let length = timeout(TIMEOUT, socket.recv(&mut bytes)).await.expect("a report in time");
+    let length = in_time("a report", socket.recv(&mut bytes)).await;
     String::from_utf8_lossy(&bytes[..length.expect("a report")]).into_owned()
 }
 
@@ -77,10 +78,7 @@ async fn no_stop_or_restart_waits_for_an_election_timeout() {
         put_before_any_timeout(member, "a new cluster").await;
     }
 
-    let mut leader = 0;
-    while !members[leader].leads().await {
-        leader = (leader + 1) % 3;
-    }
+    let leader = find_leader(&members).await;
     terminate(&members[leader]);
     let (code, log) = members[leader].wait_for_exit();
     assert_eq!(code, Some(0), "{log}");

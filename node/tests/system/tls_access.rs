@@ -2,64 +2,64 @@
 //! answer on the client port and the peer port, and change nothing.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 
 use node::transport::handshake::{FIRST_SEQ, Hello, Purpose, encode_hello};
 use node_protocol::{ClusterId, FrameHeader, FrameKind, MemberId};
 use node_tls::{CertificateAuthority, CertificateSpec, TlsOptions, Validity};
+use testkit::{Process, eventually, free_ports, in_time};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::member::TIMEOUT;
 use super::secured::{
-    GUIDE, client, code_blocks, connect, count_keys, eventually, put, put_over, run, shell,
-    wait_for_text,
+    GUIDE, client, code_blocks, connect, count_keys, put, put_over, run, shell, wait_for_text,
 };
 
-/// The shell that has run the book's lines. It ends its members when its input is closed.
+/// The shell that has run the book's lines, with the members that it has started.
 struct BookCluster {
-    shell: Child,
-    /// The digits that replace 2379 in the client ports. The next number replaces 2380.
-    prefix: u16,
+    _shell: Process,
+    /// The digits that replace 2379 in the client ports, and 2380 in the peer ports.
+    prefixes: [u16; 2],
+}
+
+/// Returns the first digits of three free ports that end with 1, 2 and 3.
+fn free_prefix() -> u16 {
+    loop {
+        let ports = free_ports(12);
+        let is_free = |prefix: &u16| (1..=3).all(|n| ports.contains(&(prefix * 10 + n)));
+        if let Some(prefix) = ports.iter().map(|port| port / 10).find(is_free) {
+            return prefix;
+        }
+    }
 }
 
 impl BookCluster {
     async fn start(dir: &Path) -> Self {
-        let is_free = |prefix: &u16| {
-            (1..14).all(|n| TcpListener::bind(("127.0.0.1", prefix * 10 + n)).is_ok())
-        };
-        // These ports are below those that the other tests use.
-        let first = u16::try_from(std::process::id() % 190).expect("it is small");
-        let prefix = (0..190).map(|n| 1000 + (first + n) % 190 * 2).find(is_free).expect("ports");
+        let prefixes @ [clients, peers] = [free_prefix(), free_prefix()];
         let (_, after_marker) = GUIDE.split_once("<!-- new cluster -->").expect("the marker");
         let (_, lines) = code_blocks(after_marker).next().expect("a block");
-        let lines = lines
-            .replace(":2379", &format!(":{prefix}"))
-            .replace(":2380", &format!(":{}", prefix + 1));
+        let lines =
+            lines.replace(":2379", &format!(":{clients}")).replace(":2380", &format!(":{peers}"));
+        // If the test is killed, `read` ends, and the trap stops the members.
         let script = format!("trap 'kill $(jobs -p); wait' EXIT\n{lines}\necho all done\nread");
         let output = File::create(dir.join("shell.log")).expect("a new file");
-        let shell = shell(dir, &script)
-            .stdin(Stdio::piped())
-            .stdout(output.try_clone().expect("a second handle"))
-            .stderr(output)
-            .spawn()
-            .expect("bash starts");
-        let cluster = Self { shell, prefix };
+        let mut shell = shell(dir, &script);
+        shell.stdin(Stdio::piped()).stdout(output.try_clone().expect("a second handle"));
+        let cluster = Self { _shell: Process::spawn_group(shell.stderr(output)), prefixes };
         wait_for_text(&dir.join("shell.log"), "all done").await;
         cluster
     }
 
     fn client_url(&self, member: u16) -> String {
-        format!("https://127.0.0.1:{}{member}", self.prefix)
+        format!("https://127.0.0.1:{}{member}", self.prefixes[0])
     }
 
     /// Sends a request to the peer port of `m1`. Returns whether the answer names a member.
     async fn peer_port_answers(&self, options: Option<&TlsOptions>, request: &[u8]) -> bool {
-        let socket = TcpStream::connect(("127.0.0.1", (self.prefix + 1) * 10 + 1)).await.unwrap();
+        let socket = TcpStream::connect(("127.0.0.1", self.prefixes[1] * 10 + 1)).await.unwrap();
         let Some(options) = options else { return names_a_member(socket, request).await };
         let connector = TlsConnector::from(Arc::new(options.client_config().unwrap()));
         match connector.connect("localhost".try_into().unwrap(), socket).await {
@@ -69,20 +69,11 @@ impl BookCluster {
     }
 }
 
-impl Drop for BookCluster {
-    fn drop(&mut self) {
-        let shell = rustix::process::Pid::from_child(&self.shell);
-        // The shell may have ended already.
-        rustix::process::kill_process(shell, rustix::process::Signal::TERM).ok();
-        self.shell.wait().ok();
-    }
-}
-
 async fn names_a_member(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &[u8]) -> bool {
     let mut answer = Vec::new();
     // A refusal ends the connection with an error.
     stream.write_all(request).await.ok();
-    tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await.expect("it ends").ok();
+    in_time("the end of the answer", stream.read_to_end(&mut answer)).await.ok();
     String::from_utf8_lossy(&answer).contains("https://127.0.0.1")
 }
 
@@ -125,7 +116,8 @@ async fn only_the_right_certificates_get_an_answer() {
     write_certificates(dir, "root");
     write_certificates(dir, "m2");
     for member in 1..=3 {
-        eventually(async || put(&cluster.client_url(member), &shop, "shop/a").await).await;
+        eventually("a write", async || put(&cluster.client_url(member), &shop, "shop/a").await)
+            .await;
     }
 
     // A connection that is open when its certificate is revoked.

@@ -8,13 +8,16 @@ use std::path::Path;
 
 use node_tls::TlsOptions;
 use parking_lot::Mutex;
+use testkit::eventually;
 
 use super::secured::{
-    GUIDE, LoggedMember, client, code_blocks, connect, count_keys, eventually, put, put_over, run,
-    shell, variables,
+    GUIDE, LoggedMember, client, code_blocks, connect, count_keys, put, put_over, run, shell,
+    variables,
 };
 
+/// With this election timeout, only a restart changes the leader.
 const FIRST_SETTINGS: &str = "
+    ETCD_ELECTION_TIMEOUT=50000
     ETCD_NAME=m1
     ETCD_LISTEN_PEER_URLS=http://10.77.0.1:2380
     ETCD_INITIAL_ADVERTISE_PEER_URLS=http://10.77.0.1:2380
@@ -96,15 +99,12 @@ impl Operator<'_> {
     /// Waits until the writer has used each member with its present settings.
     async fn wait_for_writes(&self) {
         let goal = self.writer.lock().acknowledged + 7;
-        let has_written = async || {
-            (self.writer.lock().acknowledged >= goal).then_some(()).ok_or("no writes".to_owned())
-        };
-        eventually(has_written).await;
+        eventually("more writes", async || self.writer.lock().acknowledged >= goal).await;
     }
 
     async fn wait_until_healthy(&self, n: usize) {
         let (endpoints, options) = self.writer.lock().endpoints_and_options(self.dir);
-        eventually(async || count_keys(&endpoints[n], &options).await).await;
+        eventually("a read", async || count_keys(&endpoints[n], &options).await).await;
     }
 
     async fn restart(&mut self, n: usize) {

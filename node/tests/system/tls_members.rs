@@ -10,14 +10,13 @@ use std::sync::Arc;
 use etcd_api::etcdserverpb::MemberAddRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use node_tls::{CertificateAuthority, CertificateSpec, TlsOptions};
+use testkit::eventually;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::member::change_members;
-use super::secured::{
-    LoggedMember, client, connect, count_keys, eventually, put, put_over, variables,
-};
+use super::secured::{LoggedMember, client, connect, count_keys, put, put_over, variables};
 
 const PEER_FILES: &str =
     "ETCD_PEER_CERT_FILE=m.crt ETCD_PEER_KEY_FILE=m.key ETCD_PEER_TRUSTED_CA_FILE=ca.crt";
@@ -86,11 +85,11 @@ async fn member_list_snapshot_and_hash_are_sent_over_tls() {
          ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true"
     );
     let _first = LoggedMember::start(dir, &urls.settings(0, 1, &flags));
-    let channel = eventually(async || connect(&urls.0[0][0], &plain).await).await;
+    let channel = eventually("a connection", async || connect(&urls.0[0][0], &plain).await).await;
     // Each value is many records of TLS.
     let write = async |n: u8| put_over(channel.clone(), &n.to_string(), vec![n; 300_000]).await;
     for n in 0..20 {
-        eventually(async || write(n).await).await;
+        eventually("a write", async || write(n).await).await;
     }
     let mut cluster = ClusterClient::new(channel.clone());
     let add = MemberAddRequest { peer_urls: vec![urls.0[1][1].clone()], is_learner: false };
@@ -99,9 +98,9 @@ async fn member_list_snapshot_and_hash_are_sent_over_tls() {
     let mut second = LoggedMember::start(dir, &joining);
     second.wait_for_log("snapshot installed").await;
     for n in 20..30 {
-        eventually(async || write(n).await).await;
+        eventually("a write", async || write(n).await).await;
     }
-    assert_eq!(eventually(async || count_keys(&urls.0[1][0], &plain).await).await.1, 30);
+    assert_eq!(eventually("a read", async || count_keys(&urls.0[1][0], &plain).await).await.1, 30);
     second.stop().await;
     LoggedMember::start(dir, &joining).wait_for_log("has the same keys").await;
 }
@@ -134,13 +133,13 @@ async fn members_with_self_signed_certificates_form_a_cluster_and_keep_them() {
     let flags = "ETCD_AUTO_TLS=true ETCD_PEER_AUTO_TLS=1 ETCD_TLS_MAX_VERSION=TLS1.2";
     let start = |n| LoggedMember::start(dir, &urls.settings(n, 2, flags));
     let mut members = [start(0), start(1)];
-    eventually(async || put(&urls.0[0][0], &without_verification(), "a").await).await;
+    eventually("a write", async || put(&urls.0[0][0], &without_verification(), "a").await).await;
     let key = dir.join("m0.etcd/fixtures/client/key.pem");
     assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
     let first_key = fs::read(&key).unwrap();
     members[0].stop().await;
     members[0] = start(0);
-    eventually(async || put(&urls.0[0][0], &without_verification(), "b").await).await;
+    eventually("a write", async || put(&urls.0[0][0], &without_verification(), "b").await).await;
     assert!(fs::read(&key).unwrap() == first_key);
 }
 
@@ -201,7 +200,7 @@ async fn bad_files_keep_the_last_good_certificate() {
     let flags = "ETCD_CERT_FILE=m.crt ETCD_KEY_FILE=m.key ETCD_PEER_AUTO_TLS=true";
     let member = LoggedMember::start(dir, &urls.settings(0, 1, flags));
     let (old, new) = (client(dir, "ca.crt", None), client(&next, "next-ca.crt", None));
-    eventually(async || put(url, &old, "k").await).await;
+    eventually("a write", async || put(url, &old, "k").await).await;
 
     let certificate = fs::read(next.join("m.crt")).unwrap();
     for (length, cause) in [

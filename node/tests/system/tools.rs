@@ -7,11 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
-/// Returns a command line of the `raft-ctl` beside `raft-node`, without the user's variables.
+/// Returns a command line of `raft-ctl`, without the user's variables.
 pub(crate) fn raft_ctl() -> Command {
-    let program = Path::new(&testkit::raft_node()).with_file_name("raft-ctl");
-    assert!(program.is_file(), "{} is not built: `cargo build -p raft-ctl`", program.display());
-    let mut command = Command::new(program);
+    let mut command = Command::new(testkit::program("raft-ctl"));
     command.env_clear().stdin(Stdio::null());
     command
 }

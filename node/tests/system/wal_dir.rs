@@ -50,7 +50,7 @@ async fn only_the_own_log_is_accepted_in_another_directory() {
     // The data directory alone is enough to find the log.
     let member = urls.start(0, &data);
     member.put("after", "x".into()).await;
-    assert_eq!(member.get("key").await.expect("it answers"), b"kept");
+    assert_eq!(member.read("key").await, b"kept");
 }
 
 #[tokio::test]
@@ -67,45 +67,55 @@ async fn a_log_in_the_data_directory_can_be_moved() {
     assert_refused(start(&urls, &data, &folder.path().join("mistyped")), "no log in --wal-dir");
     let member = start(&urls, &data, &wal);
     member.put("after", "x".into()).await;
-    assert_eq!(member.get("key").await.expect("it answers"), b"kept");
+    assert_eq!(member.read("key").await, b"kept");
 }
 
-#[tokio::test]
-async fn a_restored_member_gets_its_log_in_the_other_directory() {
-    let Some(programs) = testkit::Programs::find() else { return };
-    let folder = tempfile::tempdir().expect("a directory");
-    let urls = Urls::of(1);
-    let snapshot = folder.path().join("snapshot.db");
-    let etcdctl = |action: &str| {
-        let mut command = Command::new(&programs.etcdctl);
-        command.env("ETCDCTL_API", "3").args(["--endpoints", urls.client(0), "snapshot", action]);
-        command.arg(&snapshot);
-        command
-    };
-    let run = |command: &mut Command| {
-        let output = command.output().expect("etcdctl starts");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    };
-    let member = urls.start(0, &folder.path().join("first"));
-    member.put("key", "kept".into()).await;
-    run(&mut etcdctl("save"));
-    drop(member);
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
 
-    for restores_with_flag in [false, true] {
-        let path = |name: &str| folder.path().join(format!("{name}-{restores_with_flag}"));
-        let (data, wal, peer) = (path("data"), path("wal"), format!("http://{}", urls.peer(0)));
-        let mut restore = etcdctl("restore");
-        restore.args(["--name=m0", "--initial-advertise-peer-urls", &peer]);
-        restore.arg(format!("--initial-cluster=m0={peer}")).arg("--data-dir").arg(&data);
-        if restores_with_flag {
-            restore.arg("--wal-dir").arg(&wal);
-        }
-        run(&mut restore);
-        for _start in 0..2 {
-            let member = start(&urls, &data, &wal);
-            member.put("after", "x".into()).await;
-            assert_eq!(member.get("key").await.expect("it answers"), b"kept");
-            assert!(data.join("member/wal").is_symlink() && has_segments(&wal));
+    #[tokio::test]
+    async fn a_restored_member_gets_its_log_in_the_other_directory() {
+        let programs = testkit::Programs::find();
+        let folder = tempfile::tempdir().expect("a directory");
+        let urls = Urls::of(1);
+        let snapshot = folder.path().join("snapshot.db");
+        let etcdctl = |action: &str| {
+            let mut command = Command::new(&programs.etcdctl);
+            command.env("ETCDCTL_API", "3").args([
+                "--endpoints",
+                urls.client(0),
+                "snapshot",
+                action,
+            ]);
+            command.arg(&snapshot);
+            command
+        };
+        let run = |command: &mut Command| {
+            let output = command.output().expect("etcdctl starts");
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        };
+        let member = urls.start(0, &folder.path().join("first"));
+        member.put("key", "kept".into()).await;
+        run(&mut etcdctl("save"));
+        drop(member);
+
+        for restores_with_flag in [false, true] {
+            let path = |name: &str| folder.path().join(format!("{name}-{restores_with_flag}"));
+            let (data, wal, peer) = (path("data"), path("wal"), format!("http://{}", urls.peer(0)));
+            let mut restore = etcdctl("restore");
+            restore.args(["--name=m0", "--initial-advertise-peer-urls", &peer]);
+            restore.arg(format!("--initial-cluster=m0={peer}")).arg("--data-dir").arg(&data);
+            if restores_with_flag {
+                restore.arg("--wal-dir").arg(&wal);
+            }
+            run(&mut restore);
+            for _start in 0..2 {
+                let member = start(&urls, &data, &wal);
+                member.put("after", "x".into()).await;
+                assert_eq!(member.read("key").await, b"kept");
+                assert!(data.join("member/wal").is_symlink() && has_segments(&wal));
+            }
         }
     }
 }

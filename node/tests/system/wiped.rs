@@ -2,6 +2,7 @@
 
 use etcd_api::etcdserverpb::MemberListRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
+use testkit::eventually;
 
 use super::member::{Member, Urls};
 
@@ -17,12 +18,13 @@ async fn a_wiped_member_is_refused_under_its_old_identity() {
             members[n % 3].put(&format!("key{n}"), "value".into()).await;
         }
         let mut cluster = ClusterClient::new(members[wiped].channel().await);
-        let list = cluster.member_list(MemberListRequest { linearizable: true }).await;
-        let list = list.expect("a list").into_inner().members;
-        assert!(
-            list.iter().all(|member| !member.client_urls.is_empty()),
-            "all members have published their client URLs"
-        );
+        eventually("the client URLs of all members", async || {
+            let list = cluster.member_list(MemberListRequest { linearizable: true }).await;
+            list.is_ok_and(|list| {
+                list.get_ref().members.iter().all(|it| !it.client_urls.is_empty())
+            })
+        })
+        .await;
 
         members[wiped].crash();
         let other = (wiped + 1) % 3;
@@ -31,9 +33,9 @@ async fn a_wiped_member_is_refused_under_its_old_identity() {
         members[other].put("meanwhile", "value".into()).await;
         std::fs::remove_dir_all(folders[wiped].path().join("member")).expect("it is wiped");
         let mut again = urls.start(wiped, folders[wiped].path());
-        let (code, log) = again.stop();
+        let (code, log) = again.wait_for_exit();
         assert_eq!(code, Some(1), "{log}");
         assert!(log.contains("has already been bootstrapped"), "{log}");
-        assert_eq!(members[other].get("key0").await.expect("an answer"), b"value");
+        assert_eq!(members[other].read("key0").await, b"value");
     }
 }

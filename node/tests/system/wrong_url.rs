@@ -12,7 +12,7 @@ use tonic::Request;
 
 use super::member::{Member, Urls, change_members};
 
-/// Time limit for a write; long enough if there is a quorum.
+/// Time limit for a write that must not be acknowledged.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Whether a write times out.
@@ -25,7 +25,7 @@ async fn write_times_out(member: &Member) -> bool {
 
 #[tokio::test]
 async fn a_wrong_peer_url_raises_the_quorum_until_it_is_corrected() {
-    let urls = Urls::of(4);
+    let urls = Urls::of(5);
     let folders = [(); 4].map(|()| tempfile::tempdir().expect("a directory"));
     let first = urls.first(3);
     let mut members: Vec<Member> = (0..3).map(|n| first.start(n, folders[n].path())).collect();
@@ -34,11 +34,12 @@ async fn a_wrong_peer_url_raises_the_quorum_until_it_is_corrected() {
 
     // Nothing listens at this URL, but the cluster cannot know that.
     let request =
-        MemberAddRequest { peer_urls: vec!["http://127.0.0.1:1".into()], is_learner: false };
+        MemberAddRequest { peer_urls: vec![format!("http://{}", urls.peer(4))], is_learner: false };
     let added = change_members(async || cluster.member_add(request.clone()).await).await;
     let id = added.member.expect("the member").id;
     assert_eq!(added.members.len(), 4);
-    assert!(!write_times_out(&members[0]).await, "three of four are a quorum");
+    // Three of four are a quorum.
+    members[0].put("k", "1".into()).await;
 
     // Three of four members are running. If one of them fails, there is no quorum, although a
     // cluster of three members tolerates one failure.
@@ -50,23 +51,24 @@ async fn a_wrong_peer_url_raises_the_quorum_until_it_is_corrected() {
     // First correction: update the URL. The new member can now start, and counts for the quorum.
     let update = MemberUpdateRequest { id, peer_urls: vec![format!("http://{}", urls.peer(3))] };
     cluster.member_update(update).await.expect("it is updated");
-    let fourth = urls.start_with(3, folders[3].path(), &["--initial-cluster-state", "existing"]);
-    while fourth.get("k").await.is_err() {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let fourth =
+        urls.first(4).start_with(3, folders[3].path(), &["--initial-cluster-state", "existing"]);
+    fourth.read("k").await;
     members[2].crash();
     members[0].put("k", "3".into()).await;
     members[2] = first.start(2, folders[2].path());
     members[0].put("k", "4".into()).await;
 
     // Second correction: remove the member. Then two of three members are a quorum again.
-    cluster.member_remove(MemberRemoveRequest { id }).await.expect("it is removed");
+    change_members(async || cluster.member_remove(MemberRemoveRequest { id }).await).await;
     drop(fourth);
-    let request =
-        MemberAddRequest { peer_urls: vec!["http://127.0.0.1:2".into()], is_learner: false };
+    let request = MemberAddRequest {
+        peer_urls: vec![format!("http://{}", urls.client(4))],
+        is_learner: false,
+    };
     let added = change_members(async || cluster.member_add(request.clone()).await).await;
     let id = added.member.expect("the member").id;
-    cluster.member_remove(MemberRemoveRequest { id }).await.expect("it is removed");
+    change_members(async || cluster.member_remove(MemberRemoveRequest { id }).await).await;
     let list = cluster.member_list(MemberListRequest::default()).await.expect("a list");
     assert_eq!(list.into_inner().members.len(), 3);
     members[2].crash();

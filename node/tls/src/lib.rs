@@ -15,6 +15,8 @@ mod files;
 mod login;
 mod options;
 mod password;
+#[cfg(test)]
+mod tests;
 
 pub use authority::{
     AuthorityError, CertificateAuthority, CertificateSpec, CertificateUsage, IssuedCertificate,

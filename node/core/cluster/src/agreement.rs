@@ -37,3 +37,14 @@ pub fn hash_of_run(seed: u64, writes: u32) -> u64 {
 pub extern "C" fn hash_of_run_in_wasm(seed: u64, writes: u32) -> u64 {
     hash_of_run(seed, writes)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::hash_of_run;
+
+    #[test]
+    fn the_same_seed_gives_the_same_trace() {
+        assert_eq!(hash_of_run(1, 50), hash_of_run(1, 50));
+        assert_ne!(hash_of_run(1, 50), hash_of_run(2, 50));
+    }
+}

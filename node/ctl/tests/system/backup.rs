@@ -1,26 +1,22 @@
 //! Tests `raft-ctl backup` with real members: which backups are kept, how damage is found and
 //! reported, and how the command exits.
 //!
-//! The tests share one cluster of etcd, and one of `raft-node` if it is built (or named by
-//! `RAFTLAB_NODE`). No test depends on how long a step takes.
+//! The tests share one cluster of etcd, and one of `raft-node`. No test depends on how long a step
+//! takes.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read, Seek as _, SeekFrom, Write as _};
+use std::io::{Read, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
-use testkit::{Cluster, Kind, MAX_MEMBERS, POLL_INTERVAL, Programs};
-
-/// Time limit for each awaited condition; generous, for a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(120);
+use tempfile::NamedTempFile;
+use testkit::{Cluster, Kind, MAX_MEMBERS, Process, Programs, wait_for};
 
 /// Builds a command line of `raft-ctl backup`; `words` are more flags.
 fn backup_command(endpoints: &str, dir: &Path, words: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-ctl"));
+    let mut command = Command::new(crate::raft_ctl());
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ETCDCTL_")) {
         command.env_remove(name);
     }
@@ -33,6 +29,11 @@ fn run_backup(endpoints: &str, dir: &Path, words: &[&str]) -> Output {
     backup_command(endpoints, dir, words).output().expect("raft-ctl runs")
 }
 
+/// Returns an address at which no member listens.
+fn closed_endpoint() -> String {
+    format!("127.0.0.1:{}", testkit::free_ports(1)[0])
+}
+
 fn stderr_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
@@ -43,43 +44,32 @@ fn reported_period(output: &Output) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("no line: {text}{}", stderr_text(output)))
 }
 
-/// Output lines so far.
-type Lines = Arc<Mutex<Vec<String>>>;
-
 /// A running `raft-ctl backup` with an interval of one second; killed on drop.
 struct BackupProcess {
-    process: Child,
-    stdout: Lines,
-    stderr: Lines,
-}
-
-impl Drop for BackupProcess {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        self.process.kill().ok();
-        self.process.wait().ok();
-    }
+    process: Process,
+    stdout: NamedTempFile,
+    stderr: NamedTempFile,
 }
 
 impl BackupProcess {
     fn start(endpoints: &str, dir: &Path, words: &[&str]) -> Self {
         let mut command =
             backup_command(endpoints, dir, &["--every", "1s", "--verify", "-w", "json"]);
-        command.args(words).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = command.spawn().expect("raft-ctl starts");
-        let stdout = collect_lines(process.stdout.take().expect("piped"));
-        let stderr = collect_lines(process.stderr.take().expect("piped"));
-        Self { process, stdout, stderr }
+        let [stdout, stderr] = [(); 2].map(|()| NamedTempFile::new().expect("a file"));
+        let open = |file: &NamedTempFile| file.reopen().expect("a second handle");
+        command.args(words).stdout(open(&stdout)).stderr(open(&stderr));
+        Self { process: Process::spawn(&mut command), stdout, stderr }
     }
 
     /// Returns the reports so far: one JSON object for each backup period.
     fn periods(&self) -> Vec<Value> {
-        let stdout = self.stdout.lock().expect("no thread panics while it holds the lock");
-        stdout.iter().map(|line| serde_json::from_str(line).expect("a line of JSON")).collect()
+        let stdout = fs::read_to_string(&self.stdout).expect("text");
+        let lines = stdout.split_inclusive('\n').filter(|line| line.ends_with('\n'));
+        lines.map(|line| serde_json::from_str(line).expect("a line of JSON")).collect()
     }
 
     fn errors_so_far(&self) -> String {
-        self.stderr.lock().expect("no thread panics while it holds the lock").join("\n")
+        fs::read_to_string(&self.stderr).expect("text")
     }
 
     /// Waits until a condition holds for the reported periods.
@@ -93,42 +83,22 @@ impl BackupProcess {
     }
 
     fn await_condition(&mut self, what: &str, holds: impl Fn(&[Value], &str) -> bool) {
-        let since = Instant::now();
-        while !holds(&self.periods(), &self.errors_so_far()) {
-            let ended = self.process.try_wait().expect("it is our child");
-            let (periods, errors_so_far) = (self.periods(), self.errors_so_far());
-            assert!(
-                ended.is_none() && since.elapsed() < TIMEOUT,
-                "{what}: ended {ended:?}, stdout {periods:#?}, stderr {errors_so_far}"
-            );
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        wait_for(what, || {
+            let is_running = self.process.is_running();
+            let (periods, errors) = (self.periods(), self.errors_so_far());
+            if holds(&periods, &errors) {
+                return Ok(());
+            }
+            assert!(is_running, "{what}: it has ended; stdout {periods:#?}, stderr {errors}");
+            Err((periods, errors))
+        });
     }
 
     /// Sends SIGINT, as Ctrl-C does; returns the exit code.
     fn interrupt(mut self) -> Option<i32> {
-        kill_process(Pid::from_child(&self.process), Signal::INT).expect("it runs");
-        let since = Instant::now();
-        loop {
-            if let Some(ended) = self.process.try_wait().expect("it is our child") {
-                return ended.code();
-            }
-            assert!(since.elapsed() < TIMEOUT, "it does not end: {}", self.errors_so_far());
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        self.process.signal(Signal::INT);
+        self.process.wait_for_exit().code()
     }
-}
-
-/// Collects output lines until the process exits.
-fn collect_lines(output: impl Read + Send + 'static) -> Lines {
-    let lines = Lines::default();
-    let filled = Arc::clone(&lines);
-    std::thread::spawn(move || {
-        for line in BufReader::new(output).lines().map_while(Result::ok) {
-            filled.lock().expect("no thread panics while it holds the lock").push(line);
-        }
-    });
-    lines
 }
 
 fn is_good(period: &Value) -> bool {
@@ -171,35 +141,6 @@ fn damage(file: &Path) {
     file.read_exact(&mut byte).expect("a byte");
     file.seek(SeekFrom::Start(middle)).expect("an offset in the file");
     file.write_all(&[byte[0] ^ 0x10]).expect("written");
-}
-
-#[test]
-fn backups_of_etcd() {
-    let Some(programs) = Programs::find() else { return };
-    let ports = testkit::free_ports(2 * MAX_MEMBERS);
-    let mut cluster = Cluster::start(&programs, Kind::Etcd, &ports, &[]);
-    a_backup_is_made_and_etcd_can_read_it(&cluster);
-    the_newest_are_kept_and_other_files_are_not_changed(&cluster);
-    damage_is_found_and_the_file_renamed(&cluster);
-    a_damaged_older_backup_fails_a_single_run(&cluster);
-    errors_are_reported_while_a_member_is_down(&mut cluster);
-    the_next_member_is_used_while_the_first_is_down(&mut cluster);
-}
-
-#[test]
-fn backups_of_raft_node() {
-    let Some(programs) = Programs::find() else { return };
-    let beside = Path::new(env!("CARGO_BIN_EXE_raft-ctl")).with_file_name("raft-node");
-    let raft_node = std::env::var_os("RAFTLAB_NODE").map_or(beside, PathBuf::from);
-    if !raft_node.exists() {
-        eprintln!("NOT RUN: {} is not built: cargo build -p raft-node", raft_node.display());
-        return;
-    }
-    let raft_node = raft_node.to_str().expect("text");
-    let ports = testkit::free_ports(2 * MAX_MEMBERS);
-    let cluster = Cluster::start(&programs, Kind::RaftNode(raft_node), &ports, &[]);
-    a_backup_is_made_and_etcd_can_read_it(&cluster);
-    damage_is_found_and_the_file_renamed(&cluster);
 }
 
 fn a_backup_is_made_and_etcd_can_read_it(cluster: &Cluster<'_>) {
@@ -356,7 +297,7 @@ fn invalid_arguments_are_rejected() {
     let file = folder.path().join("file");
     fs::write(&file, "").expect("a file");
     let check = |dir: &Path, words: &[&str], code: i32, expected: &str| {
-        let output = run_backup("127.0.0.1:1", dir, words);
+        let output = run_backup(&closed_endpoint(), dir, words);
         let stderr = stderr_text(&output);
         assert_eq!((output.status.code(), stderr.trim_end()), (Some(code), expected), "{words:?}");
     };
@@ -391,10 +332,38 @@ fn invalid_arguments_are_rejected() {
 #[test]
 fn two_processes_cannot_share_a_directory() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut backup = BackupProcess::start("127.0.0.1:1", folder.path(), &[]);
+    let mut backup = BackupProcess::start(&closed_endpoint(), folder.path(), &[]);
     backup.await_periods("the first period", |periods| !periods.is_empty());
-    let output = run_backup("127.0.0.1:1", folder.path(), &["--once"]);
+    let output = run_backup(&closed_endpoint(), folder.path(), &["--once"]);
     let expected = format!("Error: another raft-ctl backup uses {}", folder.path().display());
     assert_eq!(stderr_text(&output).trim_end(), expected);
     assert_eq!(output.status.code(), Some(1));
+}
+
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
+
+    #[test]
+    fn backups_of_etcd() {
+        let programs = Programs::find();
+        let ports = testkit::free_ports(2 * MAX_MEMBERS);
+        let mut cluster = Cluster::start(&programs, Kind::Etcd, &ports, &[]);
+        a_backup_is_made_and_etcd_can_read_it(&cluster);
+        the_newest_are_kept_and_other_files_are_not_changed(&cluster);
+        damage_is_found_and_the_file_renamed(&cluster);
+        a_damaged_older_backup_fails_a_single_run(&cluster);
+        errors_are_reported_while_a_member_is_down(&mut cluster);
+        the_next_member_is_used_while_the_first_is_down(&mut cluster);
+    }
+
+    #[test]
+    fn backups_of_raft_node() {
+        let programs = Programs::find();
+        let raft_node = &testkit::raft_node();
+        let ports = testkit::free_ports(2 * MAX_MEMBERS);
+        let cluster = Cluster::start(&programs, Kind::RaftNode(raft_node), &ports, &[]);
+        a_backup_is_made_and_etcd_can_read_it(&cluster);
+        damage_is_found_and_the_file_renamed(&cluster);
+    }
 }

@@ -25,7 +25,8 @@ fn a_disk_error_is_not_reported_as_a_snapshot_error() {
     // `trap` a signal would end the process.
     let restore = "trap '' XFSZ; ulimit -f 16; exec \"$0\" snapshot restore snapshot.db";
     let output = Command::new("sh")
-        .args(["-c", restore, env!("CARGO_BIN_EXE_raft-ctl")])
+        .args(["-c", restore])
+        .arg(crate::raft_ctl())
         .current_dir(folder.path())
         .output()
         .expect("sh starts");

@@ -1,7 +1,17 @@
 //! Tests of the program `raft-ctl`, with real members of `raft-node` and of etcd.
+//!
+//! The path of a test shows which tools it needs. A module whose name ends with `etcd` needs etcd;
+//! `netns` needs `ip` and the permission to create namespaces.
 
 mod backup;
+mod etcd;
 mod full_disk;
+mod long;
 mod make_mirror;
-mod same_as_etcdctl;
+mod member;
 mod secured;
+
+/// Returns the path of the program under test.
+fn raft_ctl() -> std::path::PathBuf {
+    testkit::program("raft-ctl")
+}

@@ -1,40 +1,17 @@
-//! Tests `make-mirror` between single-member clusters of `raft-node`, with `raft-ctl` and, where it
-//! is installed, with etcd's own `etcdctl`.
-//!
-//! ```text
-//!  RAFTLAB_NODE     path of raft-node; default: beside this test's program
-//!  RAFTLAB_ETCD     directory of etcd and etcdctl; default: the PATH is searched
-//! ```
+//! Tests `make-mirror` between single-member clusters of `raft-node`, with `raft-ctl` and with
+//! etcd's own `etcdctl`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use etcd_api::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::request_op::Request;
-use testkit::{Programs, free_ports, raft_node};
+use testkit::{Process, Programs, eventually, free_ports, raft_node};
 use tonic::transport::{Channel, Endpoint};
 
-/// Time limit for each awaited condition.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Interval between checks of an awaited condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-const RAFT_CTL: &str = env!("CARGO_BIN_EXE_raft-ctl");
-
-/// A child process; killed on drop.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
+use crate::raft_ctl;
 
 /// A cluster of one member.
 struct Cluster {
@@ -57,18 +34,14 @@ impl Cluster {
 
     fn run(&mut self) {
         let [client, peer] = [0, 1].map(|at| format!("http://127.0.0.1:{}", self.ports[at]));
-        let process = Command::new(raft_node())
+        let mut command = Command::new(raft_node());
+        command
             .arg("--data-dir")
             .arg(self.folder.path())
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}")])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("the member starts");
-        self.process = Some(Process(process));
+            .args(["--initial-cluster", &format!("default={peer}")]);
+        self.process = Some(Process::start(&mut command));
     }
 
     /// Kills the member and starts it again.
@@ -83,14 +56,7 @@ impl Cluster {
 
     async fn client(&self) -> KvClient<Channel> {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address())).expect("a URL");
-        let since = Instant::now();
-        loop {
-            match endpoint.connect().await {
-                Ok(channel) => return KvClient::new(channel),
-                Err(error) => assert!(since.elapsed() < TIMEOUT, "no member answers: {error}"),
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        KvClient::new(eventually("a connection", async || endpoint.connect().await).await)
     }
 
     /// Runs the operations in one transaction, and retries until there is a leader. Returns the
@@ -100,13 +66,8 @@ impl Cluster {
         let success =
             operations.into_iter().map(|request| pb::RequestOp { request: Some(request) });
         let request = pb::TxnRequest { success: success.collect(), ..Default::default() };
-        let since = Instant::now();
-        loop {
-            match client.txn(request.clone()).await {
-                Ok(response) => return response.into_inner().header.expect("a header").revision,
-                Err(error) => assert!(since.elapsed() < TIMEOUT, "not written: {error}"),
-            }
-        }
+        let response = eventually("a write", async || client.txn(request.clone()).await).await;
+        response.into_inner().header.expect("a header").revision
     }
 
     /// Returns all keys with a prefix.
@@ -136,26 +97,24 @@ impl Cluster {
         source_prefix: &str,
         map_key: impl Fn(&str) -> String,
     ) -> [Keys; 2] {
-        let since = Instant::now();
-        loop {
+        let what = format!("the keys {prefix:?} to equal the source's {source_prefix:?}");
+        eventually(&what, async || {
             let [source_keys, own_keys] =
                 [source.keys(source_prefix).await, self.keys(prefix).await];
             let expected = source_keys.iter().map(|(key, (value, _))| (map_key(key), value));
             let seen = own_keys.iter().map(|(key, (value, _))| (key.clone(), value));
             if seen.eq(expected) {
-                return [source_keys, own_keys];
+                return Ok([source_keys, own_keys]);
             }
-            assert!(
-                since.elapsed() < TIMEOUT,
-                "keys {prefix:?} differ from the source's {source_prefix:?} after {TIMEOUT:?}: {} \
-                 keys, not {}; the last is {:?}, not {:?}",
+            Err(format!(
+                "{} keys, not {}; the last is {:?}, not {:?}",
                 own_keys.len(),
                 source_keys.len(),
                 own_keys.last_key_value(),
                 source_keys.last_key_value(),
-            );
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+            ))
+        })
+        .await
     }
 }
 
@@ -205,9 +164,7 @@ async fn mirror_all(program: &Path) {
         source.write(keys.collect()).await;
     }
     destination.write(vec![put("k/00/00", "what was there before")]).await;
-    let mut mirror = Process(
-        make_mirror(program, &source, &destination, &[]).spawn().expect("the program starts"),
-    );
+    let mut mirror = Process::start(&mut make_mirror(program, &source, &destination, &[]));
     for n in 0..100 {
         source.write(vec![put(format!("k/{:02}/00", n % 25), format!("{n}"))]).await;
     }
@@ -229,24 +186,18 @@ async fn mirror_all(program: &Path) {
     // Of the 49 keys that remain, two were written again, each in a transaction of its own.
     assert_eq!(together(source_keys), [47, 1, 1]);
     assert_eq!(together(own_keys), [47, 1, 1]);
-    assert_eq!(mirror.0.try_wait().expect("it is our child"), None, "the mirror still runs");
+    assert!(mirror.is_running(), "the mirror still runs");
 }
 
 #[tokio::test]
 async fn raft_ctl_mirrors_a_key_space() {
-    mirror_all(Path::new(RAFT_CTL)).await;
-}
-
-#[tokio::test]
-async fn etcdctl_mirrors_a_key_space() {
-    let Some(Programs { etcdctl, .. }) = Programs::find() else { return };
-    mirror_all(&etcdctl).await;
+    mirror_all(&raft_ctl()).await;
 }
 
 #[tokio::test]
 async fn prefixes_can_be_replaced_or_removed() {
     let (source, destination) = (Cluster::start(), Cluster::start());
-    let program = Path::new(RAFT_CTL);
+    let program = &raft_ctl();
     for prefix in ["a/", "b/", "c/"] {
         source.write(vec![put(format!("{prefix}x"), prefix), put("outside", prefix)]).await;
     }
@@ -255,10 +206,8 @@ async fn prefixes_can_be_replaced_or_removed() {
         &["--prefix=b/", "--dest-prefix=instead/"],
         &["--prefix=c/", "--no-dest-prefix"],
     ];
-    let _mirrors = flags.map(|flags| {
-        let mut command = make_mirror(program, &source, &destination, flags);
-        Process(command.spawn().expect("the program starts"))
-    });
+    let _mirrors =
+        flags.map(|flags| Process::start(&mut make_mirror(program, &source, &destination, flags)));
     // Wait until each mirror has copied the existing keys, so that the next changes come from its
     // watch.
     destination.await_same("a/", &source, "a/", str::to_owned).await;
@@ -292,8 +241,7 @@ async fn with_rev_only_later_changes_are_mirrored_and_a_compacted_revision_is_an
     let first_mirrored_revision = source.write(vec![put("a", "1")]).await;
     let last_revision = source.write(vec![put("a", "2"), put("b", "1")]).await;
     let from = format!("--rev={first_mirrored_revision}");
-    let mirror = make_mirror(Path::new(RAFT_CTL), &source, &destination, &[&from]).spawn();
-    let mirror = Process(mirror.expect("the program starts"));
+    let mirror = Process::start(&mut make_mirror(&raft_ctl(), &source, &destination, &[&from]));
     destination.await_same("a", &source, "a", str::to_owned).await;
     destination.await_same("b", &source, "b", str::to_owned).await;
     assert_eq!(destination.keys("old").await, Keys::new(), "this key is older than --rev");
@@ -302,7 +250,7 @@ async fn with_rev_only_later_changes_are_mirrored_and_a_compacted_revision_is_an
     let mut client = source.client().await;
     let compaction = pb::CompactionRequest { revision: last_revision, physical: true };
     client.compact(compaction).await.expect("it compacts");
-    let output = make_mirror(Path::new(RAFT_CTL), &source, &destination, &[&from])
+    let output = make_mirror(&raft_ctl(), &source, &destination, &[&from])
         .output()
         .expect("the program ends");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -311,4 +259,15 @@ async fn with_rev_only_later_changes_are_mirrored_and_a_compacted_revision_is_an
     assert!(stderr.contains(&explanation), "{stderr}");
     let last = "Error: etcdserver: mvcc: required revision has been compacted";
     assert_eq!(stderr.lines().last(), Some(last));
+}
+
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcdctl_mirrors_a_key_space() {
+        let Programs { etcdctl, .. } = Programs::find();
+        mirror_all(&etcdctl).await;
+    }
 }

@@ -4,31 +4,16 @@
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use node_tls::{CertificateAuthority, CertificateSpec, Validity};
 use tempfile::TempDir;
-use testkit::{Programs, free_ports};
+use testkit::{Process, Programs, free_ports, wait_for};
 
-/// Time limit for each awaited condition.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-const RAFT_CTL: &str = env!("CARGO_BIN_EXE_raft-ctl");
+use crate::raft_ctl;
 
 const ROOT: &str = "--cacert=certs/ca.crt --cert=certs/root.crt --key=certs/root.key";
 const APP: &str = "--cacert=certs/ca.crt --cert=certs/app.crt --key=certs/app.key";
-
-/// A child process; killed on drop.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
 
 #[derive(Debug)]
 struct Printed {
@@ -81,25 +66,21 @@ impl Folder {
 
     /// Runs `raft-ctl`, which must succeed; returns its output.
     fn ctl(&self, line: &str) -> String {
-        let printed = self.run(RAFT_CTL, line);
+        let printed = self.run(raft_ctl(), line);
         assert_eq!(printed.code, Some(0), "{line}: {printed:?}");
         printed.out
     }
 
     /// Starts a program whose output goes to the file `log`.
     fn spawn(&self, program: impl AsRef<Path>, line: &str, log: &str) -> Process {
-        let log = File::create(self.path(log)).expect("a file");
-        let mut command = self.command(program, line);
-        command.stdout(log.try_clone().expect("a second handle")).stderr(log);
-        Process(command.spawn().expect("the program starts"))
+        Process::start_with_log(&mut self.command(program, line), &self.path(log))
     }
 
     fn wait_until(&self, log: &str, holds: impl Fn(&str) -> bool) {
-        let since = Instant::now();
-        while !holds(&self.read(log)) {
-            assert!(since.elapsed() < TIMEOUT, "{log}: {}", self.read(log));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_for(&format!("a change of {log}"), || {
+            let text = self.read(log);
+            if holds(&text) { Ok(()) } else { Err(text) }
+        });
     }
 }
 
@@ -116,8 +97,8 @@ struct Member {
 }
 
 impl Member {
-    fn start() -> Option<Self> {
-        let (programs, folder) = (Programs::find()?, Folder::new());
+    fn start() -> Self {
+        let (programs, folder) = (Programs::find(), Folder::new());
         let printed = folder.ctl("certs --member m1 --user root --user app --user old");
         let flags = printed.split_whitespace().filter(|word| word.starts_with("--"));
         let flags: Vec<_> = flags.take_while(|word| !word.starts_with("--cacert")).collect();
@@ -132,7 +113,7 @@ impl Member {
         );
         let mut member = Self { process: None, programs, line, tls, plain, peer, folder };
         member.restart();
-        Some(member)
+        member
     }
 
     /// A restart makes all tokens invalid.
@@ -140,7 +121,7 @@ impl Member {
         self.process = None;
         self.process = Some(self.folder.spawn(&self.programs.etcd, &self.line, "etcd.log"));
         let line = format!("--endpoints={} {ROOT} get a", self.tls);
-        self.folder.wait_until("etcd.log", |_| self.folder.run(RAFT_CTL, &line).code == Some(0));
+        self.folder.wait_until("etcd.log", |_| self.folder.run(raft_ctl(), &line).code == Some(0));
     }
 
     fn as_root(&self, line: &str) -> String {
@@ -179,11 +160,11 @@ impl Member {
             };
             let (mut ours, theirs) = std::thread::scope(|scope| {
                 let theirs = scope.spawn(|| run(&self.programs.etcdctl, limit));
-                (run(RAFT_CTL.as_ref(), limit), theirs.join().expect("no panic"))
+                (run(&raft_ctl(), limit), theirs.join().expect("no panic"))
             });
             // On a busy machine, the time can be over before the first handshake has ended.
             if ours.errors == "Error: context deadline exceeded\n" {
-                ours = run(RAFT_CTL.as_ref(), "20s");
+                ours = run(&raft_ctl(), "20s");
             }
             let both = format!("{line}\nraft-ctl: {ours:?}\netcdctl: {theirs:?}");
             assert_eq!((ours.code, theirs.code), (Some(code), Some(code)), "{both}");
@@ -200,172 +181,6 @@ impl Member {
             }
         });
     }
-}
-
-#[test]
-fn certificate_flags_work_and_fail_as_in_etcdctl() {
-    let Some(member) = Member::start() else { return };
-    let folder = &member.folder;
-    folder.ctl("certs foreign");
-    folder.ctl("certs --revoke old");
-    let ca = CertificateAuthority::read(&folder.path("certs/ca.crt"), &folder.path("certs/ca.key"));
-    let expired =
-        CertificateSpec { validity: Validity::expired(), ..CertificateSpec::user("root") };
-    let expired = ca.expect("a CA").issue(&expired).expect("issued");
-    expired.write(&folder.path("expired.crt"), &folder.path("expired.key")).expect("written");
-    member.as_root("put a works");
-    let with = |name: &str| format!("--cacert=certs/ca.crt --cert={name}.crt --key={name}.key");
-    let get = |flags: &str| format!("get a --endpoints=https://TLS_PORT {flags}");
-    let own = "--cert=certs/root.crt --key=certs/root.key";
-    let variables =
-        "ETCDCTL_CACERT=certs/ca.crt ETCDCTL_CERT=certs/root.crt ETCDCTL_KEY=certs/root.key";
-    member.compare(
-        "5s",
-        &[
-            (&get("ROOT"), 0, "works"),
-            ("get a --endpoints=TLS_PORT ROOT", 0, "works"),
-            (&get(variables), 0, "works"),
-            (&format!("get a --endpoints=http://PLAIN_PORT {variables}"), 0, "works"),
-            (&get(&format!("{own} --insecure-skip-tls-verify")), 0, "works"),
-            (&get("ROOT --user=root:unused"), 0, "works"),
-            (&get(own), 1, "unknown authority; give the certificate of its CA with --cacert"),
-            (&get(&format!("{own} --cacert=foreign/ca.crt")), 1, "unknown authority"),
-            ("get a --endpoints=TLS_PORT --insecure-transport=false", 1, "unknown authority"),
-            (&get("--cacert=certs/ca.crt"), 1, "give --cert and --key"),
-            (&get("--cacert=certs/ca.crt --user=root:pw"), 2, "give --cert and --key"),
-            (&get(&with("foreign/root")), 1, "refused the client certificate"),
-            (&get(&with("expired")), 1, "refused the client certificate"),
-            (&get(&with("certs/old")), 1, "revoked"),
-            ("get a --endpoints=PEER_PORT ROOT", 1, "refused the client certificate"),
-            ("get a --endpoints=TLS_PORT", 1, "write its endpoint with https://"),
-            ("get a --endpoints=PLAIN_PORT ROOT", 1, "write its endpoint with http://"),
-            (&get("--cacert=missing.crt"), 128, "cannot use missing.crt"),
-            (&get("--cert=certs/root.crt"), 128, "give --key too"),
-            (&get("--cert=certs/root.key --key=certs/root.crt"), 128, "swapped"),
-            (
-                &get("--cert=certs/root.crt --key=certs/app.key"),
-                128,
-                "not the key of the certificate",
-            ),
-        ],
-    );
-    // Unlike etcdctl, `raft-ctl` reads no certificate for a plaintext endpoint.
-    let line = format!("get a --endpoints=http://{} ETCDCTL_CACERT=missing.crt", member.plain);
-    assert_eq!(folder.ctl(&line), "a\nworks\n");
-    assert_eq!(member.as_root("get a --stream"), "a\nworks\n");
-}
-
-/// etcd makes a key with the curve P-521, whose signatures `raft-ctl` cannot verify.
-#[test]
-fn a_member_with_auto_tls_is_reached_only_without_verification() {
-    let Some(programs) = Programs::find() else { return };
-    let (folder, ports) = (Folder::new(), free_ports(2));
-    let client = format!("https://127.0.0.1:{}", ports[0]);
-    let peer = format!("http://127.0.0.1:{}", ports[1]);
-    let line = format!(
-        "--auto-tls --listen-client-urls={client} --advertise-client-urls={client} \
-         --listen-peer-urls={peer} --initial-advertise-peer-urls={peer} \
-         --initial-cluster=default={peer}"
-    );
-    let _etcd = folder.spawn(&programs.etcd, &line, "etcd.log");
-    let get = |flag| folder.run(RAFT_CTL, &format!("get a --endpoints={client} {flag}"));
-    folder.wait_until("etcd.log", |_| get("--insecure-skip-tls-verify").code == Some(0));
-    let printed = get("--cacert=default.etcd/fixtures/client/cert.pem");
-    assert!(printed.code == Some(1) && printed.errors.contains("P-521"), "{printed:?}");
-}
-
-#[test]
-fn users_are_accepted_and_refused_as_in_etcdctl() {
-    let Some(member) = Member::start() else { return };
-    member.as_root("put app/a mine");
-    member.require_users();
-    member.compare(
-        "30s",
-        &[
-            ("get app/a --endpoints=TLS_PORT APP", 0, "mine"),
-            ("get app/a --endpoints=TLS_PORT APP --user=app:", 0, "mine"),
-            ("put other 1 --endpoints=TLS_PORT APP", 1, "permission denied"),
-            ("put other 1 --endpoints=TLS_PORT APP --user=root:pw", 0, "OK"),
-            ("put other 1 --endpoints=TLS_PORT ROOT --user=app:pw", 1, "permission denied"),
-            ("get app/a --endpoints=TLS_PORT ROOT --user=app:bad", 2, "authentication failed"),
-            ("get app/a --endpoints=PLAIN_PORT", 1, "user name is empty"),
-            ("get app/a --endpoints=PLAIN_PORT ETCDCTL_USER=app ETCDCTL_PASSWORD=pw", 0, "mine"),
-            ("watch other --endpoints=TLS_PORT APP", 5, "permission denied"),
-            ("user list --endpoints=TLS_PORT ROOT", 0, "app\nroot"),
-            ("user list --endpoints=TLS_PORT APP", 1, "permission denied"),
-            ("user get app --endpoints=TLS_PORT APP", 0, "Roles: app"),
-            ("user delete root --endpoints=TLS_PORT ROOT", 1, "invalid auth management"),
-            ("role get app --endpoints=TLS_PORT APP", 0, "app/"),
-            ("role add more --endpoints=TLS_PORT APP", 1, "permission denied"),
-            ("auth disable --endpoints=TLS_PORT APP", 1, "permission denied"),
-        ],
-    );
-}
-
-#[test]
-fn long_commands_continue_after_their_token_became_invalid() {
-    let Some(mut member) = Member::start() else { return };
-    member.require_users();
-    let lease = member.as_root("lease grant 12");
-    let lease = lease.split(' ').nth(1).expect("an id");
-    member.as_root(&format!("put held 1 --lease={lease}"));
-    // The certificate's user has no permission for these keys, so only a token can work.
-    let (tls, destination) = (&member.tls, APP.replace("--", "--dest-"));
-    let commands = [
-        ("watch", "watch --prefix from/ --rev=1".to_owned()),
-        ("lease", format!("lease keep-alive {lease}")),
-        ("lock", "lock l --ttl=30".to_owned()),
-        ("backup", "backup --every=1s --keep=2".to_owned()),
-        (
-            "mirror",
-            format!(
-                "make-mirror {tls} --prefix=from/ --dest-prefix=to/ {destination} --dest-user=root:pw"
-            ),
-        ),
-    ];
-    let flags = format!("--endpoints={tls} {APP} --user=root:pw --dial-timeout=30s");
-    let copies = format!("{flags} watch --prefix to/ --rev=1");
-    let mut running: Vec<_> = commands
-        .iter()
-        .map(|(log, line)| (*log, member.folder.spawn(RAFT_CTL, &format!("{flags} {line}"), log)))
-        .collect();
-    running.push(("copies", member.folder.spawn(RAFT_CTL, &copies, "copies")));
-    for round in 0..3 {
-        match round {
-            0 => {}
-            // A new password makes the tokens invalid, and the connections stay open.
-            1 => {
-                let line = format!(
-                    "--endpoints={} {ROOT} user passwd root --interactive=false",
-                    member.tls
-                );
-                fs::write(member.folder.path("password"), "pw\n").expect("written");
-                let password = File::open(member.folder.path("password")).expect("a file");
-                let changed = member.folder.command(RAFT_CTL, &line).stdin(password).output();
-                assert!(changed.expect("it starts").status.success());
-            }
-            _ => member.restart(),
-        }
-        let folder = &member.folder;
-        let count = |log, text| folder.read(log).matches(text).count();
-        let (renewals, backups) = (count("lease", "keepalived"), count("backup", ", revision"));
-        member.as_root(&format!("put from/{round} x"));
-        folder.wait_until("watch", |log| log.contains(&format!("from/{round}")));
-        folder.wait_until("copies", |log| log.contains(&format!("to/{round}")));
-        folder.wait_until("lease", |log| log.matches("keepalived").count() > renewals);
-        folder.wait_until("backup", |log| log.matches(", revision").count() > backups);
-        folder.wait_until("lock", |log| log.starts_with("l/"));
-    }
-    for (log, process) in &mut running {
-        assert_eq!(process.0.try_wait().expect("a status"), None, "{}", member.folder.read(log));
-    }
-    drop(running);
-    // A restore needs no cluster, whatever the environment says.
-    member.as_root("snapshot save saved.db");
-    member.process = None;
-    let variables =
-        format!("ETCDCTL_ENDPOINTS={} ETCDCTL_USER=root:pw ETCDCTL_CACERT=gone", member.tls);
-    member.folder.ctl(&format!("snapshot restore saved.db {variables}"));
 }
 
 #[test]
@@ -386,7 +201,7 @@ fn certs_keeps_keys_private_and_replaces_nothing_silently() {
         ("certs --user ca --replace", 128, "belongs to the CA"),
         ("certs --user new --member NEW", 128, "given twice"),
     ] {
-        let printed = folder.run(RAFT_CTL, line);
+        let printed = folder.run(raft_ctl(), line);
         assert!(printed.code == Some(code) && printed.errors.contains(expected), "{printed:?}");
         assert!(!folder.path("certs/new.crt").exists(), "{line} has written a file");
     }
@@ -398,5 +213,183 @@ fn certs_keeps_keys_private_and_replaces_nothing_silently() {
         let mode =
             fs::metadata(folder.path("certs").join(name)).expect("a file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{name}");
+    }
+}
+
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
+
+    #[test]
+    fn certificate_flags_work_and_fail_as_in_etcdctl() {
+        let member = Member::start();
+        let folder = &member.folder;
+        folder.ctl("certs foreign");
+        folder.ctl("certs --revoke old");
+        let ca =
+            CertificateAuthority::read(&folder.path("certs/ca.crt"), &folder.path("certs/ca.key"));
+        let expired =
+            CertificateSpec { validity: Validity::expired(), ..CertificateSpec::user("root") };
+        let expired = ca.expect("a CA").issue(&expired).expect("issued");
+        expired.write(&folder.path("expired.crt"), &folder.path("expired.key")).expect("written");
+        member.as_root("put a works");
+        let with = |name: &str| format!("--cacert=certs/ca.crt --cert={name}.crt --key={name}.key");
+        let get = |flags: &str| format!("get a --endpoints=https://TLS_PORT {flags}");
+        let own = "--cert=certs/root.crt --key=certs/root.key";
+        let variables =
+            "ETCDCTL_CACERT=certs/ca.crt ETCDCTL_CERT=certs/root.crt ETCDCTL_KEY=certs/root.key";
+        member.compare(
+            "5s",
+            &[
+                (&get("ROOT"), 0, "works"),
+                ("get a --endpoints=TLS_PORT ROOT", 0, "works"),
+                (&get(variables), 0, "works"),
+                (&format!("get a --endpoints=http://PLAIN_PORT {variables}"), 0, "works"),
+                (&get(&format!("{own} --insecure-skip-tls-verify")), 0, "works"),
+                (&get("ROOT --user=root:unused"), 0, "works"),
+                (&get(own), 1, "unknown authority; give the certificate of its CA with --cacert"),
+                (&get(&format!("{own} --cacert=foreign/ca.crt")), 1, "unknown authority"),
+                ("get a --endpoints=TLS_PORT --insecure-transport=false", 1, "unknown authority"),
+                (&get("--cacert=certs/ca.crt"), 1, "give --cert and --key"),
+                (&get("--cacert=certs/ca.crt --user=root:pw"), 2, "give --cert and --key"),
+                (&get(&with("foreign/root")), 1, "refused the client certificate"),
+                (&get(&with("expired")), 1, "refused the client certificate"),
+                (&get(&with("certs/old")), 1, "revoked"),
+                ("get a --endpoints=PEER_PORT ROOT", 1, "refused the client certificate"),
+                ("get a --endpoints=TLS_PORT", 1, "write its endpoint with https://"),
+                ("get a --endpoints=PLAIN_PORT ROOT", 1, "write its endpoint with http://"),
+                (&get("--cacert=missing.crt"), 128, "cannot use missing.crt"),
+                (&get("--cert=certs/root.crt"), 128, "give --key too"),
+                (&get("--cert=certs/root.key --key=certs/root.crt"), 128, "swapped"),
+                (
+                    &get("--cert=certs/root.crt --key=certs/app.key"),
+                    128,
+                    "not the key of the certificate",
+                ),
+            ],
+        );
+        // Unlike etcdctl, `raft-ctl` reads no certificate for a plaintext endpoint.
+        let line = format!("get a --endpoints=http://{} ETCDCTL_CACERT=missing.crt", member.plain);
+        assert_eq!(folder.ctl(&line), "a\nworks\n");
+        assert_eq!(member.as_root("get a --stream"), "a\nworks\n");
+    }
+
+    /// etcd makes a key with the curve P-521, whose signatures `raft-ctl` cannot verify.
+    #[test]
+    fn a_member_with_auto_tls_is_reached_only_without_verification() {
+        let programs = Programs::find();
+        let (folder, ports) = (Folder::new(), free_ports(2));
+        let client = format!("https://127.0.0.1:{}", ports[0]);
+        let peer = format!("http://127.0.0.1:{}", ports[1]);
+        let line = format!(
+            "--auto-tls --listen-client-urls={client} --advertise-client-urls={client} \
+             --listen-peer-urls={peer} --initial-advertise-peer-urls={peer} \
+             --initial-cluster=default={peer}"
+        );
+        let _etcd = folder.spawn(&programs.etcd, &line, "etcd.log");
+        let get = |flag| folder.run(raft_ctl(), &format!("get a --endpoints={client} {flag}"));
+        folder.wait_until("etcd.log", |_| get("--insecure-skip-tls-verify").code == Some(0));
+        let printed = get("--cacert=default.etcd/fixtures/client/cert.pem");
+        assert!(printed.code == Some(1) && printed.errors.contains("P-521"), "{printed:?}");
+    }
+
+    #[test]
+    fn users_are_accepted_and_refused_as_in_etcdctl() {
+        let member = Member::start();
+        member.as_root("put app/a mine");
+        member.require_users();
+        member.compare(
+            "30s",
+            &[
+                ("get app/a --endpoints=TLS_PORT APP", 0, "mine"),
+                ("get app/a --endpoints=TLS_PORT APP --user=app:", 0, "mine"),
+                ("put other 1 --endpoints=TLS_PORT APP", 1, "permission denied"),
+                ("put other 1 --endpoints=TLS_PORT APP --user=root:pw", 0, "OK"),
+                ("put other 1 --endpoints=TLS_PORT ROOT --user=app:pw", 1, "permission denied"),
+                ("get app/a --endpoints=TLS_PORT ROOT --user=app:bad", 2, "authentication failed"),
+                ("get app/a --endpoints=PLAIN_PORT", 1, "user name is empty"),
+                (
+                    "get app/a --endpoints=PLAIN_PORT ETCDCTL_USER=app ETCDCTL_PASSWORD=pw",
+                    0,
+                    "mine",
+                ),
+                ("watch other --endpoints=TLS_PORT APP", 5, "permission denied"),
+                ("user list --endpoints=TLS_PORT ROOT", 0, "app\nroot"),
+                ("user list --endpoints=TLS_PORT APP", 1, "permission denied"),
+                ("user get app --endpoints=TLS_PORT APP", 0, "Roles: app"),
+                ("user delete root --endpoints=TLS_PORT ROOT", 1, "invalid auth management"),
+                ("role get app --endpoints=TLS_PORT APP", 0, "app/"),
+                ("role add more --endpoints=TLS_PORT APP", 1, "permission denied"),
+                ("auth disable --endpoints=TLS_PORT APP", 1, "permission denied"),
+            ],
+        );
+    }
+
+    #[test]
+    fn long_commands_continue_after_their_token_became_invalid() {
+        let mut member = Member::start();
+        member.require_users();
+        let lease = member.as_root("lease grant 12");
+        let lease = lease.split(' ').nth(1).expect("an id");
+        member.as_root(&format!("put held 1 --lease={lease}"));
+        // The certificate's user has no permission for these keys, so only a token can work.
+        let (tls, destination) = (&member.tls, APP.replace("--", "--dest-"));
+        let commands = [
+            ("watch", "watch --prefix from/ --rev=1".to_owned()),
+            ("lease", format!("lease keep-alive {lease}")),
+            ("lock", "lock l --ttl=30".to_owned()),
+            ("backup", "backup --every=1s --keep=2".to_owned()),
+            (
+                "mirror",
+                format!(
+                    "make-mirror {tls} --prefix=from/ --dest-prefix=to/ {destination} --dest-user=root:pw"
+                ),
+            ),
+        ];
+        let flags = format!("--endpoints={tls} {APP} --user=root:pw --dial-timeout=30s");
+        let copies = format!("{flags} watch --prefix to/ --rev=1");
+        let mut running: Vec<_> = commands
+            .iter()
+            .map(|(log, line)| {
+                (*log, member.folder.spawn(raft_ctl(), &format!("{flags} {line}"), log))
+            })
+            .collect();
+        running.push(("copies", member.folder.spawn(raft_ctl(), &copies, "copies")));
+        for round in 0..3 {
+            match round {
+                0 => {}
+                // A new password makes the tokens invalid, and the connections stay open.
+                1 => {
+                    let line = format!(
+                        "--endpoints={} {ROOT} user passwd root --interactive=false",
+                        member.tls
+                    );
+                    fs::write(member.folder.path("password"), "pw\n").expect("written");
+                    let password = File::open(member.folder.path("password")).expect("a file");
+                    let changed = member.folder.command(raft_ctl(), &line).stdin(password).output();
+                    assert!(changed.expect("it starts").status.success());
+                }
+                _ => member.restart(),
+            }
+            let folder = &member.folder;
+            let count = |log, text| folder.read(log).matches(text).count();
+            let (renewals, backups) = (count("lease", "keepalived"), count("backup", ", revision"));
+            member.as_root(&format!("put from/{round} x"));
+            folder.wait_until("watch", |log| log.contains(&format!("from/{round}")));
+            folder.wait_until("copies", |log| log.contains(&format!("to/{round}")));
+            folder.wait_until("lease", |log| log.matches("keepalived").count() > renewals);
+            folder.wait_until("backup", |log| log.matches(", revision").count() > backups);
+            folder.wait_until("lock", |log| log.starts_with("l/"));
+        }
+        for (log, process) in &mut running {
+            assert!(process.is_running(), "{}", member.folder.read(log));
+        }
+        drop(running);
+        // A restore needs no cluster, whatever the environment says.
+        member.as_root("snapshot save saved.db");
+        member.process = None;
+        let variables =
+            format!("ETCDCTL_ENDPOINTS={} ETCDCTL_USER=root:pw ETCDCTL_CACERT=gone", member.tls);
+        member.folder.ctl(&format!("snapshot restore saved.db {variables}"));
     }
 }

@@ -1,6 +1,4 @@
 //! Moves a cluster with users, leases and keys from etcd to `raft-node` by snapshot, and back.
-//!
-//! `RAFTLAB_MIGRATION_KEYS` sets the number of keys.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,9 +16,6 @@ use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, Programs, TIMEOUT};
 use tonic::Code;
 
 use crate::etcd::grpc::{Client, PASSWORD, Root, as_root, block_on, call, error_text};
-
-/// Number of keys, unless the environment has another.
-const DEFAULT_KEYS: usize = 2_000;
 
 /// Number of keys in one transaction, and of keys that are attached to one lease.
 const BATCH_KEYS: usize = 100;
@@ -44,9 +39,12 @@ const LOGINS: [(&str, &str); 6] = [
 
 #[test]
 fn users_leases_and_keys_move_from_etcd_and_back() {
-    let Some(programs) = Programs::find() else { return };
-    let keys = std::env::var("RAFTLAB_MIGRATION_KEYS")
-        .map_or(DEFAULT_KEYS, |keys| keys.parse().expect("RAFTLAB_MIGRATION_KEYS is a number"));
+    migrate(2_000);
+}
+
+/// Moves a cluster with this number of keys.
+pub(crate) fn migrate(keys: usize) {
+    let programs = Programs::find();
     let folder = tempfile::tempdir().expect("a directory");
     let snapshot = folder.path().join("snapshot.db");
     let flags = ["--bcrypt-cost=4".to_owned()];
@@ -147,6 +145,7 @@ fn start_and_check_protection(cluster: &mut Cluster<'_>) {
         // A member can answer a serializable read before it has a leader.
         let read =
             pb::RangeRequest { key: "first".into(), serializable: true, ..Default::default() };
+        // The attempts follow each other closely, so that a short time without protection is found.
         let since = Instant::now();
         loop {
             match call!(client, KvClient.range, read.clone()) {

@@ -10,7 +10,7 @@
 
 mod grpc;
 mod matrix;
-mod migration;
+pub(crate) mod migration;
 mod normalizer;
 mod play;
 mod raw;
@@ -19,16 +19,12 @@ mod script;
 mod users;
 
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{LazyLock, Mutex};
+use std::sync::LazyLock;
 
-use script::{Script, Tls};
+use script::{Action, Script, Step, Tls};
 use testkit::{Certificates, Cluster, Kind, MAX_MEMBERS, Programs, Transport};
-
-/// Number of transcripts that run in parallel. With more, members hear from their leader too late
-/// and start elections.
-const PARALLEL_TRANSCRIPTS: usize = 3;
 
 /// Minimum number of `etcdctl` calls that must be compared in total.
 const MIN_CALLS: usize = 450;
@@ -40,9 +36,8 @@ fn ours() -> Kind<'static> {
 }
 
 /// Generates the keys for JSON Web Tokens: `RS256.pem` and `ES256.pem`, each with a public key such
-/// as `RS256.pub`. Uses the commands that an operator would use. Prints a message and returns false
-/// if `openssl` is missing.
-fn generate_token_keys(files: &Certificates) -> bool {
+/// as `RS256.pub`. Uses the commands that an operator would use.
+fn generate_token_keys(files: &Certificates) {
     for arguments in [
         "genrsa -out RS256.pem 2048",
         "rsa -in RS256.pem -pubout -out RS256.pub",
@@ -51,22 +46,28 @@ fn generate_token_keys(files: &Certificates) -> bool {
     ] {
         let mut command = Command::new("openssl");
         let output = command.args(arguments.split(' ')).current_dir(files.folder()).output();
-        let Ok(output) = output else {
-            assert!(std::env::var_os("CI").is_none(), "CI must have openssl");
-            eprintln!("NOT RUN: install openssl");
-            return false;
-        };
+        let output = output.expect("install openssl");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
-    true
 }
 
-/// Runs a transcript on both kinds of cluster. Returns the number of compared calls and the
-/// differences.
-fn compare(programs: &Programs, files: &Certificates, path: &Path) -> (usize, String) {
-    let name = path.file_stem().expect("a file").to_string_lossy().into_owned();
-    let text = std::fs::read_to_string(path).expect("a transcript is text");
-    let script = Script::parse(&text).unwrap_or_else(|error| panic!("{name}.txt, {error}"));
+fn transcripts_folder() -> PathBuf {
+    testkit::repository().join("node/tests/system/etcd/transcripts")
+}
+
+fn read_transcript(name: &str) -> Script {
+    let text = std::fs::read_to_string(transcripts_folder().join(format!("{name}.txt")));
+    Script::parse(&text.expect(name)).unwrap_or_else(|error| panic!("{name}.txt, {error}"))
+}
+
+/// Runs a transcript on both kinds of cluster, and compares the outputs. `RAFTLAB_TRANSCRIPT=txn`
+/// prints the outputs of `txn.txt`.
+fn compare(name: &str) {
+    let (programs, script) = (&Programs::find(), read_transcript(name));
+    let files = &Certificates::generate();
+    if script.flags.iter().any(|flag| flag.contains("sign-method")) {
+        generate_token_keys(files);
+    }
     let ports = testkit::free_ports(2 * MAX_MEMBERS);
     let folder = files.folder().display().to_string();
     let flags: Vec<_> = script.flags.iter().map(|flag| flag.replace("$files", &folder)).collect();
@@ -84,7 +85,7 @@ fn compare(programs: &Programs, files: &Certificates, path: &Path) -> (usize, St
     let mut differing = String::new();
     for (ours, theirs) in ours.iter().zip(theirs) {
         let (line, command, text) = (ours.line, &ours.command, &ours.text);
-        if std::env::var_os("RAFTLAB_TRANSCRIPT").is_some() {
+        if std::env::var("RAFTLAB_TRANSCRIPT").is_ok_and(|printed| printed == name) {
             println!("{line}: {command}\n{text}");
         }
         let mut check = |source: &str, expected: &str| {
@@ -104,57 +105,46 @@ fn compare(programs: &Programs, files: &Certificates, path: &Path) -> (usize, St
             check("the transcript", &difference.output);
         }
     }
-    (ours.len(), differing)
+    assert!(differing.is_empty(), "of {} answers some differ:\n{differing}", ours.len());
+    println!("{} answers were compared with those of etcd {}", ours.len(), programs.version);
 }
 
+/// Defines a module with one test for each of these transcripts.
+macro_rules! transcripts {
+    ($module:ident: $($name:ident)*) => {
+        mod $module {
+            pub(super) const NAMES: &[&str] = &[$(stringify!($name)),*];
+            $(
+                #[test]
+                fn $name() {
+                    super::compare(stringify!($name));
+                }
+            )*
+        }
+    };
+}
+
+transcripts!(transcripts: compaction down keys leader lease limits locks members permissions quota
+    ranges txn users watch);
+transcripts!(transcripts_with_openssl: mtls tls);
+
 #[test]
-fn stock_etcdctl_gets_the_same_responses_as_from_etcd() {
-    let Some(programs) = Programs::find() else { return };
-    // `RAFTLAB_TRANSCRIPT=txn` runs a single transcript, and prints its outputs.
-    let only = std::env::var("RAFTLAB_TRANSCRIPT").ok();
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/system/etcd/transcripts");
-    let mut paths: Vec<_> = std::fs::read_dir(folder)
-        .expect("the transcripts are there")
-        .map(|entry| entry.expect("a directory can be read").path())
-        .filter(|path| only.as_ref().is_none_or(|only| path.file_stem() == Some(only.as_ref())))
-        .collect();
-    // Start with the transcripts that wait longest, so that none of them runs alone at the end.
-    paths.sort_by_key(|path| {
-        let text = std::fs::read_to_string(path).expect("a transcript is text");
-        (text.matches(".sleep").count() + text.matches("--command-timeout").count(), path.clone())
-    });
-    let files = Certificates::generate();
-    if !generate_token_keys(&files) {
-        return;
-    }
-    // Most of the time is spent waiting for members, so several transcripts run in parallel.
-    let paths = Mutex::new(paths);
-    let next = || paths.lock().expect("no thread panics while it holds the lock").pop();
-    let (calls, differing) = std::thread::scope(|scope| {
-        let run_transcripts = || {
-            let (mut calls, mut differing) = (0, String::new());
-            while let Some(path) = next() {
-                let (more, text) = compare(&programs, &files, &path);
-                calls += more;
-                differing.push_str(&text);
-            }
-            (calls, differing)
-        };
-        let threads: Vec<_> =
-            (0..PARALLEL_TRANSCRIPTS).map(|_| scope.spawn(run_transcripts)).collect();
-        let results = threads.into_iter().map(|thread| thread.join().expect("it does not panic"));
-        results.fold((0, String::new()), |(calls, differing), (more, text)| {
-            (calls + more, differing + &text)
-        })
-    });
-    assert!(differing.is_empty(), "of {calls} answers some differ:\n{differing}");
-    assert!(only.is_some() || calls >= MIN_CALLS, "only {calls} answers were compared");
-    println!("{calls} answers of etcdctl were compared with those of etcd {}", programs.version);
+fn every_transcript_has_a_test() {
+    let names = [transcripts::NAMES, transcripts_with_openssl::NAMES].concat();
+    let files = std::fs::read_dir(transcripts_folder()).expect("the transcripts are there");
+    assert_eq!(files.count(), names.len(), "a new transcript must be named in `transcripts!`");
+    let steps = names.iter().flat_map(|name| read_transcript(name).steps);
+    let is_compared = |step: &Step| match &step.action {
+        Action::Call(call) => call.since.is_none(),
+        action => matches!(action, Action::ReadOutput { .. } | Action::Waits(_)),
+    };
+    let calls = steps.filter(is_compared).count();
+    assert!(calls >= MIN_CALLS, "only {calls} answers are compared");
 }
 
 #[test]
 fn raw_grpc_calls_get_the_same_responses_as_from_etcd() {
-    let Some(programs) = Programs::find() else { return };
+    let programs = Programs::find();
     let ports = testkit::free_ports(2 * MAX_MEMBERS);
     // The first member must stay the leader, also on a busy machine.
     let flags = ["--election-timeout=2000".to_owned()];

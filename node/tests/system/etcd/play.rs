@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
-use std::process::{Child, Stdio};
-use std::time::Instant;
+use std::process::Stdio;
 
-use rustix::process::{Pid, Signal, kill_process};
-use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, POLL_INTERVAL, TIMEOUT};
+use rustix::process::Signal;
+use testkit::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, Process, Scrape, TIMEOUT, wait_for};
 
 use crate::etcd::normalizer::{Names, comparable_status, first_id, without_member_names};
 use crate::etcd::script::{Action, Call, Difference, Script, Step};
@@ -25,21 +24,11 @@ pub(crate) struct CallOutput {
 
 /// A call that runs in the background.
 struct Watch {
-    process: Child,
+    process: Process,
     command: String,
 }
 
-impl Drop for Watch {
-    fn drop(&mut self) {
-        // It may have ended already. `timeout` stops its child process on SIGTERM, but not on
-        // SIGKILL.
-        kill_process(Pid::from_child(&self.process), Signal::TERM).ok();
-        self.process.wait().ok();
-    }
-}
-
 struct Play<'a> {
-    /// Dropped before the cluster, because a call may need the members in order to end.
     watches: BTreeMap<String, Watch>,
     cluster: Cluster<'a>,
     kind: Kind<'a>,
@@ -91,14 +80,9 @@ impl Play<'_> {
                 }
             }
             Action::Watch { name, call } => {
-                let process = self
-                    .cluster
-                    .etcdctl(&call.members, &self.words(call, 0))
-                    .stdin(Stdio::null())
-                    .stdout(Stdio::piped())
-                    .stderr(Stdio::null())
-                    .spawn()
-                    .expect("etcdctl starts");
+                let mut etcdctl = self.cluster.etcdctl(&call.members, &self.words(call, 0));
+                etcdctl.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+                let process = Process::spawn_group(&mut etcdctl);
                 let command = call.text.clone();
                 self.watches.insert(name.clone(), Watch { process, command });
             }
@@ -111,7 +95,11 @@ impl Play<'_> {
                 self.outputs.push(CallOutput { line, command, text, difference: None });
             }
             Action::Stop(name) => {
-                drop(self.watches.remove(name).expect("the transcript opened it"))
+                let mut process = self.watches.remove(name).expect("it was opened").process;
+                if process.is_running() {
+                    process.signal(Signal::TERM);
+                }
+                process.wait_for_exit();
             }
             Action::Crash(member) => self.cluster.crash(*member),
             Action::Start(member) => self.cluster.run(*member),
@@ -119,8 +107,11 @@ impl Play<'_> {
             Action::Resume(member) => self.cluster.signal(*member, Signal::CONT),
             Action::AwaitLeader => self.cluster.await_answer("a leader", &["get", "first"]),
             Action::AwaitStarted(member) => self.await_member(*member),
-            Action::Sleep { only_on_etcd: true, .. } if self.kind != Kind::Etcd => {}
-            Action::Sleep { time, .. } => std::thread::sleep(*time),
+            Action::AwaitMetric { name, sum } => wait_for(&format!("line {line}: {name}"), || {
+                let scrapes = self.cluster.client_urls.iter().flat_map(|url| Scrape::of(url));
+                let found = scrapes.filter_map(|scrape| scrape.sum(name)).reduce(|a, b| a + b);
+                if found == Some(*sum) { Ok(()) } else { Err(found) }
+            }),
         }
     }
 
@@ -149,22 +140,17 @@ impl Play<'_> {
             // The reason is at `grpc::finish_member_change`. Without a quorum the read fails.
             self.cluster.call(&call.members, &["--command-timeout=1s", "get", "first"], "");
         }
-        let since = Instant::now();
-        let (mut attempt, input) = (0, with_long_text(&call.input));
-        let output = loop {
-            attempt += 1;
-            let output = self.cluster.call(&call.members, &self.words(call, attempt), &input);
-            let must_repeat = match (&call.until, &call.retry) {
-                (Some(until), _) => !output.contains(until) && attempt < MAX_ATTEMPTS,
-                (None, Some(retry)) => output.contains(retry) && since.elapsed() < TIMEOUT,
-                (None, None) => false,
-            };
-            if !must_repeat {
-                break output;
+        let input = with_long_text(&call.input);
+        let send = |attempt| self.cluster.call(&call.members, &self.words(call, attempt), &input);
+        let output = match (&call.until, &call.retry) {
+            (Some(until), _) => {
+                let found = (1..=MAX_ATTEMPTS).map(send).find(|output| output.contains(until));
+                found.unwrap_or_else(|| panic!("line {line}: no output has `{until}`"))
             }
-            if call.retry.is_some() {
-                std::thread::sleep(POLL_INTERVAL);
-            }
+            (None, Some(retry)) => wait_for(&format!("line {line} without `{retry}`"), || {
+                Some(send(1)).filter(|output| !output.contains(retry))
+            }),
+            (None, None) => send(1),
         };
         if let Some(name) = &call.id_variable {
             let id = first_id(&output).unwrap_or_else(|| panic!("line {line}: no id in {output}"));

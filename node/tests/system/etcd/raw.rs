@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::alarm_request::AlarmAction;
@@ -25,7 +25,7 @@ use etcd_api::etcdserverpb::{
     WatchRequest,
 };
 use regex::Regex;
-use testkit::{Cluster, FIRST_MEMBERS, POLL_INTERVAL, TIMEOUT};
+use testkit::{Cluster, FIRST_MEMBERS, TIMEOUT, eventually};
 use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status, Streaming};
@@ -92,10 +92,11 @@ impl RawClient {
         finish_member_change(&self.channel).await;
     }
 
-    /// Records the messages of a stream until no new one arrives for [`IDLE_TIMEOUT`].
+    /// Records the `expected` messages of a stream, and all that follow within [`IDLE_TIMEOUT`].
     pub(crate) async fn record_stream<T: Debug>(
         &mut self,
         request_name: &'static str,
+        expected: usize,
         answer: Result<Response<Streaming<T>>, Status>,
     ) {
         let mut stream = match answer {
@@ -109,7 +110,9 @@ impl RawClient {
                 Some(Ok(message)) => all.push(format!("{message:?}")),
                 Some(Err(status)) => all.push(error_text(&status)),
             }
-            limit = IDLE_TIMEOUT;
+            if all.len() >= expected {
+                limit = IDLE_TIMEOUT;
+            }
         }
         self.record_text(request_name, &all.join("\n"));
     }
@@ -161,24 +164,20 @@ pub(crate) fn send_all(cluster: &Cluster<'_>) -> Vec<CallOutput> {
 /// Moves leadership to the first member, because it receives all requests and some are answered
 /// only by the leader.
 async fn make_first_member_leader(cluster: &Cluster<'_>) {
-    let since = Instant::now();
-    let mut first = None;
-    for url in cluster.client_urls.iter().take(FIRST_MEMBERS).cycle() {
-        assert!(since.elapsed() < TIMEOUT, "the first member does not lead");
-        let endpoint = Endpoint::from_shared(url.clone()).expect("a URL");
+    let (mut first, mut urls) = (None, cluster.client_urls[..FIRST_MEMBERS].iter().cycle());
+    eventually("the first member to lead", async || {
+        let endpoint = Endpoint::from_shared(urls.next().expect("a cycle").clone()).expect("a URL");
         let mut maintenance = MaintenanceClient::new(endpoint.connect().await.expect("it listens"));
         let status = maintenance.status(StatusRequest {}).await.expect("a status").into_inner();
         let id = status.header.expect("a header").member_id;
         let target_id = *first.get_or_insert(id);
-        match status.leader {
-            leader if leader == target_id => return,
+        if status.leader == id && id != target_id {
             // This fails if the member has lost leadership again. Then the next round repeats it.
-            leader if leader == id => {
-                maintenance.move_leader(MoveLeaderRequest { target_id }).await.ok();
-            }
-            _ => tokio::time::sleep(POLL_INTERVAL).await,
+            maintenance.move_leader(MoveLeaderRequest { target_id }).await.ok();
         }
-    }
+        status.leader == target_id
+    })
+    .await;
 }
 
 async fn send_key_requests(raw: &mut RawClient) {
@@ -348,7 +347,12 @@ async fn send_watch_requests(raw: &mut RawClient) {
         // Keep the request stream open, because the response stream ends with it.
         let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
         let answer = watch.watch(requests).await;
-        raw.record_stream(request_name, answer).await;
+        let expected = match request_name {
+            "from the beginning" | "an id twice" => 2,
+            "a cancel twice" => 3,
+            _ => 1,
+        };
+        raw.record_stream(request_name, expected, answer).await;
     }
 }
 
@@ -377,7 +381,7 @@ async fn send_lease_requests(raw: &mut RawClient) {
     let requests = [0, 99, -8].map(|id| LeaseKeepAliveRequest { id });
     let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
     let answer = lease.lease_keep_alive(requests).await;
-    raw.record_stream("keep-alive of unknown leases", answer).await;
+    raw.record_stream("keep-alive of unknown leases", 3, answer).await;
     for id in [11, 12, 14] {
         raw.record("revoke", lease.lease_revoke(LeaseRevokeRequest { id }).await);
     }
@@ -408,15 +412,12 @@ async fn send_member_requests(raw: &mut RawClient) {
     }
     let request = MemberAddRequest { peer_urls: known.clone(), is_learner: false };
     // etcd refuses all membership changes in its first five seconds.
-    let since = Instant::now();
-    let added = loop {
-        match cluster.member_add(request.clone()).await {
-            Err(status) if status.message().contains("unhealthy") && since.elapsed() < TIMEOUT => {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            added => break added,
-        }
-    };
+    let added =
+        eventually("connected members", async || match cluster.member_add(request.clone()).await {
+            Err(status) if status.message().contains("unhealthy") => Err(status),
+            added => Ok(added),
+        })
+        .await;
     raw.record_change("add a member with the URLs of another", added).await;
     let request = MemberUpdateRequest { id: listed[1].id, peer_urls: known };
     raw.record_change(
@@ -542,7 +543,7 @@ async fn send_requests_during_corrupt_alarm(raw: &mut RawClient) {
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     let create = tokio_stream::iter([create]).chain(tokio_stream::pending());
     let answer = watch.watch(create).await;
-    raw.record_stream("watch", answer).await;
+    raw.record_stream("watch", 1, answer).await;
     let list = cluster.member_list(MemberListRequest { linearizable: true }).await;
     raw.record_text(
         "members",

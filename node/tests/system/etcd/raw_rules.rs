@@ -1,7 +1,7 @@
 //! Compares rules that need several gRPC calls in a certain order: late keep-alives, progress
 //! requests, limits, and answers without a quorum. The first member receives all calls, and leads.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
 use etcd_api::etcdserverpb::alarm_request::AlarmAction;
@@ -15,7 +15,7 @@ use etcd_api::etcdserverpb::watch_client::WatchClient;
 use etcd_api::etcdserverpb::watch_request::RequestUnion;
 use etcd_api::health::{HealthCheckRequest, health_client::HealthClient};
 use rustix::process::Signal;
-use testkit::{Cluster, POLL_INTERVAL, Programs, TIMEOUT};
+use testkit::{Cluster, Programs, TIMEOUT, eventually};
 use tokio::time::timeout;
 use tokio_stream::{Stream, StreamExt as _};
 
@@ -67,7 +67,7 @@ async fn send_health_requests(raw: &mut RawClient) {
     for service in ["", "unknown"] {
         let request = HealthCheckRequest { service: service.into() };
         raw.record("health", health.check(request.clone()).await);
-        raw.record_stream("watch of the health", health.watch(request).await).await;
+        raw.record_stream("watch of the health", 1, health.watch(request).await).await;
     }
 }
 
@@ -172,13 +172,12 @@ async fn send_late_keep_alive(raw: &mut RawClient) {
     lease.lease_grant(pb::LeaseGrantRequest { id, ttl: 3 }).await.expect("a lease");
     kv.put(pb::PutRequest { lease: id, ..put("late", "") }).await.expect("a put");
     maintenance.alarm(alarm(AlarmAction::Activate)).await.expect("it is raised");
-    let since = Instant::now();
     let time = pb::LeaseTimeToLiveRequest { id, keys: false };
-    while lease.lease_time_to_live(time).await.expect("its time").get_ref().ttl > 0 {
-        assert!(since.elapsed() < TIMEOUT, "the lease does not expire");
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    // The remaining time is rounded down.
+    eventually("the last second of the lease", async || {
+        lease.lease_time_to_live(time).await.expect("its time").get_ref().ttl <= 0
+    })
+    .await;
+    // The remaining time is rounded down, and no answer shows the end of that second.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let requests = [31, id].map(|id| pb::LeaseKeepAliveRequest { id });
     let mut stream = lease.lease_keep_alive(open_stream(requests)).await.expect("a stream");

@@ -26,16 +26,13 @@
 //!  .pause m3  .resume m3           SIGSTOP and SIGCONT
 //!  .await leader                   wait until a read succeeds
 //!  .await started m4               wait until the member has published its name
-//!  .sleep 3s                       for rules that depend on time
-//!  .sleep 6s on etcd               for such a rule that only etcd has
+//!  .await metric NAME 1            wait until this is the sum of a metric on the running members
 //! ```
 //!
 //! `$m1` is the id of a member, `$client1` and `$peer1` are its URLs, `$clientport1` is its port,
 //! `{n}` is the number of the
 //! attempt, and `{64k}` a text of this length. `$files` is the directory with the
 //! [`testkit::Certificates`] and the keys for tokens.
-
-use std::time::Duration;
 
 /// A parsed transcript.
 #[derive(Debug, Default)]
@@ -84,7 +81,7 @@ pub(crate) enum Action {
     Resume(usize),
     AwaitLeader,
     AwaitStarted(usize),
-    Sleep { time: Duration, only_on_etcd: bool },
+    AwaitMetric { name: String, sum: f64 },
 }
 
 /// One call of `etcdctl`.
@@ -170,18 +167,18 @@ impl Script {
                     ("pause", member) => Action::Pause(member_number(member)?),
                     ("resume", member) => Action::Resume(member_number(member)?),
                     ("await", "leader") => Action::AwaitLeader,
+                    ("await", rest) if rest.starts_with("metric ") => {
+                        let [_, name, sum] = rest.split(' ').collect::<Vec<_>>()[..] else {
+                            return Err("`.await metric` needs a name and a sum".to_owned());
+                        };
+                        let sum = sum.parse().map_err(|_| "the sum must be a number")?;
+                        Action::AwaitMetric { name: name.to_owned(), sum }
+                    }
                     ("await", rest) => {
                         let member = rest
                             .strip_prefix("started ")
-                            .ok_or("`.await` needs `leader` or `started m1`")?;
+                            .ok_or("`.await` needs `leader`, `started` or `metric`")?;
                         Action::AwaitStarted(member_number(member)?)
-                    }
-                    ("sleep", time) => {
-                        let only_on_etcd = time.ends_with(" on etcd");
-                        let time = time.trim_end_matches(" on etcd");
-                        let seconds = time.strip_suffix('s').and_then(|time| time.parse().ok());
-                        let seconds = seconds.ok_or("`.sleep` needs seconds, such as 6s")?;
-                        Action::Sleep { time: Duration::from_secs(seconds), only_on_etcd }
                     }
                     _ => return Err(format!("`.{verb}` is not known here")),
                 }

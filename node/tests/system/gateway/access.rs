@@ -4,11 +4,11 @@ use std::path::Path;
 
 use etcd_api::etcdserverpb::{RangeRequest, kv_client::KvClient};
 use node_tls::TlsOptions;
-use testkit::{Certificates, Programs, free_ports};
+use testkit::{Certificates, free_ports, raft_node};
 use tonic::transport::Endpoint;
 
 use crate::gateway::http::Call;
-use crate::gateway::member::{Member, RAFT_NODE};
+use crate::gateway::member::Member;
 
 const PUT: &str = r#"{"key":<a>}"#;
 const ALLOW_ORIGIN: &str = "access-control-allow-origin";
@@ -99,9 +99,14 @@ async fn health_pages_need_no_user() {
 
 #[tokio::test]
 async fn with_users_a_certificate_must_have_no_common_name() {
-    check_common_names(Path::new(RAFT_NODE)).await;
-    if let Some(programs) = Programs::find() {
-        check_common_names(&programs.etcd).await;
+    check_common_names(Path::new(&raft_node())).await;
+}
+
+/// The test needs etcd.
+mod with_etcd {
+    #[tokio::test]
+    async fn etcd_has_the_same_rule_for_common_names() {
+        super::check_common_names(&testkit::Programs::find().etcd).await;
     }
 }
 
@@ -152,7 +157,7 @@ async fn http_can_have_its_own_port() {
         &format!("--listen-client-http-urls=http://127.0.0.1:{}", ports[0]),
         &*format!("--listen-client-urls=http://{grpc}"),
     ];
-    let members = Member::cluster(Path::new(RAFT_NODE), &ports[..2], &flags).await;
+    let members = Member::cluster(Path::new(&raft_node()), &ports[..2], &flags).await;
     members[0].ok("kv/put", PUT).await;
     assert_eq!(Call::new(&grpc, "POST", "/v3/kv/put").send(PUT).await.status, 404);
     let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };

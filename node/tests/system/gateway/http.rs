@@ -13,11 +13,10 @@ use hyper_util::rt::TokioIo;
 use node_tls::TlsOptions;
 use regex::{Captures, Regex};
 use serde_json::Value;
+use testkit::in_time;
 use tokio::{net::TcpStream, task::JoinSet};
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
-
-use crate::gateway::member::in_time;
 
 /// Replaces each `<text>` by a JSON string with the base64 of the text.
 pub(crate) fn with_base64(json: &str) -> String {

@@ -8,11 +8,11 @@ use std::sync::{
 
 use etcd_api::v3electionpb::{CampaignRequest, LeaderRequest, election_client::ElectionClient};
 use etcd_api::v3lockpb::{LockRequest, UnlockRequest, lock_client::LockClient};
-use testkit::free_ports;
+use testkit::{eventually, free_ports, in_time, raft_node};
 use tokio::task::JoinSet;
 
 use crate::gateway::http::Call;
-use crate::gateway::member::{Member, RAFT_NODE, in_time, until};
+use crate::gateway::member::Member;
 
 async fn grant(member: &Member, leases: impl IntoIterator<Item = i64>) {
     for lease in leases {
@@ -23,7 +23,7 @@ async fn grant(member: &Member, leases: impl IntoIterator<Item = i64>) {
 /// Waits until the queue of `name` has `length` keys.
 async fn until_queue(member: &Member, name: &str, length: usize) {
     let range = format!(r#"{{"key":<{name}/>,"range_end":<{name}0>}}"#);
-    until(&format!("{length} keys of {name}"), async || {
+    eventually(&format!("{length} keys of {name}"), async || {
         member.ok("kv/range", &range).await["kvs"].as_array().map_or(0, Vec::len) == length
     })
     .await;
@@ -103,7 +103,7 @@ async fn a_waiting_client_whose_lease_ends_gets_an_error() {
 
 #[tokio::test]
 async fn clients_of_three_members_never_hold_a_lock_together() {
-    let members = Member::cluster(Path::new(RAFT_NODE), &free_ports(6), &[]).await;
+    let members = Member::cluster(Path::new(&raft_node()), &free_ports(6), &[]).await;
     grant(&members[0], 1..=9).await;
     let is_held = Arc::new(AtomicBool::new(false));
     let mut clients = JoinSet::new();

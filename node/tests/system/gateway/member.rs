@@ -1,38 +1,27 @@
-//! Starts members, and waits for conditions.
+//! Starts members, and calls their gateways.
 
-use std::fs::File;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use serde_json::Value;
-use testkit::{POLL_INTERVAL, TIMEOUT, free_ports};
+use testkit::{Process, eventually, free_ports, raft_node};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::gateway::http::{Call, Reply};
 
-pub(crate) const RAFT_NODE: &str = env!("CARGO_BIN_EXE_raft-node");
-
 /// A running member. It is killed on drop.
 pub(crate) struct Member {
     /// Host and port for clients.
     pub(crate) address: String,
-    process: Child,
+    _process: Process,
     _folder: tempfile::TempDir,
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        self.process.kill().ok();
-        self.process.wait().ok();
-    }
 }
 
 impl Member {
     /// Starts `raft-node` as a cluster of one member.
     pub(crate) async fn alone(flags: &[&str]) -> Self {
-        Self::cluster(Path::new(RAFT_NODE), &free_ports(2), flags).await.remove(0)
+        Self::cluster(Path::new(&raft_node()), &free_ports(2), flags).await.remove(0)
     }
 
     /// Starts one member for every two ports, and waits until all are healthy.
@@ -40,28 +29,27 @@ impl Member {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let pairs = || ports.chunks(2).enumerate();
         let peers: Vec<_> = pairs().map(|(at, pair)| format!("m{at}={}", url(pair[1]))).collect();
-        // A member without peers cannot lose an election, so it need not wait long for it.
-        let election_millis = if peers.len() == 1 { "100" } else { "1000" };
+        // A member without peers cannot lose an election, so it need not wait long for it. In a
+        // cluster, only a crash may cause an election.
+        let election_millis = if peers.len() == 1 { "100" } else { "3000" };
         let start = |(at, pair): (usize, &[u16])| {
             let folder = tempfile::tempdir().unwrap();
             let (client, peer) = (&url(pair[0]), &url(pair[1]));
-            let process = Command::new(program)
+            let mut command = Command::new(program);
+            command
                 .current_dir(folder.path())
                 .args(["--name", &format!("m{at}"), "--initial-cluster", &peers.join(",")])
                 .args(["--listen-client-urls", client, "--advertise-client-urls", client])
                 .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
                 .args(["--heartbeat-interval", "20", "--election-timeout", election_millis])
                 .args(["--bcrypt-cost", "4"])
-                .args(flags)
-                .stdout(Stdio::null())
-                .stderr(File::create(folder.path().join("log")).unwrap())
-                .spawn()
-                .unwrap();
-            Self { address: format!("127.0.0.1:{}", pair[0]), process, _folder: folder }
+                .args(flags);
+            let _process = Process::start(&mut command);
+            Self { address: format!("127.0.0.1:{}", pair[0]), _process, _folder: folder }
         };
         let members: Vec<_> = pairs().map(start).collect();
         for member in &members {
-            until("a healthy member", async || {
+            eventually("a healthy member", async || {
                 TcpStream::connect(&member.address).await.is_ok()
                     && member.call("GET", "/health").send("").await.status == 200
             })
@@ -72,7 +60,7 @@ impl Member {
 
     /// Starts `raft-node` as a cluster of three members.
     pub(crate) async fn leader_and_followers() -> (Self, Vec<Self>) {
-        let mut members = Self::cluster(Path::new(RAFT_NODE), &free_ports(6), &[]).await;
+        let mut members = Self::cluster(Path::new(&raft_node()), &free_ports(6), &[]).await;
         for at in 0..members.len() {
             let status = members[at].ok("maintenance/status", "").await;
             if status["leader"] == status["header"]["member_id"] {
@@ -84,7 +72,8 @@ impl Member {
 
     /// Waits until a put succeeds.
     pub(crate) async fn until_writable(&self) {
-        until("a put", async || self.post("kv/put", r#"{"key":<a>}"#).await.status == 200).await;
+        eventually("a put", async || self.post("kv/put", r#"{"key":<a>}"#).await.status == 200)
+            .await;
     }
 
     pub(crate) fn call(&self, method: &str, path: &str) -> Call {
@@ -129,20 +118,4 @@ impl Member {
         let answer = self.ok("auth/authenticate", r#"{"name":"app","password":"pw"}"#).await;
         answer["token"].as_str().unwrap().to_owned()
     }
-}
-
-/// Waits until `condition` is true.
-pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    in_time(what, async {
-        while !condition().await {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    })
-    .await;
-}
-
-/// Waits for a future, with a deadline.
-pub(crate) async fn in_time<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let result = tokio::time::timeout(TIMEOUT, Box::pin(future)).await;
-    result.unwrap_or_else(|_| panic!("waited {TIMEOUT:?} for {what}"))
 }

@@ -7,10 +7,11 @@ use etcd_api::etcdserverpb::{
 };
 use http::uri::PathAndQuery;
 use prost::Message;
+use testkit::in_time;
 use tonic::{Code, IntoRequest, Request, Status, Streaming, client::Grpc};
 use tonic_prost::ProstCodec;
 
-use crate::gateway::member::{Member, in_time};
+use crate::gateway::member::Member;
 
 type Pieces = Streaming<RangeStreamResponse>;
 

@@ -18,11 +18,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use testkit::{Programs, free_ports};
+use testkit::{Programs, eventually, free_ports, raft_node};
 use tokio::task::JoinSet;
 
 use crate::gateway::http::{Call, Reply};
-use crate::gateway::member::{Member, RAFT_NODE, until};
+use crate::gateway::member::Member;
 
 #[tokio::test]
 async fn keys() {
@@ -50,14 +50,14 @@ async fn users() {
 }
 
 async fn compare(calls: &str) {
-    let Some(programs) = Programs::find() else { return };
+    let programs = Programs::find();
     let is_call = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let is_known = |line: &&str| programs.is_since("3.5") || !line.contains("+3.5");
     let lines: Vec<_> = calls.lines().filter(is_call).filter(is_known).collect();
     // With the same ports, both members have the same ids.
     let ports = free_ports(3);
     let theirs = play(&programs.etcd, &ports, &lines).await;
-    let ours = play(Path::new(RAFT_NODE), &ports, &lines).await;
+    let ours = play(Path::new(&raft_node()), &ports, &lines).await;
     let differences: Vec<_> = (lines.iter().zip(theirs).zip(ours))
         .filter(|((_, theirs), ours)| theirs != ours)
         // In etcd the timers of gateway and server race, so its status is 504 or 500.
@@ -123,7 +123,7 @@ impl<'a> Player<'a> {
             return Value::Null;
         }
         if let Some(count) = marks.get("until") {
-            until(line, async || {
+            eventually(line, async || {
                 let answer = self.call(path, &marks).send(&body).await.json().await;
                 answer["count"].as_str().unwrap_or("0") == *count
             })

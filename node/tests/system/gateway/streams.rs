@@ -3,6 +3,7 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::Value;
+use testkit::{eventually, in_time};
 use tokio::{net::TcpStream, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_tungstenite::{
@@ -11,7 +12,7 @@ use tokio_tungstenite::{
 };
 
 use crate::gateway::http::with_base64;
-use crate::gateway::member::{Member, in_time, until};
+use crate::gateway::member::Member;
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
@@ -20,7 +21,7 @@ const PUT: &str = r#"{"key":<app/a>}"#;
 
 async fn until_watchers(member: &Member, count: u64) {
     let name = ["etcd_debugging_mvcc_watcher_total"];
-    until(&format!("{count} watchers"), async || member.metric(&name).await == count).await;
+    eventually(&format!("{count} watchers"), async || member.metric(&name).await == count).await;
 }
 
 #[tokio::test]

@@ -1,9 +1,5 @@
-//! Members on networks as they are: machines that vanish, names, wildcards, and other programs.
+//! Members with peers that are silent, that are other programs, or that are another version.
 
-mod addresses;
-mod machines;
-mod manifest;
-mod node;
+pub(crate) mod node;
 mod peers;
-mod upgrade;
-mod vanishing;
+pub(crate) mod upgrade;

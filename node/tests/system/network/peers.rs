@@ -5,12 +5,10 @@ use std::process::Command;
 
 use etcd_api::etcdserverpb::MemberAddRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
-use testkit::{Programs, free_ports};
+use testkit::{Programs, eventually, free_ports, in_time};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::node::{Node, call, client_flags, wait_for_writes};
-use crate::member::TIMEOUT;
-use crate::secured::eventually;
 
 /// Returns free addresses on loopback.
 fn free_addresses<const N: usize>() -> [String; N] {
@@ -55,7 +53,7 @@ async fn a_member_that_still_asks_its_peers_does_not_make_them_wait() {
     // A joining member asks for as long as a new one, and ends if it gets no answer.
     let _node =
         Node::start(&(flags("m1", &client, &peer, &initial) + " --initial-cluster-state existing"));
-    let _question = tokio::time::timeout(TIMEOUT, listener.accept()).await.expect("it asks");
+    let _question = in_time("its question", listener.accept()).await;
     let refused = TcpStream::connect(&peer).await.expect_err("it does not listen yet");
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
 }
@@ -83,7 +81,7 @@ async fn a_member_joins_while_another_has_no_name_yet() {
     for (peer, is_learner) in [(&unstarted, true), (&peer2, false)] {
         let request = MemberAddRequest { peer_urls: vec![format!("http://{peer}")], is_learner };
         let add = |channel| async { ClusterClient::new(channel).member_add(request.clone()).await };
-        eventually(async || call(&client1, add).await).await;
+        eventually("the new member to be added", async || call(&client1, add).await).await;
     }
     let initial = format!("=http://{unstarted},m1=http://{peer1},m2=http://{peer2}");
     let _second = Node::start(
@@ -92,24 +90,28 @@ async fn a_member_joins_while_another_has_no_name_yet() {
     wait_for_writes(&[&client2]).await;
 }
 
-#[tokio::test]
-async fn members_of_etcd_and_of_this_program_name_each_other() {
-    let Some(programs) = Programs::find() else { return };
-    let [client1, client2, peer1, peer2] = free_addresses();
-    let initial = format!("m1=http://{peer1},m2=http://{peer2}");
-    let mut command = Command::new(programs.etcd);
-    command.args(flags("m1", &client1, &peer1, &initial).split_whitespace());
-    let _etcd = Node::run(command);
-    let connects = async || TcpStream::connect(&peer1).await.map_err(|error| error.to_string());
-    eventually(connects).await;
+/// Tests that need etcd.
+mod with_etcd {
+    use super::*;
 
-    let own = flags("m2", &client2, &peer2, &initial);
-    let mut joining = Node::start(&format!("{own} --initial-cluster-state existing"));
-    assert_eq!(joining.exit_code().await, Some(1));
-    let log = joining.log();
-    assert!(log.contains("this peer is an etcd") && log.contains("snapshot restore"), "{log}");
+    #[tokio::test]
+    async fn members_of_etcd_and_of_this_program_name_each_other() {
+        let programs = Programs::find();
+        let [client1, client2, peer1, peer2] = free_addresses();
+        let initial = format!("m1=http://{peer1},m2=http://{peer2}");
+        let mut command = Command::new(programs.etcd);
+        command.args(flags("m1", &client1, &peer1, &initial).split_whitespace());
+        let _etcd = Node::run(command);
+        eventually("the peer port of etcd", async || TcpStream::connect(&peer1).await).await;
 
-    let new = Node::start(&own);
-    new.wait_for_log("this peer is an etcd").await;
-    new.wait_for_log("rejected an etcd").await;
+        let own = flags("m2", &client2, &peer2, &initial);
+        let mut joining = Node::start(&format!("{own} --initial-cluster-state existing"));
+        assert_eq!(joining.exit_code().await, Some(1));
+        let log = joining.log();
+        assert!(log.contains("this peer is an etcd") && log.contains("snapshot restore"), "{log}");
+
+        let new = Node::start(&own);
+        new.wait_for_log("this peer is an etcd").await;
+        new.wait_for_log("rejected an etcd").await;
+    }
 }

@@ -1,8 +1,7 @@
 //! A rolling upgrade under load and the way back, each with the leader first and with the leader
 //! last. The log is short, so snapshots are sent between the versions too.
 //!
-//! `cargo gate upgrade` names the released program in `RAFTLAB_OLD_NODE`, which also turns on the
-//! time limit. Without it both programs are the same, and this is a rolling restart.
+//! Only the long tests have two versions. The test here is a rolling restart.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -12,18 +11,15 @@ use std::time::{Duration, Instant};
 use etcd_api::etcdserverpb::StatusRequest;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use parking_lot::Mutex;
+use testkit::eventually;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::node::{Node, call, client_flags, keys, put, wait_for_writes};
 use crate::member::Urls;
-use crate::secured::eventually;
 
-/// The time of a change of leader: a follower waits for up to two election timeouts. The rest is
-/// for the election and for one attempt of a writer.
-const WAIT_LIMIT: Duration = Duration::from_millis(2500);
-
-/// Time after which a writer tries the next member.
+/// Time after which a writer tries the next member. It doubles after every 12 failures, so
+/// that a slow machine finishes its writes too.
 const ATTEMPT: Duration = Duration::from_millis(250);
 
 const WRITERS: usize = 4;
@@ -35,8 +31,10 @@ async fn write_steadily(writer: usize, clients: [String; 3], writes: Writes) {
     let mut targets = clients.iter().cycle().skip(writer).peekable();
     for number in 0_usize.. {
         let (key, since) = (format!("{writer}/{number}"), Instant::now());
-        while let Some(target) = targets.peek() {
-            let attempt = timeout(ATTEMPT, put(target, &key, vec![7; 256])).await;
+        for failures in 0_u32.. {
+            let target = targets.peek().expect("a cycle has no end");
+            let limit = ATTEMPT * (1 << (failures / 12).min(3));
+            let attempt = timeout(limit, put(target, &key, vec![7; 256])).await;
             if attempt.is_ok_and(|written| written.is_ok()) {
                 break;
             }
@@ -62,15 +60,19 @@ async fn leader(clients: &[String]) -> Result<usize, String> {
 
 async fn wait_for_more(writes: &Writes, count: usize) {
     let wanted = writes.lock().len() + count;
-    let has_enough = || (writes.lock().len() >= wanted).then_some(());
-    eventually(async || has_enough().ok_or("the cluster does not write".to_owned())).await;
+    eventually("more writes", async || writes.lock().len() >= wanted).await;
 }
 
 #[tokio::test]
-async fn a_rolling_upgrade_and_the_way_back_lose_no_write() {
-    let new = std::env::var("RAFTLAB_NODE").unwrap_or(env!("CARGO_BIN_EXE_raft-node").into());
-    let released = std::env::var("RAFTLAB_OLD_NODE").ok();
-    let old = released.as_ref().unwrap_or(&new);
+async fn a_rolling_restart_loses_no_write() {
+    upgrade(None, 1).await;
+}
+
+/// Starts a cluster of the `released` program, and changes the program of all members `changes`
+/// times, at most four. Returns the longest time that a write has taken.
+pub(crate) async fn upgrade(released: Option<&String>, changes: usize) -> Duration {
+    let new = testkit::raft_node();
+    let old = released.unwrap_or(&new);
     // A released leader compacts its log while it sends a snapshot. With fewer entries its follower
     // would never catch up.
     let log_entries = if released.is_some() { 400 } else { 10 };
@@ -97,8 +99,8 @@ async fn a_rolling_upgrade_and_the_way_back_lose_no_write() {
     }
 
     let passes = [(&new, 0), (old, 1), (&new, 1), (old, 0)];
-    for (program, first) in &passes[..if released.is_some() { 4 } else { 1 }] {
-        let leader = eventually(async || leader(&clients).await).await;
+    for (program, first) in &passes[..changes] {
+        let leader = eventually("a leader", async || leader(&clients).await).await;
         for n in (0..3).map(|step| (leader + first + step) % 3) {
             nodes[n].terminate();
             assert_eq!(nodes[n].exit_code().await, Some(0), "{}", nodes[n].log());
@@ -112,11 +114,11 @@ async fn a_rolling_upgrade_and_the_way_back_lose_no_write() {
     writers.shutdown().await;
     let writes = std::mem::take(&mut *writes.lock());
     for client in &clients {
-        let stored = BTreeSet::from_iter(eventually(async || keys(client).await).await);
+        let stored = BTreeSet::from_iter(eventually("the keys", async || keys(client).await).await);
         let lost: Vec<_> = writes.iter().filter(|(key, _)| !stored.contains(key)).collect();
         assert!(lost.is_empty(), "{client} has lost {lost:?}");
     }
     let longest = writes.iter().map(|(_, waited)| *waited).max().expect("there are writes");
     println!("{} acknowledged writes, none lost; the longest took {longest:.2?}", writes.len());
-    assert!(released.is_none() || longest <= WAIT_LIMIT, "a write waited too long");
+    longest
 }

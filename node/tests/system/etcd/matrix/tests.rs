@@ -28,7 +28,7 @@ type Answers = Vec<(Cell, String)>;
 
 #[test]
 fn every_role_gets_the_same_answers_for_every_range() {
-    let Some(programs) = Programs::find() else { return };
+    let programs = Programs::find();
     let answers =
         on_both(&programs, LONG_LIFETIME.to_owned(), &[(Token::Valid, USERS)], Targets::All);
     check(&programs, "ranges.txt", &answers);
@@ -52,7 +52,7 @@ fn json_web_tokens_get_the_same_answers_in_every_state() {
 /// Tests all states of a token. The arguments are the flags for tokens that never expire during the
 /// test, and for tokens that expire soon.
 fn check_token_states(file: &str, long_lived: String, short_lived: String) {
-    let Some(programs) = Programs::find() else { return };
+    let programs = Programs::find();
     let run = |flag, tokens: &[Token]| {
         let groups: Vec<_> = tokens.iter().map(|token| (*token, token.users())).collect();
         on_both(&programs, flag, &groups, Targets::First)

@@ -1,0 +1,4 @@
+//! Tests the generated code and the encoding of its messages.
+
+mod generated;
+mod wire;

@@ -1,0 +1,149 @@
+//! Saves, restores and serves a million keys, and measures the peak memory of each step.
+//!
+//! `cargo gate restore [KEYS]`: each key has a value of 256 bytes. The test fails if a program's peak
+//! is more than 512 MiB above its idle memory, or if a key is missing.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use etcd_api::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
+use testkit::{Process, long, raft_node};
+use tokio::task::JoinSet;
+
+use crate::member::Member;
+
+/// Maximum memory above the idle memory, in MiB.
+const ALLOWED_MIB: u64 = 512;
+
+const VALUE_BYTES: usize = 256;
+const PUTS_PER_TXN: usize = 100;
+const WRITERS: usize = 8;
+
+/// Time without requests before the idle memory is measured.
+const IDLE_TIME: Duration = Duration::from_secs(5);
+
+/// Reads a value in MiB from a process's `/proc/PID/status`.
+fn memory_mib(process: u32, name: &str) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let kib = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
+    kib.unwrap_or_default() / 1024
+}
+
+/// Resets the peak memory of a process.
+fn reset_peak(process: u32) {
+    fs::write(format!("/proc/{process}/clear_refs"), "5").expect("it is a child of this process");
+}
+
+/// Runs a command; returns its peak memory in MiB and its duration.
+fn peak_of(command: &mut Command) -> (u64, Duration) {
+    let since = Instant::now();
+    let mut process = Process::start(command);
+    let mut peak = 0;
+    let status = loop {
+        peak = peak.max(memory_mib(process.id(), "VmHWM"));
+        if let Some(status) = process.try_wait().expect("it is our child") {
+            break status;
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    };
+    assert!(status.success(), "{command:?}: {status}");
+    (peak, since.elapsed())
+}
+
+fn key(number: usize) -> Vec<u8> {
+    format!("key/{number:08}").into_bytes()
+}
+
+async fn fill(member: &Member, keys: usize) {
+    let mut writers = JoinSet::new();
+    for writer in 0..WRITERS {
+        let mut kv = member.kv();
+        writers.spawn(async move {
+            let own_keys: Vec<usize> =
+                (0..keys).filter(|n| n / PUTS_PER_TXN % WRITERS == writer).collect();
+            for numbers in own_keys.chunks(PUTS_PER_TXN) {
+                let put = |n: &usize| {
+                    let value = format!("{n:08}").into_bytes().repeat(VALUE_BYTES / 8);
+                    let put = PutRequest {
+                        key: key(*n).into(),
+                        value: value.into(),
+                        ..PutRequest::default()
+                    };
+                    RequestOp { request: Some(request_op::Request::RequestPut(put)) }
+                };
+                let success = numbers.iter().map(put).collect();
+                let txn = TxnRequest { success, ..TxnRequest::default() };
+                kv.txn(txn).await.expect("a transaction");
+            }
+        });
+    }
+    while let Some(written) = writers.join_next().await {
+        written.expect("a writer ends");
+    }
+}
+
+async fn count_keys(member: &Member) -> i64 {
+    let all = RangeRequest {
+        key: b"key/".to_vec().into(),
+        range_end: b"key0".to_vec().into(),
+        count_only: true,
+        ..RangeRequest::default()
+    };
+    member.kv().range(all).await.expect("a count").into_inner().count
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore() {
+    let keys = long::arguments().first().map(|keys| keys.parse().expect("a number of keys"));
+    let keys = keys.unwrap_or(long::length(500_000, 1_000_000));
+    let (node, ctl) = (raft_node(), crate::raft_ctl());
+    let (node, ctl) = (Path::new(&node), ctl.as_path());
+    let folder = tempfile::tempdir().expect("a directory");
+    let mut passed = true;
+    // Prints the peak memory of a step and compares it with the limit.
+    let mut check_memory = |step: &str, peak: u64, idle: u64, took: Duration| {
+        let above = peak.saturating_sub(idle);
+        let seconds = took.as_secs_f64();
+        println!("{step}: {peak} MiB at most, {above} above {idle} at rest; {seconds:.1} s");
+        passed &= above <= ALLOWED_MIB;
+    };
+
+    let member = Member::start(node, folder.path(), "first", None).await;
+    let since = Instant::now();
+    fill(&member, keys).await;
+    println!("{keys} keys of {VALUE_BYTES} bytes put in {:.1} s", since.elapsed().as_secs_f64());
+    tokio::time::sleep(IDLE_TIME).await;
+    let idle = memory_mib(member.process(), "VmRSS");
+    reset_peak(member.process());
+    let since = Instant::now();
+    let saved = member.save(ctl, &folder.path().join("saved.db"));
+    check_memory(
+        "serving member, while it is saved",
+        memory_mib(member.process(), "VmHWM"),
+        idle,
+        since.elapsed(),
+    );
+    drop(member);
+
+    let data = folder.path().join("timed.etcd");
+    let mut restore = Command::new(ctl);
+    restore.args(["snapshot", "restore"]).arg(&saved).arg("--data-dir").arg(&data);
+    let (peak, took) = peak_of(&mut restore);
+    check_memory("raft-ctl snapshot restore", peak, 0, took);
+    fs::remove_dir_all(&data).expect("it was made");
+
+    let since = Instant::now();
+    let restored = Member::start(node, folder.path(), "second", Some((ctl, &saved))).await;
+    let took = since.elapsed();
+    let found = count_keys(&restored).await;
+    tokio::time::sleep(IDLE_TIME).await;
+    let idle = memory_mib(restored.process(), "VmRSS");
+    let peak = memory_mib(restored.process(), "VmHWM");
+    check_memory("first start of the restored member", peak, idle, took);
+    println!("{found} of {keys} keys are served");
+    assert_eq!(found, keys as i64);
+    assert!(passed, "a step needs more than {ALLOWED_MIB} MiB above its idle memory");
+}
