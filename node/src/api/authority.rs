@@ -30,7 +30,7 @@ use std::{
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{hpack::with_valid_authority, listener::MAX_FRAME_BYTES};
+use super::{connection_limits::MAX_FRAME_BYTES, hpack::with_valid_authority};
 
 /// The first bytes from an HTTP/2 client (RFC 9113 §3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

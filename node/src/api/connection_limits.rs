@@ -1,4 +1,4 @@
-//! The limits of a client's connection that flags can change.
+//! The limits of a client's connection. Flags can change most of them.
 //!
 //! `--grpc-keepalive-min-time` is not among them. etcd closes the connection of a client that pings
 //! more often; here every ping is answered.
@@ -10,6 +10,9 @@ use node_service::config::Config;
 /// Maximum number of concurrent streams per connection. etcd has no limit, and some clients open
 /// very many watches.
 const MAX_STREAMS: u32 = 1_000_000;
+
+/// Maximum size of a frame from a client, in bytes.
+pub(super) const MAX_FRAME_BYTES: u32 = 1024 * 1024;
 
 /// Shortest time before a ping. Same as in Go's gRPC library.
 const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);

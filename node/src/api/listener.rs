@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::authority::ValidAuthorityStream;
-use super::connection_limits::ConnectionLimits;
+use super::connection_limits::{ConnectionLimits, MAX_FRAME_BYTES};
 use crate::tls::{Acceptor, Encrypted, Port, Stream};
 use node_service::api::CertificateName;
 
@@ -32,9 +32,6 @@ const STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 
 /// Flow-control window of a connection, in bytes.
 const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
-
-/// Maximum size of a frame from a client, in bytes.
-pub(super) const MAX_FRAME_BYTES: u32 = 1024 * 1024;
 
 /// Maximum number of cancelled calls that wait to be accepted. More are a flood, and end the
 /// connection. After a pause, a member finds all calls that timed out meanwhile in its socket. The

@@ -1,9 +1,10 @@
-//! Decodes and checks one page.
+//! Reads, decodes and checks one page.
 
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 
 use crate::format::{
-    BUCKET_FLAG, ELEMENT_BYTES, Escaped, HEADER_BYTES, Kind, u16_at, u32_at, u64_at,
+    BUCKET_FLAG, ELEMENT_BYTES, Escaped, HEADER_BYTES, Kind, Meta, u16_at, u32_at, u64_at,
 };
 
 use super::ReadError;
@@ -39,6 +40,44 @@ pub(super) struct LeafElement {
 }
 
 impl Node {
+    /// Reads a tree page with its overflow pages; returns the node and the number of pages.
+    pub(super) fn read(
+        source: &mut (impl Read + Seek),
+        meta: &Meta,
+        page: u64,
+    ) -> Result<(Self, u64), ReadError> {
+        let size = meta.page_size.bytes();
+        if !(2..meta.pages).contains(&page) {
+            let fault = format!(
+                "this page number is not valid in a tree: the file has {} pages",
+                meta.pages
+            );
+            return Err(ReadError::damaged(page, fault));
+        }
+        // `Reader::open` has checked that the file contains all pages.
+        source.seek(SeekFrom::Start(page * size))?;
+        let mut bytes = vec![0; meta.page_size.len()];
+        source.read_exact(&mut bytes)?;
+        let (number, overflow) = (u64_at(&bytes, 0), u32_at(&bytes, HEADER_BYTES - 4));
+        if number != page {
+            return Err(ReadError::damaged(
+                page,
+                format!("its header has the page number {number}"),
+            ));
+        }
+        let page_count = 1 + u64::from(overflow);
+        if page_count > meta.pages - page {
+            let fault = format!("its overflow of {overflow} pages is beyond the last page");
+            return Err(ReadError::damaged(page, fault));
+        }
+        let rest = u64::from(overflow) * size;
+        source.take(rest).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 != rest + size {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+        Ok((Self::parse(page, bytes)?, page_count))
+    }
+
     /// Decodes the node of page `page`; `bytes` are the whole page with its overflow pages.
     pub(super) fn parse(page: u64, bytes: Vec<u8>) -> Result<Self, ReadError> {
         let fault = |fault: String| ReadError::Damaged { page, fault };

@@ -2,9 +2,7 @@
 
 use std::io::{self, Read, Seek, SeekFrom};
 
-use crate::format::{
-    BUCKET_BYTES, Escaped, HEADER_BYTES, META_BYTES, Meta, MetaFault, PageSize, u32_at, u64_at,
-};
+use crate::format::{BUCKET_BYTES, Escaped, META_BYTES, Meta, MetaFault, PageSize, u64_at};
 
 use super::ReadError;
 use super::node::Node;
@@ -88,8 +86,12 @@ impl<R: Read + Seek> Reader<R> {
             return Err(ReadError::damaged(page, fault));
         }
         let walk = match u64_at(&value, 0) {
-            0 => Walk::inline(self, Node::parse(page, value[BUCKET_BYTES..].to_vec())?)?,
-            root => Walk::new(self, root)?,
+            0 => Walk::inline(
+                &mut self.source,
+                self.meta,
+                Node::parse(page, value[BUCKET_BYTES..].to_vec())?,
+            )?,
+            root => Walk::new(&mut self.source, self.meta, root)?,
         };
         Ok(Some(Pairs::new(walk)))
     }
@@ -101,7 +103,7 @@ impl<R: Read + Seek> Reader<R> {
         mut visit: impl FnMut(&[u8], u64, &[u8]) -> Option<T>,
     ) -> Result<Option<T>, ReadError> {
         let root = self.meta.root;
-        let mut walk = Walk::new(self, root)?;
+        let mut walk = Walk::new(&mut self.source, self.meta, root)?;
         while let Some((leaf, element)) = walk.next()? {
             let name = leaf.bytes(&element.key);
             if !element.is_bucket {
@@ -113,40 +115,6 @@ impl<R: Read + Seek> Reader<R> {
             }
         }
         Ok(None)
-    }
-
-    /// Reads a tree page with its overflow pages; returns the node and the number of pages.
-    pub(super) fn node(&mut self, page: u64) -> Result<(Node, u64), ReadError> {
-        let size = self.meta.page_size.bytes();
-        if !(2..self.meta.pages).contains(&page) {
-            let fault = format!(
-                "this page number is not valid in a tree: the file has {} pages",
-                self.meta.pages
-            );
-            return Err(ReadError::damaged(page, fault));
-        }
-        // `open` has checked that the file contains all pages.
-        self.source.seek(SeekFrom::Start(page * size))?;
-        let mut bytes = vec![0; self.meta.page_size.len()];
-        self.source.read_exact(&mut bytes)?;
-        let (number, overflow) = (u64_at(&bytes, 0), u32_at(&bytes, HEADER_BYTES - 4));
-        if number != page {
-            return Err(ReadError::damaged(
-                page,
-                format!("its header has the page number {number}"),
-            ));
-        }
-        let page_count = 1 + u64::from(overflow);
-        if page_count > self.meta.pages - page {
-            let fault = format!("its overflow of {overflow} pages is beyond the last page");
-            return Err(ReadError::damaged(page, fault));
-        }
-        let rest = u64::from(overflow) * size;
-        (&mut self.source).take(rest).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 != rest + size {
-            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-        }
-        Ok((Node::parse(page, bytes)?, page_count))
     }
 }
 

@@ -2,11 +2,10 @@
 
 use std::io::{Read, Seek};
 
-use crate::format::Escaped;
+use crate::format::{Escaped, Meta};
 
 use super::ReadError;
 use super::node::{Elements, LeafElement, Node};
-use super::reader::Reader;
 
 /// Maximum depth. Every branch of a valid tree has at least two children, so a deeper tree would
 /// have more than 2^64 pages.
@@ -58,7 +57,8 @@ fn next_pair<R: Read + Seek>(walk: &mut Walk<'_, R>) -> Result<Option<Pair>, Rea
 /// A position in a tree: the path from the root to a leaf.
 #[derive(Debug)]
 pub(super) struct Walk<'a, R> {
-    reader: &'a mut Reader<R>,
+    source: &'a mut R,
+    meta: Meta,
     path: Vec<Level>,
     /// Number of pages read, with overflow pages.
     pages_read: u64,
@@ -75,19 +75,19 @@ struct Level {
 
 impl<'a, R: Read + Seek> Walk<'a, R> {
     /// Starts at a root page.
-    pub(super) fn new(reader: &'a mut Reader<R>, root: u64) -> Result<Self, ReadError> {
-        let mut walk = Self { reader, path: Vec::new(), pages_read: 0, last_key: None };
+    pub(super) fn new(source: &'a mut R, meta: Meta, root: u64) -> Result<Self, ReadError> {
+        let mut walk = Self { source, meta, path: Vec::new(), pages_read: 0, last_key: None };
         walk.descend(root, None)?;
         Ok(walk)
     }
 
     /// Starts at the leaf of an inline bucket, which has no page of its own.
-    pub(super) fn inline(reader: &'a mut Reader<R>, leaf: Node) -> Result<Self, ReadError> {
+    pub(super) fn inline(source: &'a mut R, meta: Meta, leaf: Node) -> Result<Self, ReadError> {
         if matches!(leaf.elements, Elements::Branch(_)) {
             return Err(ReadError::damaged(leaf.page(), "an inline bucket is a branch"));
         }
         let path = vec![Level { node: leaf, next: 0 }];
-        Ok(Self { reader, path, pages_read: 0, last_key: None })
+        Ok(Self { source, meta, path, pages_read: 0, last_key: None })
     }
 
     /// Returns the next leaf element, with its leaf.
@@ -130,9 +130,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         if self.path.len() == MAX_DEPTH {
             return fault(format!("it is more than {MAX_DEPTH} pages below the root"));
         }
-        let (node, page_count) = self.reader.node(page)?;
+        let (node, page_count) = Node::read(self.source, &self.meta, page)?;
         self.pages_read += page_count;
-        if self.pages_read > self.reader.meta().pages {
+        if self.pages_read > self.meta.pages {
             return fault(
                 "the tree has more pages than the file, so some pages overlap".to_owned(),
             );

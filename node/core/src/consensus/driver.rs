@@ -21,6 +21,8 @@
 //! election at the same time get new, different timeouts. Short timeouts are more likely than long
 //! ones: see [`TIMEOUT_DRAWS`].
 
+mod retention;
+
 use node_protocol::telemetry::{Progress, ProgressState};
 use node_protocol::{Index, MemberId, Role, Status, Term, TraceEvent};
 use raft::eraftpb::{
@@ -31,6 +33,7 @@ use raft::{Config, ProgressState as RaftProgress, RawNode, ReadState, SnapshotSt
 use super::log::{Log, SnapshotPoint};
 use super::split;
 use super::trace::{self, ElectionState};
+use retention::CatchUp;
 
 /// Longest election timeout that [`Driver::set_election_timeout`] accepts, in ticks.
 const MAX_FIXED_TIMEOUT_TICKS: u32 = 10_000;
@@ -140,6 +143,8 @@ pub struct Driver {
     fixed_timeout_ticks: u32,
     state: ElectionState,
     events: Vec<TraceEvent>,
+    /// Followers for which entries are kept longer than usual.
+    catch_ups: Vec<CatchUp>,
 }
 
 impl Driver {
@@ -173,6 +178,7 @@ impl Driver {
             passed_timeouts: 0,
             fixed_timeout_ticks: 0,
             events: Vec::new(),
+            catch_ups: Vec::new(),
         };
         driver.state = driver.election_state();
         driver.override_timeout();

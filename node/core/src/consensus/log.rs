@@ -11,8 +11,6 @@ use node_protocol::{Index, Term};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 
-use super::retention::CatchUp;
-
 /// Provides the point in the log up to which a snapshot can be sent now.
 ///
 /// raft-rs calls [`newest`](Self::newest) while it processes a message, so this method must not
@@ -42,8 +40,6 @@ pub struct Log {
     hard_state: HardState,
     conf_state: ConfState,
     snapshots: Arc<dyn SnapshotSource>,
-    /// Followers for which entries are kept longer than usual.
-    pub(super) catch_ups: Vec<CatchUp>,
 }
 
 impl Log {
@@ -62,14 +58,7 @@ impl Log {
     ) -> Self {
         let last = entries.last().map_or(base.0.0, |entry| entry.index);
         hard_state.commit = hard_state.commit.max(applied.0).max(base.0.0).min(last);
-        Self {
-            base,
-            entries: entries.into(),
-            hard_state,
-            conf_state,
-            snapshots,
-            catch_ups: Vec::new(),
-        }
+        Self { base, entries: entries.into(), hard_state, conf_state, snapshots }
     }
 
     /// First index of the log.

@@ -30,7 +30,6 @@ pub mod log;
 pub mod pending;
 mod planted;
 pub mod reads;
-mod retention;
 mod split;
 pub mod trace;
 

@@ -25,32 +25,22 @@
 //! [`Lessor`](crate::lease::Lessor) decides when a lease expires. The leader then proposes a
 //! revoke, which comes through the log like any other command.
 
-mod alarm;
 mod auth;
 mod change;
 mod check;
 mod command;
-mod compact;
 mod error;
-mod events;
-mod hash;
 mod history;
 mod index;
 mod keys;
-mod lease;
-mod load;
-mod range;
 mod row;
-mod rows;
 mod session;
 mod store;
 #[cfg(test)]
 mod tests;
-mod write;
 
 pub use auth::{
-    Access, Actor, Auth, AuthChange, AuthError, ETCD_BUCKETS, Right, TokenChange, TokenDigest,
-    User, etcd_row_key,
+    Actor, Auth, AuthChange, AuthError, ETCD_BUCKETS, TokenChange, TokenDigest, User, etcd_row_key,
 };
 pub use change::{Change, Table};
 pub use check::{
@@ -59,13 +49,11 @@ pub use check::{
 };
 pub use command::{Command, CommandError, CommandId, Op, brief};
 pub use error::{CodeNumber, KvError, LoadError, ReadError, RowsError};
-pub use events::{EventFilter, EventLimits, EventPage};
-pub use hash::{HashKv, Hashing};
 pub use history::RevisionEvents;
 pub use keys::KeyRange;
-pub use lease::Lease;
-pub use load::Loader;
 pub use row::{ROW_KEY_BYTES, RowError, RowKey, RowKind, decode_row};
-pub use rows::{MemoryRows, Rows};
 pub use session::{Admission, MAX_RUNS, Sessions};
-pub use store::{ApplyResult, Executed, LeaseChange, Response, Store, changes_after_import};
+pub use store::{
+    Access, ApplyResult, EventFilter, EventLimits, EventPage, Executed, HashKv, Hashing, Lease,
+    LeaseChange, Loader, MemoryRows, Response, Right, Rows, Store, changes_after_import,
+};

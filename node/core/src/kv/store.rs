@@ -1,4 +1,17 @@
 //! The store: the replicated state except the list of members, and the only way to change it.
+//!
+//! Each child module adds one group of operations to [`Store`].
+
+mod access;
+mod alarm;
+mod compact;
+mod events;
+mod hash;
+mod lease;
+mod load;
+mod range;
+mod rows;
+mod write;
 
 use std::sync::Arc;
 
@@ -10,35 +23,42 @@ use etcd_api::etcdserverpb::{
 use node_protocol::Revision;
 use node_protocol::telemetry::Restored;
 
-use super::alarm::Alarms;
 use super::auth::{Auth, AuthChange, AuthError, TokenChange};
 use super::change::{Change, Table};
 use super::command::{Command, CommandId, Op};
-use super::compact::Compaction;
 use super::error::{KvError, RowsError};
 use super::history::{History, RevisionEvents};
 use super::index::Index;
-use super::lease::Leases;
 use super::row::RowKey;
-use super::rows::{MemoryRows, RowStore, Rows};
 use super::session::{Admission, Sessions};
+use alarm::Alarms;
+use compact::Compaction;
+use lease::Leases;
+use rows::RowStore;
+
+pub use access::{Access, Right};
+pub use events::{EventFilter, EventLimits, EventPage};
+pub use hash::{HashKv, Hashing};
+pub use lease::Lease;
+pub use load::Loader;
+pub use rows::{MemoryRows, Rows};
 
 /// Revision of an empty store.
-pub(super) const FIRST_REVISION: i64 = 1;
+const FIRST_REVISION: i64 = 1;
 
 /// Compact revision of a store that was never compacted, as etcd reports it.
-pub(super) const NEVER_COMPACTED: i64 = -1;
+const NEVER_COMPACTED: i64 = -1;
 
 /// Key of the row in [`Table::Meta`] with the revision, the compact revision and the hash of the
 /// store.
-pub(super) const META_KEY: &[u8] = b"kv/state";
+const META_KEY: &[u8] = b"kv/state";
 
 /// Key of the row that says which snapshot the cluster was restored from: the snapshot's newest
 /// revision, and the revision at which the new cluster started.
-pub(super) const RESTORED_KEY: &[u8] = b"kv/restored";
+const RESTORED_KEY: &[u8] = b"kv/restored";
 
 /// Version of the row [`META_KEY`]. Other versions are rejected.
-pub(super) const META_VERSION: u8 = 1;
+const META_VERSION: u8 = 1;
 
 /// Response of the state machine. Its header contains only the revision; the API layer adds the
 /// other fields.
@@ -124,26 +144,26 @@ pub enum Executed {
 /// If a method returns a [`RowsError`], this member's disk has failed. The store can then be partly
 /// changed, and the node must stop.
 pub struct Store {
-    pub(super) index: Index,
+    index: Index,
     pub(super) rows: RowStore,
-    pub(super) leases: Leases,
-    pub(super) alarms: Alarms,
-    pub(super) auth: Auth,
-    pub(super) sessions: Sessions,
-    pub(super) revision: i64,
+    leases: Leases,
+    alarms: Alarms,
+    auth: Auth,
+    sessions: Sessions,
+    revision: i64,
     /// Revision of the last compaction, or [`NEVER_COMPACTED`].
-    pub(super) compacted: i64,
+    compacted: i64,
     /// Progress of the removal of superseded rows; `None` if it is finished.
-    pub(super) compaction: Option<Compaction>,
+    compaction: Option<Compaction>,
     /// Snapshot that the cluster was restored from, if any.
-    pub(super) restored: Option<Restored>,
+    restored: Option<Restored>,
     pub(super) history: History,
     /// Hash of all changes ever applied.
-    pub(super) hash: u64,
+    hash: u64,
     /// Whether the row [`META_KEY`] must be written again.
-    pub(super) meta_changed: bool,
+    meta_changed: bool,
     /// Changes that [`take_changes`](Self::take_changes) has not returned yet.
-    pub(super) changes: Vec<Change>,
+    changes: Vec<Change>,
 }
 
 impl Default for Store {
@@ -153,27 +173,27 @@ impl Default for Store {
 }
 
 /// A write in progress. All its changes have the same revision.
-pub(super) struct Writing {
+struct Writing {
     /// Revision of this write. It is used only if the write changes a key.
-    pub(super) revision: i64,
-    pub(super) events: Vec<etcd_api::mvccpb::Event>,
+    revision: i64,
+    events: Vec<etcd_api::mvccpb::Event>,
 }
 
 impl Writing {
     /// The current revision as seen by reads within this write. It rises with the first changed
     /// key.
-    pub(super) fn visible(&self) -> i64 {
+    fn visible(&self) -> i64 {
         if self.events.is_empty() { self.revision - 1 } else { self.revision }
     }
 
     /// Key of the next row of this write.
-    pub(super) fn next_row(&self) -> RowKey {
+    fn next_row(&self) -> RowKey {
         let sub = i64::try_from(self.events.len()).expect("a vector's length fits");
         RowKey { main: self.revision, sub }
     }
 }
 
-pub(super) fn header(revision: i64) -> Option<ResponseHeader> {
+fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader { revision, ..ResponseHeader::default() })
 }
 
@@ -203,7 +223,7 @@ pub fn changes_after_import(
         meta_row(revision, compacted.unwrap_or(NEVER_COMPACTED), 0),
         Change::set(Table::Meta, Bytes::from_static(RESTORED_KEY), restored),
     ];
-    changes.extend(alarms.into_iter().filter_map(super::alarm::change));
+    changes.extend(alarms.into_iter().filter_map(alarm::change));
     changes
 }
 
@@ -314,8 +334,8 @@ impl Store {
 
     /// Records a change for the flush thread, and adds it to the hash. The change must be the same
     /// on every member.
-    pub(super) fn record(&mut self, change: Change) {
-        self.hash = super::hash::mix_change(self.hash, &change);
+    fn record(&mut self, change: Change) {
+        self.hash = hash::mix_change(self.hash, &change);
         self.meta_changed = true;
         self.changes.push(change);
     }

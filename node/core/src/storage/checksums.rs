@@ -10,8 +10,8 @@ use std::path::Path;
 use crate::kv::Table;
 
 use super::{
+    error::StateError,
     schema::{Applied, CHECKSUM_BYTES, Identity, checksum, take, take_u64},
-    state::StateError,
 };
 
 /// Number and checksum of the rows of a table. It does not depend on the order of the rows.

@@ -24,14 +24,7 @@ use redb::Database;
 
 use crate::kv::Table;
 
-use super::state::StateError;
-
-/// Last part of every error message about damaged files. It tells the operator how to replace the
-/// member.
-pub(super) const REPLACE_MEMBER: &str = "no damaged data was served. Replace this member, \
-    because it may have lost acknowledged data: run `etcdctl member remove` with its id on another \
-    member, delete its data directory, and add it again with `etcdctl member add`. If it is the \
-    only member, restore a backup of the data directory. Check the disk";
+use super::error::StateError;
 
 /// Runs `work`, which calls redb, and returns a panic as an error. `path` returns the path of the
 /// database for the error message.

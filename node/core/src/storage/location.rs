@@ -15,11 +15,12 @@ use super::{
     checksums::TableChecksums,
     damage::{OpenDatabase, catch_panic, to_state_error},
     disk::{Disk, DiskFile, OpenMode, StoreFile},
+    error::StateError,
     schema::{
         Applied, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY, HEADER_PADDING,
         HEADER_SCHEMA, Identity, SCHEMA_VERSION, take_u64,
     },
-    state::{StateError, StateOptions, View},
+    view::View,
 };
 
 /// File name of the database in the member's directory.
@@ -28,6 +29,19 @@ pub(super) const STATE_FILE: &str = "state.redb";
 /// Beginning and end of the file name of a database that is not complete yet.
 const BUILDING_PREFIX: &str = "state-";
 const BUILDING_SUFFIX: &str = ".redb.tmp";
+
+/// Options of the state's database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StateOptions {
+    /// Size of redb's page cache, for reads and writes, in bytes.
+    pub cache_bytes: usize,
+}
+
+impl Default for StateOptions {
+    fn default() -> Self {
+        Self { cache_bytes: 64 << 20 }
+    }
+}
 
 /// Location and options of the database.
 #[derive(Clone, Debug)]
@@ -165,4 +179,18 @@ pub(super) struct VerifiedDatabase {
     pub(super) identity: Identity,
     /// Largest padding of the rows that a flush has recorded; 0 if none has.
     pub(super) peak_padding_bytes: u64,
+}
+
+/// Deletes an unfinished database file when it is dropped.
+#[derive(Debug)]
+pub(super) struct DeleteOnDrop {
+    pub(super) location: Location,
+    pub(super) path: PathBuf,
+}
+
+impl Drop for DeleteOnDrop {
+    fn drop(&mut self) {
+        // Best effort: remaining files are removed at the next start.
+        self.location.disk.remove(&self.path).ok();
+    }
 }

@@ -14,8 +14,9 @@ use crate::kv::{RowKey, Rows, RowsError, Table};
 use super::{
     checksums::ChecksumVerifier,
     damage::{catch_panic, damaged_row, to_state_error},
+    error::StateError,
     schema::{Applied, verified},
-    state::{StateError, View},
+    view::View,
 };
 
 /// The state at one moment. Flushes continue meanwhile, but redb cannot reuse the pages of this

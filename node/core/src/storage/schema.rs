@@ -23,8 +23,6 @@ use redb::TableDefinition;
 
 use crate::kv::Table;
 
-use super::wal::CompactedPoint;
-
 /// Version of this schema. A database with a newer one is rejected.
 pub const SCHEMA_VERSION: u32 = 1;
 
@@ -67,12 +65,6 @@ pub struct Applied {
     pub term: Term,
     /// Raft configuration at that entry.
     pub conf_state: ConfState,
-}
-
-impl From<&Applied> for CompactedPoint {
-    fn from(applied: &Applied) -> Self {
-        Self { index: applied.index, term: applied.term }
-    }
 }
 
 /// Length of the checksum before each stored value, in bytes.

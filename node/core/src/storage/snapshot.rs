@@ -29,10 +29,13 @@ use crate::kv::Table;
 use super::{
     checksums::ChecksumVerifier,
     damage::{catch_panic, damaged_row, to_state_error},
-    location::Location,
+    error::StateError,
+    location::{DeleteOnDrop, Location},
+    received::ReceivedSnapshot,
     schema::{Applied, Identity, SCHEMA_VERSION, take, take_u32, take_u64, verified},
-    state::{State, StateError, StoredRange, View},
+    state::State,
     transaction::NewDatabase,
+    view::{StoredRange, View},
 };
 
 /// Maximum length of a chunk, in bytes.
@@ -219,20 +222,6 @@ pub struct SnapshotWriter {
     building: Option<(NewDatabase, Applied, DeleteOnDrop)>,
     /// Whether the end of the stream has arrived and matches the rows.
     ended: bool,
-}
-
-/// Deletes an unfinished database file when it is dropped.
-#[derive(Debug)]
-pub(super) struct DeleteOnDrop {
-    pub(super) location: Location,
-    pub(super) path: PathBuf,
-}
-
-impl Drop for DeleteOnDrop {
-    fn drop(&mut self) {
-        // Best effort: remaining files are removed at the next start.
-        self.location.disk.remove(&self.path).ok();
-    }
 }
 
 /// One complete part of the stream.
@@ -444,24 +433,4 @@ fn check_len(len: u32) -> Result<usize, String> {
         .ok()
         .filter(|len| *len <= MAX_PART_BYTES)
         .ok_or_else(|| format!("it has a part of {len} bytes"))
-}
-
-/// A verified snapshot on disk, ready for [`State::install`]. If it is dropped before that, its
-/// file is removed.
-#[derive(Debug)]
-pub struct ReceivedSnapshot {
-    applied: Applied,
-    unfinished: DeleteOnDrop,
-}
-
-impl ReceivedSnapshot {
-    /// The point in the log that the snapshot represents.
-    #[must_use]
-    pub fn applied(&self) -> &Applied {
-        &self.applied
-    }
-
-    pub(super) fn path(&self) -> &std::path::Path {
-        &self.unfinished.path
-    }
 }

@@ -22,38 +22,26 @@ use bytes::Bytes;
 use node_protocol::{Index, Term};
 use parking_lot::{Mutex, RwLock};
 use raft::eraftpb::ConfState;
-use redb::{ReadOnlyTable, ReadableDatabase};
 
 use crate::causes::with_causes;
 use crate::kv::{Change, RowKey, Rows, RowsError, Table};
 
 use super::{
-    checksums::{ChecksumVerifier, TableChecksums},
-    damage::{OpenDatabase, REPLACE_MEMBER, catch_panic, damaged_row, to_state_error},
+    checksums::ChecksumVerifier,
+    damage::{OpenDatabase, catch_panic, damaged_row, to_state_error},
     disk::{Disk, DiskFile},
-    location::{Location, STATE_FILE, VerifiedDatabase},
+    error::StateError,
+    location::{DeleteOnDrop, Location, STATE_FILE, StateOptions, VerifiedDatabase},
     pinned::PinnedState,
-    schema::{Applied, CHECKSUM_BYTES, Identity, SCHEMA_VERSION, table_definition, verified},
-    snapshot::{DeleteOnDrop, ReceivedSnapshot},
+    received::ReceivedSnapshot,
+    schema::{Applied, CHECKSUM_BYTES, Identity, verified},
     space::{Space, StateSize},
     transaction::{self, NewDatabase},
+    view::View,
 };
 
 /// Rows that a defragmentation keeps in RAM at a time.
 const ROWS_COPIED_AT_A_TIME: usize = 1_000;
-
-/// Options of the state's database.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StateOptions {
-    /// Size of redb's page cache, for reads and writes, in bytes.
-    pub cache_bytes: usize,
-}
-
-impl Default for StateOptions {
-    fn default() -> Self {
-        Self { cache_bytes: 64 << 20 }
-    }
-}
 
 /// A batch of changes that is written in one transaction.
 #[derive(Clone, Copy, Debug)]
@@ -68,84 +56,6 @@ pub struct FlushBatch<'a> {
     pub applied_term: Term,
     /// Raft configuration at that entry; `None` if it is unchanged.
     pub conf_state: Option<&'a ConfState>,
-}
-
-/// Why the state cannot be used. Each method documents the errors after which the process can
-/// continue to use it.
-#[derive(Debug, thiserror::Error)]
-pub enum StateError {
-    /// The database or the disk failed.
-    #[error("failed to {operation} {}; the member must stop, and start again when the disk works", path.display())]
-    Failed {
-        /// Failed operation.
-        operation: &'static str,
-        /// File.
-        path: PathBuf,
-        /// Error of redb or the operating system.
-        #[source]
-        source: Box<redb::Error>,
-    },
-    /// The stored data is damaged.
-    #[error(
-        "the state in {} is damaged: {reason}; {REPLACE_MEMBER}",
-        path.display()
-    )]
-    Corrupt {
-        /// File.
-        path: PathBuf,
-        /// Cause.
-        reason: String,
-    },
-    /// A received snapshot was damaged before it was installed. The state is unchanged.
-    #[error(
-        "the snapshot received in {} is damaged: {reason}; it was not installed, and the state is \
-         unchanged. Start the member again to receive another one, and check the disk",
-        path.display()
-    )]
-    SnapshotCorrupt {
-        /// File.
-        path: PathBuf,
-        /// Cause.
-        reason: String,
-    },
-    /// The database was written by a newer version of this program.
-    #[error(
-        "{} has schema {found}, this version knows up to {SCHEMA_VERSION}; start the version that \
-         wrote it",
-        path.display()
-    )]
-    NewerSchema {
-        /// File.
-        path: PathBuf,
-        /// Schema version of the file.
-        found: u32,
-    },
-    /// There is no state to open.
-    #[error("there is no state in {}", path.display())]
-    Missing {
-        /// Expected path.
-        path: PathBuf,
-    },
-    /// A state cannot be created because one exists.
-    #[error("there is a state in {} already", path.display())]
-    Exists {
-        /// Its path.
-        path: PathBuf,
-    },
-    /// An earlier write failed.
-    #[error("an earlier write to the state in {} failed; the member must stop", path.display())]
-    FailedBefore {
-        /// File.
-        path: PathBuf,
-    },
-    /// A snapshot is not newer than the state.
-    #[error("a snapshot at index {snapshot} is not newer than the state at index {applied}")]
-    SnapshotOutdated {
-        /// Last entry of the snapshot.
-        snapshot: Index,
-        /// Last entry applied to the state.
-        applied: Index,
-    },
 }
 
 /// Callback that writes changes into a state that is being created.
@@ -172,26 +82,6 @@ struct Writer {
     space: Space,
     /// Set after the first failed write.
     failed: bool,
-}
-
-/// The state at one moment, with all entries up to `applied` and none after.
-pub(super) struct View {
-    /// In the order of [`Table::ALL`].
-    tables: [StoredTable; Table::ALL.len()],
-    pub(super) applied: Applied,
-    /// Expected number and checksum of the rows in each table.
-    pub(super) checksums: TableChecksums,
-    /// redb refuses reads after the database is closed, so each view keeps it open. Declared last,
-    /// so that it is dropped last.
-    _database: Arc<OpenDatabase>,
-}
-
-pub(super) type StoredTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
-
-impl std::fmt::Debug for View {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("View").field("applied", &self.applied).finish_non_exhaustive()
-    }
 }
 
 impl State {
@@ -524,39 +414,3 @@ impl Rows for State {
         self.pin().missing(key)
     }
 }
-
-impl From<StateError> for RowsError {
-    fn from(error: StateError) -> Self {
-        Self::Disk(Box::new(error))
-    }
-}
-
-impl View {
-    pub(super) fn new(
-        database: &Arc<OpenDatabase>,
-        applied: Applied,
-        checksums: TableChecksums,
-    ) -> Result<Self, redb::Error> {
-        let transaction = database.begin_read()?;
-        let open = |table| transaction.open_table(table_definition(table));
-        let tables = [
-            open(Table::Rows)?,
-            open(Table::Leases)?,
-            open(Table::Sessions)?,
-            open(Table::Members)?,
-            open(Table::Meta)?,
-        ];
-        Ok(Self { tables, applied, checksums, _database: Arc::clone(database) })
-    }
-
-    pub(super) fn table(&self, table: Table) -> &StoredTable {
-        &self.tables[table as usize]
-    }
-
-    /// Returns all rows of a table, in key order.
-    pub(super) fn range_all(&self, table: Table) -> Result<StoredRange, redb::StorageError> {
-        self.table(table).range::<&[u8]>(..)
-    }
-}
-
-pub(super) type StoredRange = redb::Range<'static, &'static [u8], &'static [u8]>;

@@ -14,13 +14,13 @@ use super::{
     checksums::TableChecksums,
     damage::{OpenDatabase, to_state_error},
     disk::{DiskFile, OpenMode},
+    error::StateError,
     location::Location,
     schema::{
         Applied, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY, HEADER_PADDING,
         HEADER_SCHEMA, Identity, SCHEMA_VERSION, checksum, table_definition,
     },
     space::Space,
-    state::StateError,
 };
 
 /// A new database that is filled by one transaction, next to the one in use.

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::{ArgAction, Args, Subcommand};
 
-use super::commands::Words;
+use super::values::Words;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum User {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::commands::parse_unsigned;
+use super::values::parse_unsigned;
 use crate::duration;
 
 const HELP: &str = "\

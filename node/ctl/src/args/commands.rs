@@ -10,17 +10,7 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use super::access::{Auth, Role, User};
 use super::backup::Backup;
-use crate::quote::{parse_int, parse_uint};
-
-/// Parses a whole number; errors have Go's texts.
-fn parse_number(text: &str) -> Result<i64, String> {
-    parse_int(text, 10)
-}
-
-/// Parses a whole number that is not negative; errors have Go's texts.
-pub(super) fn parse_unsigned(text: &str) -> Result<u64, String> {
-    parse_uint(text, 10)
-}
+use super::values::{Words, parse_number, parse_unsigned};
 
 /// The command to run.
 #[derive(Debug, Subcommand)]
@@ -88,14 +78,6 @@ pub(crate) enum CtlCommand {
     /// Print a completion script for a shell
     #[command(after_help = "Example:\n  source <(raft-ctl completion bash)")]
     Completion(Completion),
-}
-
-/// The arguments of a command without flags. The command checks their number, as in etcdctl, and
-/// names them in its usage.
-#[derive(Debug, Args)]
-pub(crate) struct Words {
-    #[arg(hide = true)]
-    pub(crate) words: Vec<String>,
 }
 
 #[derive(Debug, Args)]

@@ -11,6 +11,7 @@ mod backup;
 #[cfg(feature = "program")]
 mod certs;
 mod commands;
+mod values;
 
 use std::ffi::OsString;
 use std::io;

@@ -11,8 +11,6 @@ mod certs;
 #[cfg(feature = "program")]
 mod check;
 mod endpoint;
-#[cfg(feature = "program")]
-mod export;
 mod kv;
 mod lease;
 #[cfg(feature = "program")]

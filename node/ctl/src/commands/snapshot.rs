@@ -1,6 +1,9 @@
 //! `snapshot save`: downloads one member's state into a file with the suffix `.part`, checks its
 //! hash, and only then gives the file its final name.
 
+#[cfg(feature = "program")]
+mod export;
+
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
@@ -45,7 +48,7 @@ async fn save_checked(context: &Context, args: &Save) -> Result<(), Failure> {
     let (path, part) = (Path::new(path), Path::new(&part));
     let saved = match &args.data_dir {
         #[cfg(feature = "program")]
-        Some(data_dir) => super::export::export_snapshot(Path::new(data_dir), part),
+        Some(data_dir) => export::export_snapshot(Path::new(data_dir), part),
         _ => with_command_timeout(context, download_snapshot(&context.client, part, None)).await,
     };
     let files = context.client.machine.files();
@@ -104,14 +107,14 @@ pub(super) async fn download_snapshot(
 }
 
 /// A snapshot file that is being written.
-pub(super) struct PartFile<'a> {
+struct PartFile<'a> {
     path: &'a Path,
     file: Box<dyn WriteFile>,
     hash: HashCheck,
 }
 
 impl<'a> PartFile<'a> {
-    pub(super) fn create(files: &dyn Files, path: &'a Path) -> Result<Self, Failure> {
+    fn create(files: &dyn Files, path: &'a Path) -> Result<Self, Failure> {
         let file = files.create(path, Readers::Owner).map_err(|error| {
             failed(format!(
                 "could not open {} ({})",
@@ -122,13 +125,13 @@ impl<'a> PartFile<'a> {
         Ok(Self { path, file, hash: HashCheck::default() })
     }
 
-    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.hash.add(bytes);
         self.file.write_all(bytes).map_err(|error| failed(go_error("write", self.path, &error)))
     }
 
     /// Checks the hash and syncs the file.
-    pub(super) fn finish(mut self) -> Result<(), Failure> {
+    fn finish(mut self) -> Result<(), Failure> {
         self.hash.check().map_err(failed)?;
         self.file.sync_all().map_err(|error| failed(go_error("sync", self.path, &error)))
     }

@@ -2,15 +2,14 @@
 //!
 //! Source: etcd-io/etcd `server/embed/config.go`, `pkg/flags/unique_urls.go`.
 
-use node_core::cluster::{InitialCluster, InitialClusterError, Member};
 use node_identity::urls::{Url, join};
 
-use super::{Config, ConfigError, flags::Flags};
+use super::{ConfigError, flags::Flags};
 
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
-/// The validated addresses. [`Config`] has the same fields, and describes them.
+/// The validated addresses. [`Config`](super::Config) has the same fields, and describes them.
 pub(super) struct Addresses {
     pub(super) listen_client_urls: Vec<Url>,
     pub(super) listen_client_http_urls: Vec<Url>,
@@ -71,21 +70,6 @@ impl Addresses {
             .into_iter()
             .flatten()
             .collect()
-    }
-}
-
-impl Config {
-    /// Returns the initial members of a new cluster, ordered by id. This member must be among them
-    /// with the URLs that it advertises.
-    pub fn initial_members(&self) -> Result<Vec<Member>, InitialClusterError> {
-        let cluster = InitialCluster::parse(&self.initial_cluster)?;
-        cluster.check_local(&self.name, &self.initial_advertise_peer_urls)?;
-        Ok(cluster.members(&self.initial_cluster_token).into_iter().map(Member::from).collect())
-    }
-
-    /// URLs published for clients, as strings.
-    pub fn client_urls(&self) -> Vec<String> {
-        self.advertise_client_urls.iter().map(|url| url.as_str().to_owned()).collect()
     }
 }
 

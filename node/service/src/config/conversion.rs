@@ -1,21 +1,17 @@
 //! Validates the flags and converts them to the configuration of a member.
 
-use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::addresses::Addresses;
-use super::arguments::{self, Parsed};
-use super::flags::{self, Flags, ServedFlags};
-use super::selection::{self, Setting};
+use super::flags::Flags;
 use super::values::{
     parse_bool, parse_count, parse_duration, parse_interval, parse_list, parse_number, parse_path,
     parse_time,
 };
-use super::{ConfigError, LogSettings, OwnCertificate, PortSecurity, TlsSettings, environment};
+use super::{ConfigError, LogSettings, OwnCertificate, PortSecurity, TlsSettings};
+use node_core::cluster::{InitialCluster, InitialClusterError, Member};
 use node_core::settings::MemberSettings;
-use node_core::version::{ETCD_VERSION, OWN_VERSION};
 use node_identity::urls::Url;
 
 /// Maximum election timeout, in milliseconds. Same as in etcd.
@@ -166,37 +162,18 @@ pub enum Retention {
     Revisions(i64),
 }
 
-/// Action requested by the command line.
-#[derive(Debug)]
-pub enum Invocation {
-    /// Run a member.
-    Run(Box<Config>),
-    /// Read a configuration file, pass its entries to [`Config::from_file`], and run a member.
-    ReadFile {
-        /// Path of the file.
-        path: PathBuf,
-        /// Warnings about the command line and the environment.
-        warnings: Vec<String>,
-    },
-    /// Defragment the state in this data directory and exit.
-    Defragment(PathBuf),
-    /// Print this text and exit successfully.
-    Print(String),
-    /// Print these lines and the commit of the build, and exit successfully.
-    PrintVersion(String),
-}
-
 impl Config {
-    /// Parses arguments (without the program name) and environment variables. A flag has priority
-    /// over its variable.
-    pub fn read(
-        arguments: impl IntoIterator<Item = impl Into<OsString>>,
-        environment: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>,
-    ) -> Result<Invocation, ConfigError> {
-        let text = |name: OsString| name.to_string_lossy().into_owned();
-        let environment =
-            environment.into_iter().map(|(name, value)| (text(name.into()), value.into()));
-        invocation(arguments.into_iter().map(Into::into).collect(), environment.collect())
+    /// Returns the initial members of a new cluster, ordered by id. This member must be among them
+    /// with the URLs that it advertises.
+    pub fn initial_members(&self) -> Result<Vec<Member>, InitialClusterError> {
+        let cluster = InitialCluster::parse(&self.initial_cluster)?;
+        cluster.check_local(&self.name, &self.initial_advertise_peer_urls)?;
+        Ok(cluster.members(&self.initial_cluster_token).into_iter().map(Member::from).collect())
+    }
+
+    /// URLs published for clients, as strings.
+    pub fn client_urls(&self) -> Vec<String> {
+        self.advertise_client_urls.iter().map(|url| url.as_str().to_owned()).collect()
     }
 
     /// Validates the flags, individually and in combination.
@@ -351,39 +328,6 @@ impl Config {
     }
 }
 
-/// Decides what the arguments and the environment request.
-fn invocation(
-    arguments: Vec<OsString>,
-    environment: BTreeMap<String, OsString>,
-) -> Result<Invocation, ConfigError> {
-    let (served, mut warnings) = (ServedFlags::new(), Vec::new());
-    let flags = match arguments::parse(arguments, &environment, &served, &mut warnings)? {
-        Parsed::Help => return Ok(Invocation::Print(flags::help())),
-        Parsed::Version => return Ok(Invocation::PrintVersion(version_lines())),
-        Parsed::DefragHelp => return Ok(Invocation::Print(flags::DEFRAG_HELP.to_owned())),
-        Parsed::Defrag(data_dir) => return Ok(Invocation::Defragment(data_dir)),
-        Parsed::Flags(flags) => flags,
-    };
-    let mut settings = environment::settings(environment, &served, &mut warnings);
-    settings.extend(flags);
-    let names_file = |setting: &&Setting| setting.name == "config-file";
-    let mut files = settings.iter().rev().filter(names_file);
-    let Some(path) = files.find_map(|file| parse_path(Some(&file.value))) else {
-        let config = selection::configuration(settings, &served, warnings)?;
-        return Ok(Invocation::Run(Box::new(config)));
-    };
-    let ignored = settings.iter().filter(|setting| !names_file(setting) || setting.value != path);
-    let ignored: Vec<&str> = ignored.map(|setting| setting.label.as_str()).collect();
-    if !ignored.is_empty() {
-        warnings.push(format!(
-            "ignored, because only {} is read: {}",
-            path.display(),
-            ignored.join(", ")
-        ));
-    }
-    Ok(Invocation::ReadFile { path, warnings })
-}
-
 /// Reads the flags for passwords and tokens. As in etcd, a value out of range means the default.
 fn auth_config(flags: &Flags, warnings: &mut Vec<String>) -> Result<AuthConfig, ConfigError> {
     let mut auth = AuthConfig { token: flags.auth_token.clone(), ..AuthConfig::default() };
@@ -398,14 +342,6 @@ fn auth_config(flags: &Flags, warnings: &mut Vec<String>) -> Result<AuthConfig, 
         )),
     }
     Ok(auth)
-}
-
-fn version_lines() -> String {
-    format!(
-        "etcd Version: {ETCD_VERSION}\nRaftlab Version: {OWN_VERSION}\nRust OS/Arch: {}/{}\n",
-        std::env::consts::OS,
-        std::env::consts::ARCH
-    )
 }
 
 /// Returns the tick length, the heartbeat interval in ticks, and the election timeout as a duration

@@ -7,6 +7,8 @@
 //!                                                                        logging.rs, values.rs
 //! ```
 //!
+//! `invocation.rs` starts these steps.
+//!
 //! Flags, defaults and messages are the same as in etcd, so that users of etcd already know them.
 //! Errors are reported before any data is opened or port is bound. Only errors in
 //! `--initial-cluster` are found later.
@@ -21,6 +23,7 @@ mod error;
 mod etcd_flags;
 mod file;
 mod flags;
+mod invocation;
 mod logging;
 mod selection;
 #[cfg(test)]
@@ -31,8 +34,9 @@ mod tls;
 mod tls_flags;
 mod values;
 
-pub use conversion::{AuthConfig, Config, InitialState, Invocation, PeerProxy, Retention};
+pub use conversion::{AuthConfig, Config, InitialState, PeerProxy, Retention};
 pub use error::ConfigError;
+pub use invocation::Invocation;
 pub use logging::{LogFormat, LogLevel, LogOutput, LogSettings};
 pub use tls::{OwnCertificate, PairFiles, PortSecurity, TlsProtocol, TlsSettings};
 pub use values::parse_time;

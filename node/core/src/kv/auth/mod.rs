@@ -12,14 +12,15 @@
 //!
 //! Compare etcd-io/etcd `server/auth/store.go`.
 
-mod access;
 mod change;
 mod error;
 mod state;
 #[cfg(test)]
 mod tests;
+mod user;
 
-pub use access::{Access, Actor, Right, User};
 pub use change::{AuthChange, TokenChange, TokenDigest};
 pub use error::AuthError;
 pub use state::{Auth, ETCD_BUCKETS, etcd_row_key};
+pub(super) use state::{ROOT, has_role};
+pub use user::{Actor, User};

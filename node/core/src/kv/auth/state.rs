@@ -28,7 +28,7 @@ const LOGOUT_KEY: &[u8] = b"auth/logout";
 const CHECKS_KEY: &[u8] = b"auth/checks";
 
 /// Name of the administrator, and of the role that allows everything.
-pub(super) const ROOT: &str = "root";
+pub(in crate::kv) const ROOT: &str = "root";
 
 /// Returns the key in [`Table::Meta`] for a key in one of the [`ETCD_BUCKETS`].
 pub fn etcd_row_key(bucket: &[u8], key: &[u8]) -> Vec<u8> {
@@ -42,11 +42,11 @@ pub struct Auth {
     /// Counts the changes of users and roles, from 1. Independent of the revision of the keys.
     pub(super) revision: u64,
     /// Revision of the last change that ended tokens; 0 if there was none.
-    pub(super) logout_revision: u64,
+    pub(in crate::kv) logout_revision: u64,
     /// Whether commands without a user are refused while authentication is on. Version 0.1.0 kept
     /// the users of a restored snapshot without checking them. Its log has acknowledged commands
     /// without a user, and they must be applied. The first command with a user ends this state.
-    pub(super) checks_commands: bool,
+    pub(in crate::kv) checks_commands: bool,
     pub(super) users: BTreeMap<Bytes, User>,
     pub(super) roles: BTreeMap<Bytes, Role>,
 }
@@ -165,7 +165,7 @@ impl Auth {
     }
 }
 
-pub(super) fn has_role(user: &User, role: &str) -> bool {
+pub(in crate::kv) fn has_role(user: &User, role: &str) -> bool {
     user.roles.iter().any(|granted| granted == role)
 }
 

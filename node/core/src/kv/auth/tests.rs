@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::AuthChange::*;
 use super::*;
-use crate::kv::{KeyRange, KvError, Loader, MemoryRows, Op, Store, Table};
+use crate::kv::{KeyRange, KvError, Loader, MemoryRows, Op, Right, Store, Table};
 
 fn apply(store: &mut Store, op: &Op) -> Result<(), AuthError> {
     match store.apply(op).expect("rows in memory").result {

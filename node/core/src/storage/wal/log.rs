@@ -15,7 +15,7 @@ use crate::storage::disk::Disk;
 use super::{
     Batch, CompactedPoint, Metadata, RecoveredLog, WalError, WalOptions,
     frame::{FrameBuilder, SEGMENT_HEADER_BYTES, SegmentHeader, TooLarge},
-    recovery,
+    recovery::{self, Contents},
     segment::{Segment, Spare, io_error, salt, segment_name},
     spare::Spares,
 };
@@ -44,15 +44,6 @@ pub struct Wal {
     spares: Spares,
     /// Set after the first failed write or sync.
     failed: bool,
-}
-
-/// The files of the log as found by [`recovery`].
-pub(super) struct Contents {
-    pub(super) segments: VecDeque<Segment>,
-    /// End of the last frame, in the last segment.
-    pub(super) offset: u64,
-    /// Number of the next frame.
-    pub(super) next_frame: u64,
 }
 
 impl Wal {

@@ -62,7 +62,7 @@ use raft::eraftpb::{Entry, HardState};
 
 pub use log::Wal;
 
-use super::damage::REPLACE_MEMBER;
+use super::{error::REPLACE_MEMBER, schema::Applied};
 
 /// Owner of the log, and its boot number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +82,12 @@ pub struct CompactedPoint {
     pub index: Index,
     /// Term at that index.
     pub term: Term,
+}
+
+impl From<&Applied> for CompactedPoint {
+    fn from(applied: &Applied) -> Self {
+        Self { index: applied.index, term: applied.term }
+    }
 }
 
 /// Items that are appended together. After a crash either all of them are recovered or none.

@@ -17,13 +17,21 @@ use super::{
         FRAME_ALIGN, FrameHeader, HeaderFault, Item, SEGMENT_HEADER_BYTES, SegmentHeader,
         decode_items,
     },
-    log::Contents,
     segment::{LEFTOVER_SUFFIX, Segment, io_error, parse_segment_name},
 };
 
 /// Size of one read of a segment, in bytes; a multiple of [`FRAME_ALIGN`]. It fits into the cache of
 /// a processor.
 const READ_BYTES: usize = 128 << 10;
+
+/// The files of the log as found by [`recover`].
+pub(super) struct Contents {
+    pub(super) segments: VecDeque<Segment>,
+    /// End of the last frame, in the last segment.
+    pub(super) offset: u64,
+    /// Number of the next frame.
+    pub(super) next_frame: u64,
+}
 
 /// Deletes files that are not yet, or no longer, segments. The deletion is durable.
 pub(super) fn remove_leftovers(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {

@@ -8,9 +8,9 @@ use etcd_api::etcdserverpb::{
 };
 use etcd_api::mvccpb::KeyValue;
 
-use super::error::{KvError, ReadError, RowsError};
-use super::keys::KeyRange;
-use super::store::{Store, header};
+use super::{Store, header};
+use crate::kv::error::{KvError, ReadError, RowsError};
+use crate::kv::keys::KeyRange;
 
 impl Store {
     /// Returns the first keys of `range` at `revision`, which must not be in the future. Stops after

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use node_files::RealFiles;
 
-use super::snapshot::{PartFile, failed};
+use super::{PartFile, failed};
 use crate::failure::{Failure, print_error};
 
 const NODE_PROGRAM: &str = "raft-node";

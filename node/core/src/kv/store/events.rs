@@ -4,12 +4,12 @@
 use etcd_api::mvccpb::{Event, KeyValue, event::EventType};
 use node_protocol::Revision;
 
-use super::error::{KvError, ReadError, RowsError};
-use super::history::event_bytes;
-use super::keys::KeyRange;
-use super::row::{RowKey, RowKind, decode_row};
+use super::Store;
 use super::rows::GapDetector;
-use super::store::Store;
+use crate::kv::error::{KvError, ReadError, RowsError};
+use crate::kv::history::event_bytes;
+use crate::kv::keys::KeyRange;
+use crate::kv::row::{RowKey, RowKind, decode_row};
 
 /// Maximum number of rows per read.
 const PAGE_ROWS: usize = 256;

@@ -8,10 +8,10 @@ use etcd_api::etcdserverpb::LeaseGrantResponse;
 use prost::bytes::Buf;
 use prost::encoding::{self, DecodeContext};
 
-use super::change::{Change, Table};
-use super::check::check_lease_ttl;
-use super::error::KvError;
-use super::store::{Store, Writing, header};
+use super::{Store, Writing, header};
+use crate::kv::change::{Change, Table};
+use crate::kv::check::check_lease_ttl;
+use crate::kv::error::KvError;
 
 /// One lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

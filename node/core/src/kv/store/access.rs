@@ -7,35 +7,11 @@ use etcd_api::authpb::{Permission, permission::Type};
 use etcd_api::etcdserverpb::{
     DeleteRangeRequest, PutRequest, TxnRequest, alarm_request::AlarmAction, request_op::Request,
 };
-use serde::{Deserialize, Serialize};
 
-use super::change::AuthChange;
-use super::error::AuthError;
-use super::state::{Auth, ROOT, has_role};
+use super::Store;
+use crate::kv::auth::{Actor, Auth, AuthChange, AuthError, ROOT, User, has_role};
 use crate::kv::command::Op;
 use crate::kv::keys::KeyRange;
-use crate::kv::store::Store;
-
-/// A user who was identified by a token or a certificate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct User {
-    /// Name. The user need not exist.
-    pub name: String,
-    /// Auth revision at which the user was identified, or at which the token was signed.
-    pub revision: u64,
-    /// Whether the user has sent a signed token (JWT). Such a token cannot be withdrawn. So as in
-    /// etcd, it gives access to keys only until the next change of any user or role.
-    pub signed: bool,
-}
-
-/// The sender of a command. It is stored in the log: only append variants.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Actor {
-    /// A member itself, for example to revoke an expired lease. It may do everything.
-    Member,
-    /// A client.
-    User(User),
-}
 
 /// The kinds of access to keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +60,7 @@ impl Store {
             None => self.access(None).op(op),
             // The member that has accepted the token may not have known that it had ended.
             Some(Actor::User(user))
-                if self.auth.enabled
+                if self.auth.is_enabled()
                     && !user.signed
                     && user.revision < self.auth.logout_revision =>
             {
@@ -98,7 +74,7 @@ impl Store {
 impl Access<'_> {
     /// Allows every client that has said who it is.
     pub fn any_user(self) -> Result<(), AuthError> {
-        if self.store.auth.enabled && self.user.is_none() {
+        if self.store.auth.is_enabled() && self.user.is_none() {
             return Err(AuthError::UserEmpty);
         }
         Ok(())
@@ -107,7 +83,7 @@ impl Access<'_> {
     /// Allows users with the role `root`.
     pub fn root(self) -> Result<(), AuthError> {
         let auth = &self.store.auth;
-        if !auth.enabled {
+        if !auth.is_enabled() {
             return Ok(());
         }
         let name = self.name().filter(|name| !name.is_empty()).ok_or(AuthError::UserEmpty)?;
@@ -133,11 +109,11 @@ impl Access<'_> {
     /// Allows users whose roles together give this right for the whole range.
     pub fn keys(self, right: Right, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
         let auth = &self.store.auth;
-        if !auth.enabled {
+        if !auth.is_enabled() {
             return Ok(());
         }
         let User { name, revision, signed } = self.user.ok_or(AuthError::UserEmpty)?;
-        if *signed && *revision < auth.revision {
+        if *signed && *revision < auth.revision() {
             return Err(AuthError::OldRevision);
         }
         let user = auth.user(name).ok_or(AuthError::Denied)?;
@@ -189,7 +165,7 @@ impl Access<'_> {
 
     /// Checks an operation of the log.
     pub fn op(self, op: &Op) -> Result<(), AuthError> {
-        if !self.store.auth.enabled {
+        if !self.store.auth.is_enabled() {
             return Ok(());
         }
         match op {

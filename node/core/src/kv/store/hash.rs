@@ -5,12 +5,12 @@ use std::collections::HashSet;
 use bytes::Bytes;
 use node_protocol::Revision;
 
-use super::change::Change;
-use super::error::{KvError, ReadError, RowsError};
-use super::keys::KeyRange;
-use super::row::{RowKey, RowKind, decode_head};
+use super::Store;
 use super::rows::GapDetector;
-use super::store::Store;
+use crate::kv::change::Change;
+use crate::kv::error::{KvError, ReadError, RowsError};
+use crate::kv::keys::KeyRange;
+use crate::kv::row::{RowKey, RowKind, decode_head};
 
 /// Maximum number of keys of the index per step.
 const KEYS_PER_STEP: usize = 1000;

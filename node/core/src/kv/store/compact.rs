@@ -7,9 +7,9 @@
 
 use bytes::Bytes;
 
-use super::change::{Change, Table};
-use super::error::KvError;
-use super::store::Store;
+use super::Store;
+use crate::kv::change::{Change, Table};
+use crate::kv::error::KvError;
 
 /// Progress of the removal.
 #[derive(Clone, Debug)]

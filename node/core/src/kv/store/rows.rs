@@ -7,10 +7,10 @@ use bytes::Bytes;
 use etcd_api::mvccpb::KeyValue;
 use parking_lot::RwLock;
 
-use super::change::{Change, Table};
-use super::error::RowsError;
-use super::row::{RowKey, RowKind, decode_row};
-use super::store::{FIRST_REVISION, Store};
+use super::{FIRST_REVISION, Store};
+use crate::kv::change::{Change, Table};
+use crate::kv::error::RowsError;
+use crate::kv::row::{RowKey, RowKind, decode_row};
 
 /// Reads rows that are on disk. Any thread can call it.
 pub trait Rows: Send + Sync {
@@ -120,7 +120,7 @@ const ROW_OVERHEAD_BYTES: usize = 96;
 /// Rows that are not flushed yet always stay in RAM, so the memory that they need depends on how
 /// far the flush thread is behind. The newest flushed rows stay cached as long as all rows in RAM
 /// need at most [`RECENT_BYTES`].
-pub(super) struct RowStore {
+pub(in crate::kv) struct RowStore {
     /// Rows in RAM: all unflushed rows and the newest flushed ones.
     ram_rows: BTreeMap<RowKey, Bytes>,
     /// Approximate RAM that these rows use, in bytes.
@@ -157,7 +157,7 @@ impl RowStore {
 
     /// Records that all rows up to and including `up_to` are on disk, and drops flushed rows from
     /// RAM until at most `keep_bytes` are used.
-    pub(super) fn mark_flushed(&mut self, up_to: RowKey, keep_bytes: usize) {
+    pub(in crate::kv) fn mark_flushed(&mut self, up_to: RowKey, keep_bytes: usize) {
         self.flushed = self.flushed.max(up_to);
         while self.ram_bytes > keep_bytes {
             match self.ram_rows.first_entry() {

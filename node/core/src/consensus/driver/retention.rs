@@ -16,7 +16,8 @@
 use node_protocol::{Index, MemberId};
 use raft::ProgressState;
 
-use super::{Driver, Log};
+use super::Driver;
+use crate::consensus::log::Log;
 
 /// Time without progress after which a follower counts as stalled; etcd waits as long. The time of
 /// the transfer is added, because the installation of a large snapshot takes long too.
@@ -49,7 +50,7 @@ pub(super) struct CatchUp {
 impl Driver {
     /// Starts to keep the entries after a snapshot that is sent to a follower now.
     pub fn keep_entries_after(&mut self, snapshot: Index, follower: MemberId, now_micros: u64) {
-        let catch_ups = &mut self.raw.mut_store().catch_ups;
+        let catch_ups = &mut self.catch_ups;
         catch_ups.retain(|catch_up| catch_up.follower != follower);
         catch_ups.push(CatchUp {
             follower,
@@ -66,10 +67,10 @@ impl Driver {
     /// needs these entries. Must be called after each step, because it follows the progress of the
     /// followers. `state_bytes` is the size of the state.
     pub fn compaction_limit(&mut self, wanted: Index, state_bytes: u64, now_micros: u64) -> Index {
-        let mut catch_ups = std::mem::take(&mut self.raw.mut_store().catch_ups);
+        let mut catch_ups = std::mem::take(&mut self.catch_ups);
         catch_ups.retain_mut(|catch_up| catch_up.continues(self, wanted, state_bytes, now_micros));
         let limit = catch_ups.iter().map(|catch_up| catch_up.covered).fold(wanted, Index::min);
-        self.raw.mut_store().catch_ups = catch_ups;
+        self.catch_ups = catch_ups;
         limit
     }
 }

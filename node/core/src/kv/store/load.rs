@@ -7,12 +7,12 @@ use node_protocol::Revision;
 use node_protocol::telemetry::Restored;
 
 use super::alarm::ALARM_PREFIX;
-use super::change::Table;
 use super::compact::Compaction;
-use super::error::LoadError;
-use super::row::{RowKey, RowKind, decode_head};
 use super::rows::{RowStore, Rows};
-use super::store::{META_KEY, META_VERSION, RESTORED_KEY, Store};
+use super::{META_KEY, META_VERSION, RESTORED_KEY, Store};
+use crate::kv::change::Table;
+use crate::kv::error::LoadError;
+use crate::kv::row::{RowKey, RowKind, decode_head};
 
 /// Builds a store from its tables. Call [`push`](Self::push) for every entry of every [`Table`], in
 /// key order within each table, then [`finish`](Self::finish).

@@ -20,11 +20,11 @@ use etcd_api::etcdserverpb::{
 };
 use node_protocol::MemberId;
 
-use super::change::{Change, Table};
-use super::check::op_grows;
-use super::command::Op;
-use super::error::KvError;
-use super::store::{Store, header};
+use super::{Store, header};
+use crate::kv::change::{Change, Table};
+use crate::kv::check::op_grows;
+use crate::kv::command::Op;
+use crate::kv::error::KvError;
 
 /// Key prefix of alarms in [`Table::Meta`].
 pub(super) const ALARM_PREFIX: &[u8] = b"alarm/";

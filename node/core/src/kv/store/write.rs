@@ -12,12 +12,12 @@ use etcd_api::etcdserverpb::{
 };
 use etcd_api::mvccpb::{Event, KeyValue, event::EventType};
 
-use super::change::{Change, Table};
-use super::error::{KvError, ReadError, RowsError};
-use super::index::Version;
-use super::keys::KeyRange;
-use super::row::{self, RowKind};
-use super::store::{Store, Writing, header};
+use super::{Store, Writing, header};
+use crate::kv::change::{Change, Table};
+use crate::kv::error::{KvError, ReadError, RowsError};
+use crate::kv::index::Version;
+use crate::kv::keys::KeyRange;
+use crate::kv::row::{self, RowKind};
 
 /// The branches that a transaction and its nested transactions take. All comparisons are evaluated
 /// before the first write, so a nested comparison does not see writes of its own transaction.
@@ -157,7 +157,7 @@ impl Store {
         Ok(Ok(response))
     }
 
-    /// Runs a read-only transaction (see [`txn_writes`](super::txn_writes)) at the current
+    /// Runs a read-only transaction (see [`txn_writes`](crate::kv::txn_writes)) at the current
     /// revision. Panics if it contains a write, because writes must go through the log.
     pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, ReadError> {
         let path = self.choose_path(request)?;

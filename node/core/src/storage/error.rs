@@ -1,0 +1,100 @@
+//! The errors of the state on disk.
+
+use std::path::PathBuf;
+
+use node_protocol::Index;
+
+use crate::kv::RowsError;
+
+use super::schema::SCHEMA_VERSION;
+
+/// Last part of every error message about damaged files. It tells the operator how to replace the
+/// member.
+pub(super) const REPLACE_MEMBER: &str = "no damaged data was served. Replace this member, \
+    because it may have lost acknowledged data: run `etcdctl member remove` with its id on another \
+    member, delete its data directory, and add it again with `etcdctl member add`. If it is the \
+    only member, restore a backup of the data directory. Check the disk";
+
+/// Why the state cannot be used. Each method documents the errors after which the process can
+/// continue to use it.
+#[derive(Debug, thiserror::Error)]
+pub enum StateError {
+    /// The database or the disk failed.
+    #[error("failed to {operation} {}; the member must stop, and start again when the disk works", path.display())]
+    Failed {
+        /// Failed operation.
+        operation: &'static str,
+        /// File.
+        path: PathBuf,
+        /// Error of redb or the operating system.
+        #[source]
+        source: Box<redb::Error>,
+    },
+    /// The stored data is damaged.
+    #[error(
+        "the state in {} is damaged: {reason}; {REPLACE_MEMBER}",
+        path.display()
+    )]
+    Corrupt {
+        /// File.
+        path: PathBuf,
+        /// Cause.
+        reason: String,
+    },
+    /// A received snapshot was damaged before it was installed. The state is unchanged.
+    #[error(
+        "the snapshot received in {} is damaged: {reason}; it was not installed, and the state is \
+         unchanged. Start the member again to receive another one, and check the disk",
+        path.display()
+    )]
+    SnapshotCorrupt {
+        /// File.
+        path: PathBuf,
+        /// Cause.
+        reason: String,
+    },
+    /// The database was written by a newer version of this program.
+    #[error(
+        "{} has schema {found}, this version knows up to {SCHEMA_VERSION}; start the version that \
+         wrote it",
+        path.display()
+    )]
+    NewerSchema {
+        /// File.
+        path: PathBuf,
+        /// Schema version of the file.
+        found: u32,
+    },
+    /// There is no state to open.
+    #[error("there is no state in {}", path.display())]
+    Missing {
+        /// Expected path.
+        path: PathBuf,
+    },
+    /// A state cannot be created because one exists.
+    #[error("there is a state in {} already", path.display())]
+    Exists {
+        /// Its path.
+        path: PathBuf,
+    },
+    /// An earlier write failed.
+    #[error("an earlier write to the state in {} failed; the member must stop", path.display())]
+    FailedBefore {
+        /// File.
+        path: PathBuf,
+    },
+    /// A snapshot is not newer than the state.
+    #[error("a snapshot at index {snapshot} is not newer than the state at index {applied}")]
+    SnapshotOutdated {
+        /// Last entry of the snapshot.
+        snapshot: Index,
+        /// Last entry applied to the state.
+        applied: Index,
+    },
+}
+
+impl From<StateError> for RowsError {
+    fn from(error: StateError) -> Self {
+        Self::Disk(Box::new(error))
+    }
+}
