@@ -18,6 +18,11 @@ impl Cluster {
         self.members[member].paused = false;
     }
 
+    /// Makes a member start an election now.
+    pub fn campaign(&mut self, member: usize) {
+        self.parts(member).shared().inbox.send(Input::Campaign).expect("the queue has room");
+    }
+
     /// Delivers a packet to a member, with a peer as its sender.
     pub fn deliver_as(&mut self, from: usize, to: usize, packet: Packet) {
         let from = self.members[from].id;

@@ -584,6 +584,11 @@ impl Cluster {
         }
     }
 
+    /// The parts of a running member.
+    pub fn parts(&self, member: usize) -> &MemberParts {
+        &self.members[member].running.as_ref().expect("the member is running").member
+    }
+
     /// Id of a member.
     pub fn id(&self, member: usize) -> MemberId {
         self.members[member].id

@@ -201,10 +201,12 @@ impl Driver {
     pub fn receive(&mut self, message: Message) -> Result<(), MessageError> {
         self.check(&message)?;
         let raft = &self.raw.raft;
-        if message.get_msg_type() == MessageType::MsgAppendResponse
-            && message.term == raft.term
-            && self.leads_after_removal()
-        {
+        let needs_voter = match message.get_msg_type() {
+            MessageType::MsgAppendResponse => message.term == raft.term,
+            MessageType::MsgReadIndex => true,
+            _ => false,
+        };
+        if needs_voter && self.leads_after_removal() {
             return Ok(());
         }
         // `lease_holds`: raft-rs will ignore a vote request, because this member has heard from a
@@ -224,7 +226,8 @@ impl Driver {
     /// Whether this member is still the leader after its own removal from the configuration. Such a
     /// leader continues to send the commit index in its heartbeats. But it must not commit more
     /// entries: raft-rs would look up this member's progress, which no longer exists, and panic
-    /// (`Raft::maybe_commit`).
+    /// (`Raft::maybe_commit`). It must not confirm reads either: if one voter is left, raft-rs takes
+    /// the leader for this voter and confirms without a heartbeat.
     fn leads_after_removal(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none()
@@ -336,11 +339,12 @@ impl Driver {
         self.update_state();
     }
 
-    /// Whether a ReadIndex request can succeed now: there is a leader, and an entry of the current
-    /// term is committed.
+    /// Whether a ReadIndex request can succeed now: there is a leader, an entry of the current term
+    /// is committed, and this member is not a leader that was removed.
     pub fn can_read(&self) -> bool {
         let raft = &self.raw.raft;
         raft.leader_id != raft::INVALID_ID
+            && !self.leads_after_removal()
             && raft.raft_log.term(raft.raft_log.committed).is_ok_and(|term| term == raft.term)
     }
 

@@ -7,6 +7,7 @@ mod catch_up;
 mod hostile;
 mod known_bugs;
 mod leases;
+mod removed_leader;
 
 use node_cluster::Cluster;
 use node_core::cluster::{ChangeError, Member, MemberChange};
