@@ -171,10 +171,12 @@ impl Server {
         let publishing = publish(handle.clone(), config.name.clone(), config.client_urls());
         let systemd = Systemd::from_environment();
         systemd.report("STATUS=waits for a quorum of the members");
-        let reporting = systemd.clone().report_ready(handle.clone());
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async {
+        let reporter = systemd.clone();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             publishing.await;
-            reporting.await;
+            // As in etcd, the member is ready when it has caught up. So a script that restarts one
+            // member after the other never loses the quorum.
+            reporter.report("READY=1\nSTATUS=has joined the cluster");
         }));
         Ok(Self {
             handover_timeout: config.member_settings().handover_timeout(),

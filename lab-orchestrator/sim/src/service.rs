@@ -190,9 +190,9 @@ async fn answer(api: Arc<ApiState>, rpc: Rpc) -> Result<RpcAnswer, Status> {
 
 /// Returns the state as etcd's database file, with its hash.
 async fn snapshot(api: &ApiState) -> Result<Bytes, Status> {
-    api.sync_state().await?;
+    let pinned = api.pin_state(&Credentials::default()).await?;
     let mut file = Vec::new();
-    StateImage::new(api.shared().state.pin())
+    StateImage::new(pinned)
         .and_then(|image| image.write_with_hash(&mut file))
         .map_err(|error| Status::data_loss(with_causes(&error)))?;
     Ok(file.into())

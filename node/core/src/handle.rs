@@ -68,7 +68,10 @@ impl Handle {
         let (command, answer) = pending.register(op);
         self.send(Input::Propose { seq: command.seq() })?;
         match timeout(&*self.shared.clock, self.request_timeout, answer).await {
-            Ok(Ok(Outcome::Answered(answer))) => Ok(*answer),
+            Ok(Ok(Outcome::Answered(answer))) => {
+                status.set_caught_up();
+                Ok(*answer)
+            }
             Ok(Ok(Outcome::Stopped) | Err(_)) => Err(Refusal::Stopped),
             Err(_) => Err(self.timeout_refusal(changes_before)),
         }
@@ -80,7 +83,7 @@ impl Handle {
         let (sender, answer) = oneshot::channel();
         self.send(Input::Read { answer: sender })?;
         match timeout(&*self.shared.clock, self.request_timeout, answer).await {
-            Ok(Ok(result)) => result,
+            Ok(Ok(result)) => result.inspect(|()| self.status().set_caught_up()),
             Ok(Err(_)) => Err(Refusal::Stopped),
             Err(_) => Err(Refusal::TimedOut),
         }

@@ -23,6 +23,7 @@ pub struct SharedStatus {
     applied: AtomicU64,
     flushed: AtomicU64,
     learner: AtomicBool,
+    caught_up: AtomicBool,
     compacting: AtomicBool,
     auth_enabled: AtomicBool,
     leader_changes: AtomicU64,
@@ -46,6 +47,7 @@ impl SharedStatus {
             applied: AtomicU64::new(applied.0),
             flushed: AtomicU64::new(applied.0),
             learner: AtomicBool::new(state.role == Role::Learner),
+            caught_up: AtomicBool::new(false),
             compacting: AtomicBool::new(store.is_compacting()),
             auth_enabled: AtomicBool::new(store.auth().is_enabled()),
             leader_changes: AtomicU64::new(0),
@@ -87,6 +89,12 @@ impl SharedStatus {
     /// Whether this member is a learner.
     pub fn is_learner(&self) -> bool {
         self.learner.load(Ordering::Relaxed)
+    }
+
+    /// Whether this member has applied all entries that were committed before its start. It knows
+    /// this after its first linearizable read, or after it has applied its first own command.
+    pub fn has_caught_up(&self) -> bool {
+        self.caught_up.load(Ordering::Acquire)
     }
 
     /// Whether a compaction of old revisions has more rows to remove.
@@ -139,6 +147,13 @@ impl SharedStatus {
 
     pub(crate) fn set_applied(&self, index: Index) {
         self.applied.store(index.0, Ordering::Release);
+    }
+
+    pub(crate) fn set_caught_up(&self) {
+        // Every request calls this. Only the first one writes, so that the cache line stays shared.
+        if !self.has_caught_up() {
+            self.caught_up.store(true, Ordering::Release);
+        }
     }
 
     pub(crate) fn set_flushed(&self, index: Index) {

@@ -1,4 +1,5 @@
-//! The task that tells the cluster a member's name and client URLs after each start.
+//! The first task after each start: tells the cluster a member's name and client URLs, and lets the
+//! member find out that it has caught up.
 
 use std::time::Duration;
 
@@ -6,7 +7,8 @@ use node_core::clock::sleep;
 use node_core::handle::Handle;
 use node_core::kv::Op;
 
-/// Publishes this member's name and client URLs to the cluster; retries until they are replicated.
+/// Returns when the cluster has this member's name and client URLs, and the member has
+/// [caught up](node_core::status::SharedStatus::has_caught_up).
 pub async fn publish(handle: Handle, name: String, client_urls: Vec<String>) {
     let member = handle.shared().member;
     loop {
@@ -14,16 +16,23 @@ pub async fn publish(handle: Handle, name: String, client_urls: Vec<String>) {
             known.id == member && known.name == name && known.client_urls == client_urls
         });
         if is_published {
-            return;
-        }
-        let (name, client_urls) = (name.clone(), client_urls.clone());
-        let op = Op::Publish { member, name, client_urls, peer_urls: Vec::new() };
-        match handle.publish(op).await {
-            Ok(()) => {
-                tracing::info!("published the member's name and client URLs to the cluster");
+            // Do not leave this to the first client: the member may have no quorum by then.
+            let status = handle.status();
+            if status.has_caught_up()
+                || (status.leader().is_some() && handle.read_barrier().await.is_ok())
+            {
                 return;
             }
-            Err(error) => tracing::debug!(%error, "not published yet"),
+        } else {
+            let (name, client_urls) = (name.clone(), client_urls.clone());
+            let op = Op::Publish { member, name, client_urls, peer_urls: Vec::new() };
+            match handle.publish(op).await {
+                Ok(()) => {
+                    tracing::info!("published the member's name and client URLs to the cluster");
+                    return;
+                }
+                Err(error) => tracing::debug!(%error, "not published yet"),
+            }
         }
         sleep(&*handle.shared().clock, Duration::from_millis(100)).await;
     }

@@ -16,7 +16,7 @@ use tonic::{Extensions, Request, Status, Streaming, metadata::MetadataMap};
 
 use super::watch::WatchService;
 use node_core::handle::Refusal;
-use node_service::api::{ApiState, LeaseService, grpc_status};
+use node_service::api::{ApiState, ClientError, Credentials, LeaseService, grpc_status};
 
 /// Time to live of the lease for a request that names none, in seconds. Same as in etcd.
 const SESSION_SECONDS: i64 = 60;
@@ -55,15 +55,12 @@ impl Caller {
     /// Runs a transaction that only reads. Repeats it if a change of the Raft leader interrupts it,
     /// because a client that has waited for a long time must not lose its place for this reason.
     pub(super) async fn read(&self, txn: TxnRequest) -> Result<TxnResponse, Status> {
-        let is_interruption = |status: &Status| {
-            [Refusal::LeaderChanged, Refusal::TimedOutLeaderLost]
-                .into_iter()
-                .any(|refusal| grpc_status(refusal).message() == status.message())
-        };
+        let from = Credentials::of(&self.request(()));
         loop {
-            match self.txn(txn.clone()).await {
-                Err(status) if is_interruption(&status) => {}
-                answer => return answer,
+            match self.api.transact(&from, txn.clone()).await {
+                Err(ClientError::Refused(Refusal::LeaderChanged | Refusal::TimedOutLeaderLost)) => {
+                }
+                answer => return Ok(answer?),
             }
         }
     }

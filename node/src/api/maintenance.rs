@@ -43,7 +43,7 @@ impl Maintenance for MaintenanceService {
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
         // etcd 3.5.30 allows only root; later versions allow every user.
-        self.0.authorize(&Credentials::of(&request), |access| access.any_user()).await?;
+        self.0.authorize_status(&Credentials::of(&request)).await?;
         Ok(Response::new(self.0.status()))
     }
 
@@ -80,9 +80,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        self.0.authorize_whole_state(&Credentials::of(&request)).await?;
-        self.0.sync_state().await?;
-        let pinned = self.0.shared().state.pin();
+        let pinned = self.0.pin_state(&Credentials::of(&request)).await?;
         let (pieces, received) = mpsc::channel(MAX_QUEUED_PIECES);
         let (size_sender, size_receiver) = oneshot::channel();
         let timer = self.0.shared().metrics.snapshot_seconds.start_timer();

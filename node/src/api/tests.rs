@@ -387,8 +387,9 @@ async fn a_full_member_refuses_requests_that_need_space() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader_only_serializable_reads_are_answered() {
     let server = TestServer::start().await;
-    server.api.handle.status().set_leader(None, Term(2));
     let mut kv = KvClient::new(server.channel().await);
+    kv.put(put("other", "value")).await.expect("is put");
+    server.api.handle.status().set_leader(None, Term(2));
     let unavailable = |text: &str| (Code::Unavailable, format!("etcdserver: {text}"));
     assert_eq!(refused(kv.range(get("a")).await), unavailable("request timed out"));
     let serializable = RangeRequest { serializable: true, ..get("a") };

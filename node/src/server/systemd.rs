@@ -6,12 +6,6 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::time::Duration;
-
-use node_core::handle::Handle;
-
-/// Pause after a failed attempt to reach a quorum.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The socket of the service manager, if the member has one.
 #[derive(Clone, Debug)]
@@ -20,18 +14,6 @@ pub(super) struct Systemd(Option<OsString>);
 impl Systemd {
     pub(super) fn from_environment() -> Self {
         Self(std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()))
-    }
-
-    /// Reports `READY=1` as soon as the member has a leader and has applied all committed entries,
-    /// like etcd. So a script that restarts one member after the other never loses the quorum.
-    pub(super) async fn report_ready(self, handle: Handle) {
-        if self.0.is_none() {
-            return;
-        }
-        while handle.read_barrier().await.is_err() {
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-        self.report("READY=1\nSTATUS=has joined the cluster");
     }
 
     /// Sends lines of the form `NAME=value`. A failure is only logged.

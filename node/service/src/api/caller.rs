@@ -11,6 +11,7 @@ use tonic::Request;
 use tonic::metadata::AsciiMetadataValue;
 
 use super::error::ClientError;
+use super::readiness::Need;
 use super::state::ApiState;
 use node_core::handle::Refusal;
 use node_core::kv::{
@@ -111,28 +112,22 @@ impl ApiState {
         Ok(())
     }
 
-    /// Waits until this member has applied all committed entries. Like a proposal, it continues
-    /// through a change of the leader, and it fails with the same errors.
-    pub(super) async fn catch_up(&self) -> Result<(), ClientError> {
-        loop {
-            match self.handle.read_barrier().await {
-                Err(Refusal::LeaderChanged) => {}
-                Err(Refusal::TimedOut) if self.handle.status().leader().is_none() => {
-                    return Err(Refusal::DeadlineExceeded.into());
-                }
-                result => return Ok(result?),
-            }
-        }
-    }
-
     /// Reads the local store. `read` gets the checks for the sender.
     pub async fn read_as<T>(
         &self,
         from: &Credentials,
         read: impl FnOnce(&Store, Access<'_>) -> Result<T, ReadError>,
     ) -> Result<T, ClientError> {
+        self.wait_until_ready(Need::Data).await?;
         self.wait_for_login(from).await?;
         self.read(|store| read(store, store.access(self.identify(store, from)?.as_ref())))
+    }
+
+    /// Allows every user to see the status and the members. Unlike [`authorize`](Self::authorize),
+    /// this also works on an empty member without a quorum.
+    pub async fn authorize_status(&self, from: &Credentials) -> Result<(), ClientError> {
+        self.wait_for_login(from).await?;
+        self.read(|store| Ok(store.access(self.identify(store, from)?.as_ref()).any_user()?))
     }
 
     /// Checks the rights of the sender in the local state.

@@ -70,7 +70,7 @@ impl Cluster for ApiState {
         if request.linearizable {
             self.read_barrier().await?;
         }
-        self.authorize(&from, |access| access.any_user()).await?;
+        self.authorize_status(&from).await?;
         let members = self.handle.members().iter().map(WireMember::from).collect();
         Ok(Response::new(MemberListResponse { header: Some(self.header(0)), members }))
     }

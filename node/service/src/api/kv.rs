@@ -72,24 +72,7 @@ impl Kv for ApiState {
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
         let (from, request) = Credentials::split(request);
-        kv::check_txn(&request, self.limits.max_txn_ops).map_err(ClientError::from)?;
-        let mut answer = if kv::txn_writes(&request) {
-            self.check_size(&request)?;
-            expect_answer!(self.propose_as(&from, Op::Txn(request)).await?, Txn)
-        } else {
-            if !kv::txn_is_serializable(&request) {
-                self.read_barrier().await?;
-            }
-            let answer = self.read_as(&from, |store, access| {
-                access.txn(&request)?;
-                store.read_txn(&request)
-            });
-            let answer = answer.await?;
-            self.shared().metrics.operations.count_txn(&request, &answer);
-            answer
-        };
-        self.complete_header(&mut answer.header);
-        Ok(Response::new(answer))
+        Ok(Response::new(self.transact(&from, request).await?))
     }
 
     async fn compact(
@@ -108,6 +91,32 @@ impl Kv for ApiState {
 }
 
 impl ApiState {
+    /// Runs a transaction in the name of the sender.
+    pub async fn transact(
+        &self,
+        from: &Credentials,
+        request: TxnRequest,
+    ) -> Result<TxnResponse, ClientError> {
+        kv::check_txn(&request, self.limits.max_txn_ops)?;
+        let mut answer = if kv::txn_writes(&request) {
+            self.check_size(&request)?;
+            expect_answer!(self.propose_as(from, Op::Txn(request)).await?, Txn)
+        } else {
+            if !kv::txn_is_serializable(&request) {
+                self.read_barrier().await?;
+            }
+            let answer = self.read_as(from, |store, access| {
+                access.txn(&request)?;
+                store.read_txn(&request)
+            });
+            let answer = answer.await?;
+            self.shared().metrics.operations.count_txn(&request, &answer);
+            answer
+        };
+        self.complete_header(&mut answer.header);
+        Ok(answer)
+    }
+
     /// Refuses a linearizable read on a learner. A learner can be far behind without noticing, so
     /// it answers only serializable reads. `Dispatch` refuses most other methods on a learner by
     /// their names.

@@ -18,7 +18,7 @@ use node_core::causes::with_causes;
 use node_core::flush::FlushItem;
 use node_core::handle::Refusal;
 use node_core::kv::{self, Hashing, KvError, Op};
-use node_core::storage::{State, StateError};
+use node_core::storage::{PinnedState, State, StateError};
 use node_core::version::ETCD_VERSION;
 
 impl ApiState {
@@ -44,6 +44,19 @@ impl ApiState {
             }
             other => other.into(),
         })
+    }
+
+    /// Returns the state for a snapshot, if the sender may read all of it.
+    pub async fn pin_state(&self, from: &Credentials) -> Result<PinnedState, Status> {
+        self.authorize_whole_state(from).await?;
+        self.sync_state().await?;
+        let pinned = self.shared().state.pin();
+        // The pinned state can be newer than the users that allowed the call, for example if the
+        // leader has sent a snapshot meanwhile. A snapshot replaces the state first and the store
+        // second; the flush thread answers only after both.
+        self.sync_state().await?;
+        self.authorize_whole_state(from).await?;
+        Ok(pinned)
     }
 
     /// Returns the status of this member.
@@ -128,7 +141,7 @@ impl ApiState {
     }
 
     /// Waits until the state on disk contains everything that is applied now.
-    pub async fn sync_state(&self) -> Result<(), ClientError> {
+    async fn sync_state(&self) -> Result<(), ClientError> {
         let (done, synced) = oneshot::channel();
         let flush = self.flush.upgrade().ok_or(Refusal::Stopped)?;
         flush.send_async(FlushItem::Sync { done }).await.map_err(|_| Refusal::Stopped)?;

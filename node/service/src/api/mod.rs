@@ -12,7 +12,10 @@ mod kv;
 mod lease;
 mod maintenance;
 mod quota;
+mod readiness;
 mod state;
+#[cfg(test)]
+mod tests;
 mod watch;
 
 pub use caller::{CertificateName, Credentials, SimpleToken};

@@ -1,14 +1,16 @@
 //! The permission check of the Watch service.
 //!
 //! As in etcd, a watch is checked once, when it is created. It continues if its token expires or
-//! its user loses the permission.
+//! its user loses the permission. So a member creates no watch before it has caught up.
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{WatchRequest, WatchResponse, watch_request::RequestUnion};
 
 use super::caller::Credentials;
 use super::error::ClientError;
+use super::readiness::Need;
 use super::state::ApiState;
+use node_core::handle::Refusal;
 use node_core::kv::Right;
 use node_core::watch::WatchStream;
 
@@ -23,9 +25,12 @@ impl ApiState {
         let Some(RequestUnion::CreateRequest(create)) = &request.request_union else {
             return Ok(watches.request(request, &self.handle.store()));
         };
-        // A member that has just joined does not know yet whether authentication is on.
-        if self.handle.status().applied().0 == 0 {
-            self.catch_up().await?;
+        // A watch has no time limit, and Go clients do not open it again after a timeout.
+        while let Err(error) = self.wait_until_ready(Need::CaughtUp).await {
+            if !matches!(error, ClientError::Refused(Refusal::TimedOut | Refusal::DeadlineExceeded))
+            {
+                return Err(error);
+            }
         }
         self.wait_for_login(from).await?;
         let key =

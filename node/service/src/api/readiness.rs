@@ -1,0 +1,59 @@
+//! Decides whether this member's state is new enough for a call.
+//!
+//! A member listens as soon as it has started. Until it has caught up with its cluster, its users
+//! can be out of date, and a new member has none. Rights are checked in that state, so:
+//!
+//! | call | needs | reason |
+//! |---|---|---|
+//! | status, member list | nothing | they show no keys, and an operator needs them without a quorum |
+//! | serializable read, snapshot, hash, … | [`Need::Data`] | recovery needs them without a quorum |
+//! | new watch | [`Need::CaughtUp`] | it is checked once, and then receives all later writes |
+//!
+//! A call with [`Need::Data`] must check the rights in a state that is at least as new as the data
+//! that it returns. Writes and linearizable reads need a quorum, and so catch up by themselves.
+
+use super::error::ClientError;
+use super::state::ApiState;
+use node_core::handle::Refusal;
+use node_core::kv::Store;
+
+/// The state that a call needs.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Need {
+    /// Data of the cluster, however old. An empty member must catch up first, because it cannot know
+    /// whether the cluster is empty too.
+    Data,
+    /// All entries that were committed before this member started.
+    CaughtUp,
+}
+
+impl ApiState {
+    /// Returns at once if this member has the needed state. Otherwise it catches up first.
+    pub(super) async fn wait_until_ready(&self, need: Need) -> Result<(), ClientError> {
+        let is_ready = self.handle.status().has_caught_up()
+            || match need {
+                Need::Data => has_data(&self.handle.store()),
+                Need::CaughtUp => false,
+            };
+        if is_ready { Ok(()) } else { self.catch_up().await }
+    }
+
+    /// Waits until this member has applied all committed entries. Like a proposal, it continues
+    /// through a change of the leader, and it fails with the same errors.
+    pub(super) async fn catch_up(&self) -> Result<(), ClientError> {
+        loop {
+            match self.handle.read_barrier().await {
+                Err(Refusal::LeaderChanged) => {}
+                Err(Refusal::TimedOut) if self.handle.status().leader().is_none() => {
+                    return Err(Refusal::DeadlineExceeded.into());
+                }
+                result => return Ok(result?),
+            }
+        }
+    }
+}
+
+/// Whether a store has ever had a key or a user, or was restored from a snapshot.
+fn has_data(store: &Store) -> bool {
+    store.revision().0 > 1 || store.auth().revision() > 1 || store.restored().is_some()
+}

@@ -1,0 +1,193 @@
+//! Tests of the calls to a member that has not caught up, in a cluster in one thread.
+
+use std::sync::Arc;
+
+use etcd_api::etcdserverpb::{
+    RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse, kv_server::Kv as _,
+    watch_request::RequestUnion,
+};
+use node_cluster::Cluster;
+use node_core::kv::{AuthChange, Op};
+use node_core::request::Request;
+use node_core::storage::PinnedState;
+use node_core::watch::WatchStream;
+use tonic::{Status, async_trait};
+
+use super::{ApiState, ClientError, Credentials};
+use crate::config::{Config, Invocation};
+use crate::publish::publish;
+use crate::secrets::Secrets;
+
+/// The member that is called.
+const CALLED: usize = 2;
+
+/// Longer than an election and a transfer of the state, in simulated milliseconds.
+const LONG_MILLIS: u64 = 5_000;
+
+/// The clients of these tests have no user.
+struct NoLogins;
+
+#[async_trait]
+impl Secrets for NoLogins {
+    fn random(&self) -> [u8; 16] {
+        unreachable!("no client logs in")
+    }
+
+    async fn hash_password(&self, _: String) -> Vec<u8> {
+        unreachable!("no client sets a password")
+    }
+
+    async fn is_password(&self, _: String, _: Vec<u8>) -> bool {
+        unreachable!("no client logs in")
+    }
+}
+
+/// Returns a cluster in which [`CALLED`] is down. It has the key `k` unless `is_empty`.
+fn with_stopped_member(is_empty: bool) -> Cluster {
+    let mut cluster = Cluster::with_snapshot_count(41, 3, 10);
+    if is_empty {
+        cluster.crash(CALLED);
+    }
+    cluster.put(0, "k", "public");
+    cluster.converge();
+    cluster.crash(CALLED);
+    cluster
+}
+
+/// Turns authentication on, after so many writes that [`CALLED`] needs the leader's snapshot.
+fn enable_auth(cluster: &mut Cluster) {
+    for _ in 0..30 {
+        cluster.put(0, "k", "public");
+    }
+    let root = || "root".to_owned();
+    for change in [
+        AuthChange::AddUser { user: root(), hash: None },
+        AuthChange::GrantRole { user: root(), role: root() },
+        AuthChange::Enable,
+    ] {
+        let changed =
+            cluster.ask(0, |handle| async move { handle.propose(Op::Auth(change)).await });
+        changed.expect("authentication was off");
+    }
+    cluster.await_flushes();
+}
+
+/// Begins a call to [`CALLED`].
+fn call<T>(cluster: &Cluster, call: impl AsyncFnOnce(ApiState) -> T + 'static) -> Request<T>
+where
+    T: 'static,
+{
+    let Ok(Invocation::Run(config)) = Config::read([""; 0], [("", ""); 0]) else {
+        panic!("the defaults are valid")
+    };
+    let member = cluster.parts(CALLED);
+    Request::new(&member.handle, |handle| {
+        let flush = member.flush_queue.clone();
+        let api = ApiState::new(handle, flush, &config, Arc::new(NoLogins), Default::default());
+        async move { call(api).await }
+    })
+}
+
+/// Runs the cluster until a call has its answer; `None` if it has none after [`LONG_MILLIS`].
+fn answer<T>(cluster: &mut Cluster, request: &mut Request<T>) -> Option<T> {
+    (0..LONG_MILLIS).find_map(|_| {
+        cluster.run_millis(1);
+        request.poll()
+    })
+}
+
+fn snapshot(cluster: &Cluster) -> Request<Result<PinnedState, Status>> {
+    call(cluster, async |api| api.pin_state(&Credentials::default()).await)
+}
+
+/// A serializable read; its result is the number of keys.
+fn read(cluster: &Cluster) -> Request<Result<i64, Status>> {
+    let request = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+    call(cluster, async |api| Ok(api.range(tonic::Request::new(request)).await?.get_ref().count))
+}
+
+fn watch(cluster: &Cluster) -> Request<Result<Vec<WatchResponse>, ClientError>> {
+    let create = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    call(cluster, async |api| {
+        let mut watches = WatchStream::new(api.shared().hub.clone(), 1 << 20, api.shared().planted);
+        api.watch_request(&Credentials::default(), &mut watches, request).await
+    })
+}
+
+#[test]
+fn a_client_without_a_user_never_gets_a_snapshot_that_has_users() {
+    for is_empty in [true, false] {
+        let mut cluster = with_stopped_member(is_empty);
+        enable_auth(&mut cluster);
+        cluster.restart(CALLED);
+        let stored = cluster.parts(CALLED).shared().state.applied().index;
+        // A new call begins before each step, so one of them meets the installation.
+        let (mut calls, mut refusals) = (Vec::new(), 0);
+        for _ in 0..1_000 {
+            calls.push(snapshot(&cluster));
+            calls.retain_mut(|call| {
+                match call.poll() {
+                    Some(Ok(pinned)) => assert!(!is_empty && pinned.applied().index == stored),
+                    Some(Err(_)) => refusals += 1,
+                    None => return true,
+                }
+                false
+            });
+            cluster.run_millis(1);
+        }
+        assert!(cluster.snapshots_installed() > 0 && refusals > 0, "is_empty: {is_empty}");
+    }
+}
+
+#[test]
+fn an_empty_member_gives_only_its_status_until_it_has_caught_up() {
+    let mut cluster = with_stopped_member(true);
+    cluster.isolate(CALLED);
+    cluster.restart(CALLED);
+    let mut status =
+        call(&cluster, async |api| api.authorize_status(&Credentials::default()).await);
+    assert_eq!(status.poll(), Some(Ok(())));
+    let (mut read, mut snapshot) = (read(&cluster), snapshot(&cluster));
+    assert!(answer(&mut cluster, &mut read).is_none());
+    assert!(answer(&mut cluster, &mut snapshot).is_none());
+    cluster.heal();
+    assert!(matches!(answer(&mut cluster, &mut read), Some(Ok(1))));
+    assert!(matches!(answer(&mut cluster, &mut snapshot), Some(Ok(_))));
+}
+
+#[test]
+fn a_restarted_survivor_answers_serializable_reads_and_saves_snapshots() {
+    let mut cluster = with_stopped_member(false);
+    cluster.crash(0);
+    cluster.crash(1);
+    cluster.restart(CALLED);
+    assert!(matches!(read(&cluster).poll(), Some(Ok(1))));
+    let mut snapshot = snapshot(&cluster);
+    assert!(matches!(answer(&mut cluster, &mut snapshot), Some(Ok(_))));
+}
+
+#[test]
+fn a_restarted_member_checks_a_watch_with_the_users_that_it_has_missed() {
+    let mut cluster = with_stopped_member(false);
+    enable_auth(&mut cluster);
+    cluster.restart(CALLED);
+    let mut watch = watch(&cluster);
+    assert_eq!(watch.poll(), None);
+    let responses = answer(&mut cluster, &mut watch).expect("an answer").expect("a response");
+    let reason = &responses[0].cancel_reason;
+    assert!(responses[0].canceled && reason.ends_with("user name is empty"), "{reason}");
+}
+
+#[test]
+fn a_member_that_has_caught_up_once_creates_watches_without_a_quorum() {
+    let mut cluster = with_stopped_member(false);
+    cluster.restart(CALLED);
+    // The name is published already, so the task proposes nothing.
+    let name = format!("m{}", CALLED + 1);
+    let mut start = call(&cluster, async |api| publish(api.handle, name, Vec::new()).await);
+    answer(&mut cluster, &mut start).expect("the member catches up");
+    cluster.isolate(CALLED);
+    let responses = watch(&cluster).poll().expect("an answer at once").expect("a response");
+    assert!(responses[0].created && !responses[0].canceled);
+}
