@@ -42,6 +42,11 @@ use node_service::image::{ImageError, StateImage};
 /// Number of entries that are applied between two flushes.
 const ENTRIES_PER_FLUSH: usize = 10_000;
 
+/// How to choose among the snapshots of several members. This is the rule of Raft's elections (Raft
+/// paper §5.4.1). A deposed leader can have a higher revision from entries that were never committed.
+const CHOICE: &str = "Of several members, take the one whose last entry has the highest term, and \
+                      among these the highest index.";
+
 /// Why a directory cannot be exported.
 #[derive(Debug, thiserror::Error)]
 enum ExportError {
@@ -137,7 +142,7 @@ fn export(data_dir: &Path, out: &mut dyn Write) -> Result<String, ExportError> {
     };
     Ok(format!(
         "Member {id} {}: revision {revision}, last entry {last} of term {term}. Entries that were \
-         only in the log: {}.\n{commits}",
+         only in the log: {}.\n{commits}\n{CHOICE} Do not compare revisions.",
         name.unwrap_or_default(),
         entries.len(),
     ))
@@ -184,4 +189,80 @@ impl Links for NoPeers {
 
 impl SnapshotSender for NoPeers {
     fn send(&mut self, _: Message) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_api::etcdserverpb::PutRequest;
+    use node_protocol::ClusterId;
+    use raft::eraftpb::HardState;
+
+    use super::*;
+    use crate::disk::RealDisk;
+    use node_core::cluster::{Member, Membership};
+    use node_core::kv::{Command, CommandId, Op};
+    use node_core::recover::Beginning;
+    use node_core::storage::{Batch, Identity};
+
+    /// The numbers in the summary of an export, and the snapshot.
+    struct Saved {
+        revision: u64,
+        index: u64,
+        term: u64,
+        file: Vec<u8>,
+    }
+
+    /// Exports one of three members. Its log has one put of `key` for each of `terms`, and it knows
+    /// none of them to be committed.
+    fn save_survivor(id: u64, key: &'static str, terms: &[u64]) -> Saved {
+        let folder = tempfile::tempdir().expect("a folder");
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        let directory = DataDirectory::lock(&*disk, folder.path()).expect("a new directory");
+        let members = Membership::bootstrap((1..=3).map(|id| Member {
+            id: MemberId(id),
+            name: format!("m{id}"),
+            peer_urls: vec![format!("http://m{id}.test:2380")],
+            client_urls: Vec::new(),
+            learner: false,
+        }));
+        let identity = Identity { cluster_id: ClusterId(1), member_id: MemberId(id) };
+        let (beginning, options) = (Beginning::New { members }, Options::default());
+        recover::create_files(&disk, &directory, identity, &beginning, options).expect("created");
+        let mut opened = recover::open(&disk, &directory, 0, options).expect("new files");
+        let commit = opened.wal.last_index().0;
+        let entry = |(&term, seq): (&u64, u64)| {
+            let op = Op::Put(PutRequest { key: key.into(), ..PutRequest::default() });
+            let id = CommandId { origin: MemberId(id), boot: 1, seq };
+            let data = Command { id, oldest_pending: seq, op }.encode();
+            Entry { term, index: commit + seq, data, ..Entry::default() }
+        };
+        let entries: Vec<Entry> = terms.iter().zip(1..).map(entry).collect();
+        let hard_state = HardState { term: terms[terms.len() - 1], commit, ..HardState::default() };
+        let batch = Batch { entries: &entries, hard_state: Some(&hard_state), compacted: None };
+        opened.wal.write_and_sync(batch).expect("written");
+        drop((opened, directory));
+
+        let mut file = Vec::new();
+        let summary = export(folder.path(), &mut file).expect("a stopped member");
+        assert!(summary.contains(CHOICE), "{summary}");
+        let number = |label: &str| {
+            let (_, rest) = summary.split_once(label).expect("the summary has this number");
+            rest.split([' ', ',', '.']).next().and_then(|word| word.parse().ok()).expect("a number")
+        };
+        let [revision, index, term] = ["revision ", "last entry ", "of term "].map(number);
+        Saved { revision, index, term, file }
+    }
+
+    #[test]
+    fn the_rule_of_the_book_chooses_the_survivor_with_all_acknowledged_writes() {
+        assert!(include_str!("../../book/src/disaster-recovery.md").contains(CHOICE));
+        let deposed_leader = save_survivor(1, "unanswered", &[2; 30]);
+        let behind = save_survivor(2, "acknowledged", &[3; 9]);
+        let complete = save_survivor(3, "acknowledged", &[3; 10]);
+        assert!(deposed_leader.revision > complete.revision, "the revision chooses wrongly");
+        let survivors = [deposed_leader, complete, behind];
+        let chosen = survivors.iter().max_by_key(|saved| (saved.term, saved.index)).expect("three");
+        let key = b"acknowledged";
+        assert_eq!(chosen.file.windows(key.len()).filter(|bytes| bytes == key).count(), 10);
+    }
 }
