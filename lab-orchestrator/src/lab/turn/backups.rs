@@ -141,6 +141,8 @@ impl Backups {
             format!("--every={every_millis}ms"),
             format!("--keep={keep}"),
             format!("--dir={FOLDER}"),
+            // A lab's cluster begins empty, and people restore it on purpose.
+            "--accept-new-cluster".to_owned(),
         ];
         words.extend(verify.then(|| "--verify".to_owned()));
         let token = CancellationToken::new();

@@ -16,6 +16,11 @@ If the cluster is lost, the writes since the last good backup are lost: at most 
 --every interval plus the time of one save. When a backup fails, the age of the last good one is
 printed. The newest --keep good backups are kept. Files with other names are never changed.
 
+A backup is good only if a quorum confirms that the member has all acknowledged writes, the cluster
+is not empty, it has the cluster id of the last backup, and its revision has not gone back.
+Otherwise the state is saved as ….db.doubtful, and no backup is removed. After a restore on purpose,
+run the command once with --once --accept-new-cluster.
+
 Why --verify: only a restore shows that a backup works. Each new file is restored into a temporary
 directory beside it. Each time, one older file is tested too, because disks can damage old files:
 the one whose last test is the oldest. A file that cannot be restored is renamed to ….db.damaged
@@ -55,6 +60,9 @@ pub(crate) struct Backup {
     /// Directory for the files; created if missing
     #[arg(long, default_value = "backups")]
     pub(crate) dir: PathBuf,
+    /// Accept a cluster that is empty, has another id, or has a lower revision than the last backup
+    #[arg(long)]
+    pub(crate) accept_new_cluster: bool,
     /// Make one backup and exit
     #[arg(long)]
     pub(crate) once: bool,

@@ -4,6 +4,7 @@
 //! `netns` needs `ip` and the permission to create namespaces.
 
 mod backup;
+mod doubtful_backups;
 mod etcd;
 mod full_disk;
 mod long;

@@ -1,4 +1,4 @@
-//! The backup directory: its good backups, its damaged files, and when each backup was last tested.
+//! The backup directory: its good backups, its damaged and doubtful files, and its records.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use node_files::RealFiles;
 use rustix::fs::statvfs;
-use serde_json::{Map, Value, json};
 
+use super::doubt::LastBackup;
 use super::name::{self, BackupName};
+use super::records::Records;
 use crate::commands::snapshot::rename_and_sync;
 use crate::failure::Failure;
 
@@ -19,23 +20,20 @@ use crate::failure::Failure;
 const PART: &str = ".part";
 /// Suffix of a backup that cannot be restored.
 const DAMAGED: &str = ".damaged";
+/// Suffix of a valid snapshot that is not a good backup, because it may lack acknowledged writes.
+const DOUBTFUL: &str = ".doubtful";
 /// Suffix of the directory of a test restore.
 const TEST: &str = ".test";
 
-/// File that is locked while a process uses the directory. It has the times of the last successful
-/// tests.
+/// File that is locked while a process uses the directory. It has the [`Records`].
 const STATE_FILE: &str = ".raft-ctl-backup";
-
-/// Version of the format of [`STATE_FILE`].
-const STATE_VERSION: u64 = 1;
 
 /// The backup directory, locked against other processes until this is dropped.
 #[derive(Debug)]
 pub(super) struct BackupDirectory {
     dir: PathBuf,
     state_file: File,
-    /// Time of the last successful test restore of each backup.
-    tested: BTreeMap<BackupName, Timestamp>,
+    records: Records,
 }
 
 impl BackupDirectory {
@@ -65,10 +63,9 @@ impl BackupDirectory {
             Ok(()) | Err(TryLockError::Error(_)) => {}
         }
         let mut text = String::new();
-        // If the file cannot be read, the oldest backups are tested first and the file is written
-        // again.
+        // If the file cannot be read, the records begin again.
         state_file.read_to_string(&mut text).ok();
-        let directory = Self { dir, state_file, tested: parse_state(&text) };
+        let directory = Self { dir, state_file, records: Records::parse(&text) };
         for (found, is_dir) in directory.entries().map_err(Failure::error)? {
             let path = directory.dir.join(&found);
             let is_leftover =
@@ -98,6 +95,16 @@ impl BackupDirectory {
         Ok(good)
     }
 
+    /// Returns the newest good backup whose time is not after `now`.
+    pub(super) fn last_backup(&self, now: Timestamp) -> Result<Option<LastBackup>, String> {
+        let name = self.good_backups()?.into_keys().rfind(|name| name.at <= now);
+        Ok(name.map(|name| LastBackup {
+            name,
+            cluster: self.records.clusters.get(&name).copied(),
+            went_back: self.records.went_back_after >= Some(name),
+        }))
+    }
+
     /// Whether the name of any file begins with this time.
     pub(super) fn is_taken(&self, at: Timestamp) -> Result<bool, String> {
         let prefix = name::time_prefix(at);
@@ -120,19 +127,49 @@ impl BackupDirectory {
     }
 
     /// Gives a complete file its final name, which makes it a good backup.
-    pub(super) fn add(&self, part: &Path, name: BackupName) -> Result<(), String> {
-        rename_and_sync(&RealFiles, part, &self.path(name)).map_err(|failure| failure.text)
+    pub(super) fn add(
+        &mut self,
+        part: &Path,
+        name: BackupName,
+        cluster: u64,
+    ) -> Result<(), String> {
+        rename_and_sync(&RealFiles, part, &self.path(name)).map_err(|failure| failure.text)?;
+        self.records.clusters.insert(name, cluster);
+        self.records.went_back_after = None;
+        self.write_records();
+        Ok(())
+    }
+
+    /// Renames a complete file to `….doubtful`; returns its new path.
+    pub(super) fn add_doubtful(&self, part: &Path, name: BackupName) -> Result<PathBuf, String> {
+        let path = self.dir.join(format!("{name}{DOUBTFUL}"));
+        rename_and_sync(&RealFiles, part, &path).map_err(|failure| failure.text)?;
+        self.prune_doubtful(name)?;
+        Ok(path)
+    }
+
+    /// Removes the doubtful files that are older than `new` and have no higher revision.
+    fn prune_doubtful(&self, new: BackupName) -> Result<(), String> {
+        for (found, is_dir) in self.entries()? {
+            let name = found.strip_suffix(DOUBTFUL).and_then(BackupName::parse);
+            if !is_dir && name.is_some_and(|old| old.at < new.at && old.revision <= new.revision) {
+                fs::remove_file(self.dir.join(&found))
+                    .map_err(|error| self.failed("remove", &found, &error))?;
+            }
+        }
+        Ok(())
     }
 
     /// Renames a file that cannot be restored to `….damaged`; returns its new path.
     pub(super) fn mark_damaged(&mut self, file: &Path, name: BackupName) -> Result<String, String> {
         let damaged = self.dir.join(format!("{name}{DAMAGED}"));
         rename_and_sync(&RealFiles, file, &damaged).map_err(|failure| failure.text)?;
-        self.tested.remove(&name);
+        self.records.tested.remove(&name);
         Ok(damaged.display().to_string())
     }
 
-    /// Removes the oldest backups, so that `keep` backups remain. Returns the removed ones.
+    /// Removes the oldest backups, so that `keep` backups remain. Returns the removed ones. A
+    /// backup without keys (revision 0) never replaces one with keys.
     ///
     /// Fails and removes nothing if a backup is newer than `new`. Then the clock was set back, and
     /// the times in the names do not show which backups are the oldest.
@@ -145,12 +182,15 @@ impl BackupDirectory {
                 self.path(*newest).display()
             ));
         }
+        self.prune_doubtful(new)?;
         let mut removed = Vec::new();
         // `new` is the newest backup, so it would be removed here only if `keep` were 0.
-        for name in good.keys().take(excess(good.len(), keep)).filter(|name| **name != new) {
+        let is_replaced =
+            |old: &&BackupName| **old != new && (new.revision > 0 || old.revision == 0);
+        for name in good.keys().take(excess(good.len(), keep)).filter(is_replaced) {
             fs::remove_file(self.path(*name))
                 .map_err(|error| self.failed("remove", &name.to_string(), &error))?;
-            self.tested.remove(name);
+            self.records.tested.remove(name);
             removed.push(*name);
         }
         Ok(removed)
@@ -167,17 +207,29 @@ impl BackupDirectory {
         let not_pruned =
             good.keys().skip(excess(good.len(), keep)).filter(|name| Some(**name) != new);
         // A backup without a test sorts first; of several such backups, the oldest is chosen.
-        Ok(not_pruned.min_by_key(|name| self.tested.get(name)).copied())
+        Ok(not_pruned.min_by_key(|name| self.records.tested.get(name)).copied())
     }
 
     /// Records that a test restore succeeded.
     pub(super) fn record_test(&mut self, name: BackupName, at: Timestamp) {
-        self.tested.insert(name, at);
+        self.records.tested.insert(name, at);
+        self.write_records();
+    }
+
+    /// Records that the cluster had a lower revision than its last backup. New writes can raise the
+    /// revision again, but they do not bring the lost ones back.
+    pub(super) fn record_went_back(&mut self, last: BackupName) {
+        self.records.went_back_after = Some(last);
+        self.write_records();
+    }
+
+    fn write_records(&mut self) {
         if let Ok(good) = self.good_backups() {
-            self.tested.retain(|name, _| good.contains_key(name));
+            self.records.tested.retain(|name, _| good.contains_key(name));
+            self.records.clusters.retain(|name, _| good.contains_key(name));
         }
-        let text = format_state(&self.tested);
-        // If this write fails, only the order of later tests is lost.
+        let text = self.records.format();
+        // If this write fails, the next process has only the times and revisions in the names.
         self.state_file
             .rewind()
             .and_then(|()| self.state_file.set_len(0))
@@ -230,23 +282,6 @@ fn has_room(free_bytes: u64, last_bytes: u64) -> Result<(), String> {
     }
     let [free, needed] = [free_bytes, needed_bytes].map(crate::quote::human_bytes);
     Err(format!("has {free} free, but a backup and its test need {needed}"))
-}
-
-/// Formats the times of the last tests for the state file, where they are in the field `tried`.
-fn format_state(tested: &BTreeMap<BackupName, Timestamp>) -> String {
-    let tested: Map<_, _> =
-        tested.iter().map(|(name, at)| (name.to_string(), json!(at.to_string()))).collect();
-    json!({ "version": STATE_VERSION, "tried": tested }).to_string()
-}
-
-/// Parses the times of the last tests; empty if the format is unknown.
-fn parse_state(text: &str) -> BTreeMap<BackupName, Timestamp> {
-    let state: Value = serde_json::from_str(text).unwrap_or_default();
-    let tested = state.get("tried").filter(|_| state["version"] == STATE_VERSION);
-    let tested = tested.and_then(Value::as_object).into_iter().flatten();
-    tested
-        .filter_map(|(name, at)| Some((BackupName::parse(name)?, at.as_str()?.parse().ok()?)))
-        .collect()
 }
 
 #[cfg(test)]
@@ -318,18 +353,55 @@ mod tests {
         assert_eq!(next_to_test(&directory, 1, Some(name(4))), None);
         drop(directory);
         let directory = BackupDirectory::open(folder.path()).expect("a backup directory");
-        assert_eq!(directory.tested, BTreeMap::from([(name(2), at(9)), (name(3), at(10))]));
+        assert_eq!(directory.records.tested, BTreeMap::from([(name(2), at(9)), (name(3), at(10))]));
+    }
+
+    /// Creates the file of a finished download.
+    fn download(directory: &BackupDirectory, second: i64, revision: i64) -> (PathBuf, BackupName) {
+        let name = BackupName { at: at(second), revision };
+        File::create(directory.part_path(name)).expect("a file");
+        (directory.part_path(name), name)
     }
 
     #[test]
-    fn a_state_file_of_version_1_is_read() {
-        let text =
-            r#"{"tried":{"2026-11-28T18-30-00Z-rev-7.db":"2026-11-28T19:00:00Z"},"version":1}"#;
-        assert_eq!(parse_state(text).len(), 1);
-        assert_eq!(parse_state(&format_state(&parse_state(text))), parse_state(text));
-        for other in ["", "x", "[]", r#"{"version":2,"tried":{}}"#] {
-            assert!(parse_state(other).is_empty(), "{other}");
+    fn an_empty_backup_replaces_only_empty_ones() {
+        let (_folder, mut directory) = directory(&[1]);
+        for second in 2..=4 {
+            let (part, empty) = download(&directory, second, 0);
+            directory.add(&part, empty, 9).expect("renamed");
+            directory.prune(1, empty).expect("the newest");
         }
+        assert_eq!(seconds(&directory), [1, 4]);
+    }
+
+    #[test]
+    fn a_doubtful_file_replaces_only_doubtful_ones_without_a_higher_revision() {
+        let (folder, directory) = directory(&[1]);
+        let files = [(2, 8), (3, 8), (4, 0), (5, 0)].map(|(second, revision)| {
+            let (part, name) = download(&directory, second, revision);
+            directory.add_doubtful(&part, name).expect("renamed")
+        });
+        assert_eq!(files.map(|file| folder.path().join(file).exists()), [false, true, false, true]);
+        assert_eq!(seconds(&directory), [1]);
+    }
+
+    #[test]
+    fn the_next_process_knows_the_cluster_and_that_its_revision_went_back() {
+        let (folder, mut directory) = directory(&[1]);
+        let last = |directory: &BackupDirectory| {
+            let last = directory.last_backup(at(9)).expect("a list").expect("a backup");
+            (last.cluster, last.went_back)
+        };
+        assert_eq!(last(&directory), (None, false));
+        let (part, second) = download(&directory, 2, 7);
+        directory.add(&part, second, u64::MAX).expect("renamed");
+        directory.record_went_back(second);
+        drop(directory);
+        let mut directory = BackupDirectory::open(folder.path()).expect("a backup directory");
+        assert_eq!(last(&directory), (Some(u64::MAX), true));
+        let (part, accepted) = download(&directory, 3, 2);
+        directory.add(&part, accepted, 5).expect("renamed");
+        assert_eq!(last(&directory), (Some(5), false));
     }
 
     #[test]

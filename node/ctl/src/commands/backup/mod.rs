@@ -8,7 +8,9 @@
 //!   NAME.db.damaged ◄── fails ── test restore into NAME.db.test ◄── --verify ── NAME.db
 //! ```
 //!
-//! If no endpoint delivers a snapshot, the age of the last good backup is printed.
+//! Before the download, a quorum must confirm the member's state (`source`), and the cluster must
+//! continue the last backup (`doubt`). If no member passes, one state is saved as NAME.db.doubtful.
+//! If there is no new good backup, the age of the last one is printed.
 //!
 //! These steps are repeated at each interval; one run of them is called a *period*. `schedule` runs
 //! the periods, `name` has the file names, `directory` the backup directory, and `verify` the test
@@ -18,8 +20,8 @@
 //! - A file gets its final name only after the member's hash was checked and the file was synced.
 //! - A good backup is removed only when a newer good one exists; the last one is never removed.
 //! - A file whose name has another format, or a time in the future, is not removed.
-//! - The time in a name is from before the snapshot request: the backup contains every write that
-//!   the member had applied until then.
+//! - The time in a name is from before the confirmation: the backup contains every write that
+//!   was acknowledged until then.
 //! - A file counts as damaged only if its content is invalid or the disk cannot read it. If a test
 //!   cannot run, for example because the disk is full, this is reported as an error and the file
 //!   keeps its name.
@@ -28,8 +30,11 @@
 //! older backups at longer intervals.
 
 mod directory;
+mod doubt;
 mod name;
+mod records;
 mod schedule;
+mod source;
 mod verify;
 
 pub(super) use schedule::run;

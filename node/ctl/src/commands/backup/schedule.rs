@@ -7,22 +7,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use etcd_api::etcdserverpb as pb;
 use jiff::Timestamp;
 use node_restore::Status;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::directory::BackupDirectory;
+use super::doubt::Doubt;
 use super::name::BackupName;
+use super::source::{Source, find_sources};
 use super::verify::{self, TestError};
 use crate::args::Backup as BackupArgs;
-use crate::client::{Client, Timeout};
 use crate::commands::Context;
 use crate::commands::snapshot::{download_snapshot, with_command_timeout};
 use crate::commands::stop_signal::{StopSignal, Stopped};
 use crate::duration;
-use crate::failure::{Failure, code, error_text, print_error};
+use crate::failure::{Failure, code, print_error};
 use crate::show::{BackupPeriod, Format, SavedBackup};
 
 /// Shortest interval. A file name contains the time in whole seconds and must be unique.
@@ -82,6 +82,18 @@ fn check(context: &Context, args: &BackupArgs) -> Result<(), Failure> {
             let text = "backup prints a line at a time: use -w simple or -w json";
             Err(Failure::new(code::BAD_FEATURE, text))
         }
+    }
+}
+
+/// Why a member has given no good backup.
+enum SaveError {
+    Doubt(Doubt),
+    File(TestError),
+}
+
+impl From<TestError> for SaveError {
+    fn from(error: TestError) -> Self {
+        Self::File(error)
     }
 }
 
@@ -153,69 +165,115 @@ impl Schedule<'_> {
             report_error(period, why);
             return Ok(None);
         }
-        for (endpoint, response) in
-            self.stop.run_until_signal(endpoints_by_revision(self.context)).await?
-        {
-            let revision = match response {
-                Ok(revision) => revision,
-                Err(why) => {
-                    report_error(period, format!("no backup of {endpoint}: {why}"));
-                    continue;
-                }
+        let mut doubtful = None;
+        let sources = self.stop.run_until_signal(find_sources(&self.context.client)).await?;
+        for (endpoint, source) in sources {
+            let why = match source {
+                Err(why) => why,
+                Ok(source) => match self.save_from(&endpoint, &source, period).await {
+                    Ok(name) => return Ok(Some(name)),
+                    Err(SaveError::Doubt(doubt)) => {
+                        doubtful.get_or_insert(source);
+                        doubt.to_string()
+                    }
+                    Err(SaveError::File(TestError::Stopped)) => return Err(Stopped),
+                    // The error was reported already; another member may have a valid snapshot.
+                    Err(SaveError::File(TestError::Damaged(_))) => continue,
+                    Err(SaveError::File(TestError::Inconclusive(why))) => why,
+                },
             };
-            match self.save_from(&endpoint, revision, period).await {
-                Ok(name) => return Ok(Some(name)),
-                Err(TestError::Stopped) => return Err(Stopped),
-                // The error was reported already; another member may have a valid snapshot.
-                Err(TestError::Damaged(_)) => {}
-                Err(TestError::Inconclusive(why)) => {
-                    report_error(period, format!("no backup of {endpoint}: {why}"));
-                }
-            }
+            report_error(period, format!("no backup of {endpoint}: {why}"));
+        }
+        let Some(source) = doubtful else { return Ok(None) };
+        match self.save_doubtful(&source, period).await {
+            Ok(file) => print_error(&format!(
+                "the member's state is saved as {}, which does not count as a backup",
+                file.display()
+            )),
+            Err(TestError::Stopped) => return Err(Stopped),
+            Err(TestError::Damaged(_)) => {}
+            Err(TestError::Inconclusive(why)) => print_error(&format!("nothing is saved: {why}")),
         }
         Ok(None)
     }
 
-    /// Saves one member's state and tests it. `revision` is the member's revision from the status
-    /// call.
-    ///
-    /// If no file was saved, returns `Err(Inconclusive)`. If the file was saved but its test
-    /// restore could not run, returns `Ok` and adds the error to `period`.
-    async fn save_from(
+    /// Checks that a member's state can be a good backup of the time `at`. Returns its cluster id.
+    async fn check_source(&mut self, source: &Source, at: Timestamp) -> Result<u64, SaveError> {
+        let confirmed = self.stop.run_until_signal(source.confirm()).await;
+        let position = confirmed.map_err(TestError::from)?.map_err(SaveError::Doubt)?;
+        if !self.args.accept_new_cluster {
+            let last = self.directory.last_backup(at).map_err(TestError::Inconclusive)?;
+            let checked = position.check(last);
+            if let Err(Doubt::WentBack { last, .. }) = checked {
+                self.directory.record_went_back(last);
+            }
+            checked.map_err(SaveError::Doubt)?;
+        }
+        Ok(position.cluster)
+    }
+
+    /// Saves a state that is not a good backup, because it may still have the newest data that
+    /// exist. Returns the path of the file.
+    async fn save_doubtful(
         &mut self,
-        endpoint: &str,
-        revision: i64,
+        source: &Source,
         period: &mut BackupPeriod,
-    ) -> Result<BackupName, TestError> {
+    ) -> Result<PathBuf, TestError> {
         let at = self.wait_for_free_second().await?;
-        let since = Instant::now();
-        // The snapshot can have a higher revision. The final file name has the snapshot's revision.
-        let expected = BackupName { at, revision };
+        let (part, status) = self.download(source, at, period).await?;
+        let name = BackupName { at, revision: status.revision };
+        self.directory.add_doubtful(&part.0, name).map_err(TestError::Inconclusive)
+    }
+
+    /// Downloads a member's state and checks the file's hash.
+    async fn download(
+        &mut self,
+        source: &Source,
+        at: Timestamp,
+        period: &mut BackupPeriod,
+    ) -> Result<(PartialFile, Status), TestError> {
+        // The snapshot can have another revision. The final file name has the snapshot's revision.
+        let expected = BackupName { at, revision: source.revision };
         let part = PartialFile(self.directory.part_path(expected));
-        let client = self.context.client.for_endpoint(endpoint);
         let fetching = with_command_timeout(
             self.context,
-            download_snapshot(&client, &part.0, Some(MAX_SILENCE)),
+            download_snapshot(&source.client, &part.0, Some(MAX_SILENCE)),
         );
         let fetched = self.stop.run_until_signal(fetching).await?;
         fetched.map_err(|failure| TestError::Inconclusive(failure.text))?;
-        let status = match self.check_file(part.0.clone()).await {
-            Ok(status) => status,
+        match self.check_file(part.0.clone()).await {
+            Ok(status) => Ok((part, status)),
             Err(TestError::Damaged(why)) => {
-                return Err(self.report_damaged(&part.0, expected, why, period));
+                Err(self.report_damaged(&part.0, expected, why, period))
             }
-            Err(error) => return Err(error),
-        };
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Saves one member's state and tests it.
+    ///
+    /// If the file was saved but its test restore could not run, returns `Ok` and adds the error to
+    /// `period`.
+    async fn save_from(
+        &mut self,
+        endpoint: &str,
+        source: &Source,
+        period: &mut BackupPeriod,
+    ) -> Result<BackupName, SaveError> {
+        let at = self.wait_for_free_second().await?;
+        let since = Instant::now();
+        let cluster = self.check_source(source, at).await?;
+        let (part, status) = self.download(source, at, period).await?;
         let name = BackupName { at, revision: status.revision };
-        self.directory.add(&part.0, name).map_err(TestError::Inconclusive)?;
+        self.directory.add(&part.0, name, cluster).map_err(TestError::Inconclusive)?;
         let file = self.directory.path(name);
         let mut verified = false;
         if self.args.verify {
             match self.test(&file, status, name).await {
                 Ok(()) => verified = true,
-                Err(TestError::Stopped) => return Err(TestError::Stopped),
+                Err(TestError::Stopped) => return Err(TestError::Stopped.into()),
                 Err(TestError::Damaged(why)) => {
-                    return Err(self.report_damaged(&file, name, why, period));
+                    return Err(self.report_damaged(&file, name, why, period).into());
                 }
                 Err(TestError::Inconclusive(why)) => {
                     report_error(
@@ -353,35 +411,6 @@ impl Drop for PartialFile {
         // The file may not exist: never created, or already renamed.
         fs::remove_file(&self.0).ok();
     }
-}
-
-/// Asks all endpoints for their revision at the same time. Returns them sorted by revision, highest
-/// first. Endpoints with the same revision keep their order. Endpoints that failed come last.
-async fn endpoints_by_revision(context: &Context) -> Vec<(String, Result<i64, String>)> {
-    let mut calls = JoinSet::new();
-    for (at, endpoint) in context.client.endpoints().iter().enumerate() {
-        let client = context.client.for_endpoint(endpoint);
-        let endpoint = endpoint.clone();
-        calls.spawn(async move {
-            let response = revision(&client, &endpoint).await;
-            (at, endpoint, response)
-        });
-    }
-    let mut found = calls.join_all().await;
-    found
-        .sort_by_key(|(at, _, response)| (std::cmp::Reverse(response.as_ref().ok().copied()), *at));
-    found.into_iter().map(|(_, endpoint, response)| (endpoint, response)).collect()
-}
-
-/// Returns a member's revision; tries to connect only once.
-async fn revision(client: &Client, endpoint: &str) -> Result<i64, String> {
-    client.connect_once().await.map_err(|status| {
-        let why = status.message();
-        why.strip_prefix(&format!("{endpoint}: ")).unwrap_or(why).to_owned()
-    })?;
-    let response = client.status(Timeout::Command, pb::StatusRequest {}).await;
-    let status = response.map_err(|status| error_text(&status))?;
-    Ok(status.header.map_or(0, |header| header.revision))
 }
 
 /// Prints an error immediately, and adds it to the period's errors.

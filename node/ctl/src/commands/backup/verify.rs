@@ -1,7 +1,7 @@
 //! Tests a backup: checks its hash, and restores it into a temporary directory.
 
 use std::error::Error;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,6 @@ use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_restore::{FileError, Integrity, Restore, RestoreError, Status, StatusError, directory};
-use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 
 use crate::commands::restore::with_causes;
@@ -40,6 +39,7 @@ impl From<Stopped> for TestError {
 
 /// Reads the whole file and checks its hash; returns its status.
 pub(super) fn check_file(file: &Path) -> Result<Status, TestError> {
+    #[cfg(target_os = "linux")]
     drop_from_cache(file);
     let status = Status::read(&RealFiles, file).map_err(|error| match &error {
         StatusError::Io(cause) => test_error(Some(cause), &error),
@@ -138,9 +138,11 @@ fn io_cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a io::Error> {
 }
 
 /// Drops the file from the page cache, so that the test reads the disk.
+#[cfg(target_os = "linux")]
 fn drop_from_cache(file: &Path) {
+    use rustix::fs::{Advice, fadvise};
     // If this fails, the test may read the cache, and then does not notice a damaged disk.
-    File::open(file).map(|file| fadvise(&file, 0, None, Advice::DontNeed)).ok();
+    fs::File::open(file).map(|file| fadvise(&file, 0, None, Advice::DontNeed)).ok();
 }
 
 /// A directory that is removed on drop.
@@ -155,6 +157,8 @@ impl Drop for RemoveOnDrop {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+
     use super::*;
     use node_bolt::format::PageSize;
     use node_bolt::schema::{KEY, RevisionKey};

@@ -1,0 +1,121 @@
+//! Decides whether the state of a member can be a good backup.
+//!
+//! A file that can be restored is not enough. A member without a quorum gives a valid file without
+//! the newest writes, and a cluster that has lost its data gives a valid file without keys.
+
+use std::fmt;
+
+use super::name::BackupName;
+
+/// Revision of a cluster to which no key was ever written.
+const EMPTY_REVISION: i64 = 1;
+
+/// Advice for a cluster that does not continue the backups.
+const NEW_CLUSTER_ADVICE: &str = "Check --endpoints. If the cluster has lost its data, restore a \
+    backup. If you have restored or replaced it on purpose, run this command once with --once \
+    --accept-new-cluster, or use another --dir";
+
+/// A cluster and its revision, as confirmed by a quorum.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Position {
+    pub(super) cluster: u64,
+    pub(super) revision: i64,
+}
+
+/// The newest good backup of a directory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LastBackup {
+    pub(super) name: BackupName,
+    /// Cluster id; `None` if the directory has no record of it.
+    pub(super) cluster: Option<u64>,
+    /// Whether the cluster had a lower revision at some time after this backup.
+    pub(super) went_back: bool,
+}
+
+/// Why a member's state is not a good backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// The linearizable read has failed with this error.
+    Unconfirmed(String),
+    /// A learner refuses linearizable reads.
+    Learner,
+    /// The cluster has never had a key.
+    Empty,
+    /// The last backup is from another cluster.
+    OtherCluster { last: BackupName, expected: u64, found: u64 },
+    /// The cluster has or had a lower revision than the last backup.
+    WentBack { last: BackupName, revision: i64 },
+}
+
+impl Position {
+    /// Checks that the cluster has data, and continues the history of the last backup.
+    pub(super) fn check(self, last: Option<LastBackup>) -> Result<(), Doubt> {
+        let Self { cluster: found, revision } = self;
+        if let Some(LastBackup { name: last, cluster, went_back }) = last {
+            if let Some(expected) = cluster.filter(|expected| *expected != found) {
+                return Err(Doubt::OtherCluster { last, expected, found });
+            }
+            // This is the cluster's revision, not that of the new file: a compaction can remove the
+            // newest rows, and so lower the revision of a file.
+            if went_back || revision < last.revision {
+                return Err(Doubt::WentBack { last, revision });
+            }
+        }
+        if revision <= EMPTY_REVISION { Err(Doubt::Empty) } else { Ok(()) }
+    }
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unconfirmed(error) => write!(
+                f,
+                "the member cannot confirm that it has all acknowledged writes ({error}). Check \
+                 `endpoint health`, and name all members in --endpoints"
+            ),
+            Self::Learner => f.write_str(
+                "a learner cannot confirm that it has all acknowledged writes. Name a voting \
+                 member in --endpoints",
+            ),
+            Self::Empty => f.write_str(
+                "the cluster is empty: no key was ever written. If it has lost its data, restore \
+                 a backup. If it is new, backups begin after its first write",
+            ),
+            Self::OtherCluster { last, expected, found } => write!(
+                f,
+                "the member belongs to cluster {found:x}, but the backup {last} to cluster \
+                 {expected:x}. {NEW_CLUSTER_ADVICE}"
+            ),
+            Self::WentBack { last, revision } => write!(
+                f,
+                "the cluster's revision went back after the backup {last}, and is {revision} now. \
+                 {NEW_CLUSTER_ADVICE}"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cluster_with_data_that_continues_the_last_backup_is_accepted() {
+        let name = BackupName::parse("2026-11-28T18-30-00Z-rev-20.db").expect("a name");
+        let last = |cluster, went_back| Some(LastBackup { name, cluster, went_back });
+        let went_back = |revision| Err(Doubt::WentBack { last: name, revision });
+        let other_cluster = Err(Doubt::OtherCluster { last: name, expected: 8, found: 7 });
+        for (revision, last, expected) in [
+            (2, None, Ok(())),
+            (1, None, Err(Doubt::Empty)),
+            (20, last(Some(7), false), Ok(())),
+            (21, last(None, false), Ok(())),
+            (19, last(Some(7), false), went_back(19)),
+            (1, last(None, false), went_back(1)),
+            (21, last(Some(7), true), went_back(21)),
+            (21, last(Some(8), false), other_cluster),
+        ] {
+            assert_eq!(Position { cluster: 7, revision }.check(last), expected, "{last:?}");
+        }
+    }
+}

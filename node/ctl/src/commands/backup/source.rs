@@ -1,0 +1,60 @@
+//! The members from which a backup can be taken.
+
+use std::cmp::Reverse;
+
+use etcd_api::etcdserverpb as pb;
+use futures_util::future::join_all;
+
+use super::doubt::{Doubt, Position};
+use crate::client::{Client, Timeout};
+use crate::failure::error_text;
+
+/// A member that has answered a status call.
+pub(super) struct Source {
+    /// Client of this member only.
+    pub(super) client: Client,
+    /// Revision that the member has applied. Its cluster can be further.
+    pub(super) revision: i64,
+    is_learner: bool,
+}
+
+/// Asks all endpoints for their status at the same time. Returns voters before learners, and higher
+/// revisions first. Equal endpoints keep their order. Endpoints that failed come last.
+pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source, String>)> {
+    let calls = client.endpoints().iter().map(|endpoint| async {
+        (endpoint.clone(), Source::connect(client.for_endpoint(endpoint), endpoint).await)
+    });
+    let mut found = join_all(calls).await;
+    found.sort_by_key(|(_, source)| {
+        Reverse(source.as_ref().ok().map(|source| (!source.is_learner, source.revision)))
+    });
+    found
+}
+
+impl Source {
+    /// Tries to connect only once.
+    async fn connect(client: Client, endpoint: &str) -> Result<Self, String> {
+        client.connect_once().await.map_err(|status| {
+            let why = status.message();
+            why.strip_prefix(&format!("{endpoint}: ")).unwrap_or(why).to_owned()
+        })?;
+        let response = client.status(Timeout::Command, pb::StatusRequest {}).await;
+        let status = response.map_err(|status| error_text(&status))?;
+        let revision = status.header.map_or(0, |header| header.revision);
+        Ok(Self { client, revision, is_learner: status.is_learner })
+    }
+
+    /// Makes a linearizable read. Afterwards the member has every write that was acknowledged
+    /// before this call.
+    pub(super) async fn confirm(&self) -> Result<Position, Doubt> {
+        if self.is_learner {
+            return Err(Doubt::Learner);
+        }
+        let request =
+            pb::RangeRequest { key: "health".into(), count_only: true, ..Default::default() };
+        let response = self.client.range(Timeout::Command, request).await;
+        let response = response.map_err(|status| Doubt::Unconfirmed(error_text(&status)))?;
+        let header = response.header.unwrap_or_default();
+        Ok(Position { cluster: header.cluster_id, revision: header.revision })
+    }
+}
