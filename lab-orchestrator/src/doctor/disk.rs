@@ -6,7 +6,6 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rustix::fs::fdatasync;
 use serde::Serialize;
 
 /// Size of an append under moderate load, as in etcd's guide to disks.
@@ -50,7 +49,7 @@ pub(super) fn measure(
     let large = vec![0x5a; LARGE_BYTES];
     let since = Instant::now();
     file.write_all(&large)?;
-    fdatasync(&file)?;
+    file.sync_data()?;
     let megabytes_per_second = LARGE_BYTES as f64 / 1e6 / since.elapsed().as_secs_f64();
     let mut micros = measure_appends(&file, time, &mut progress)?;
     micros.sort_unstable();
@@ -83,7 +82,7 @@ fn measure_appends(
         progress(begun.elapsed());
         let since = Instant::now();
         file.write_all_at(&append, offset)?;
-        fdatasync(file)?;
+        file.sync_data()?;
         micros.push(u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX));
         offset = (offset + APPEND_BYTES as u64) % (OVERWRITTEN_BYTES - APPEND_BYTES as u64);
     }

@@ -59,6 +59,7 @@ struct Report {
 /// # Errors
 /// If the directory or the machine cannot be examined.
 pub fn doctor(args: &DoctorArgs) -> Result<ExitCode> {
+    anyhow::ensure!(cfg!(target_os = "linux"), "`doctor` can examine a machine on Linux only");
     let DoctorArgs { dir, seconds, json } = args;
     let dir = &nearest_existing(dir);
     if *dir != args.dir {

@@ -7,7 +7,6 @@ use lab_protocol::{
     MemberNo, Process,
 };
 use node_files::RealFiles;
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -459,7 +458,9 @@ fn pid_of(lab: &Context, member: MemberNo) -> Option<u32> {
 }
 
 /// Limits how many files and connections a process may have open; `None` removes the limit.
+#[cfg(target_os = "linux")]
 fn limit_files(pid: u32, files: Option<u32>) -> std::io::Result<()> {
+    use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
     // Without a process, `prlimit` would limit the lab itself.
     let pid = pid.ok_or(std::io::ErrorKind::NotFound)?;
@@ -469,4 +470,9 @@ fn limit_files(pid: u32, files: Option<u32>) -> std::io::Result<()> {
     let current = files.map(u64::from).or(maximum);
     prlimit(Some(pid), Resource::Nofile, Rlimit { current, maximum })?;
     Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn limit_files(_: u32, _: Option<u32>) -> std::io::Result<()> {
+    Err(std::io::Error::other("the open files of a running process can be limited on Linux only"))
 }
