@@ -418,6 +418,8 @@ mod tests {
         let (inbox, requests) = flume::unbounded();
         controls.attach(100_000, move |request| inbox.send(request).is_ok());
         let (ticks, clock) = (controls.ticks.clone(), controls.clock.clone());
+        assert!(controls.execute("tick 2").expect_err("it runs").contains("freeze"));
+        controls.execute("clock-freeze").expect("frozen");
         // A thread instead of a replica. It counts a tick each time the clock has advanced by one.
         let mut last = clock.now_micros();
         let replica = std::thread::spawn(move || {
@@ -434,14 +436,11 @@ mod tests {
             }
             seen
         });
-        assert!(controls.execute("tick 2").expect_err("it runs").contains("freeze"));
-        controls.execute("clock-freeze").expect("frozen");
         controls.execute("tick 3").expect("granted");
         assert!(controls.execute("tick 10001").expect_err("too many").contains("at most"));
         drop(controls);
         let seen = replica.join().expect("it ends");
-        // The first tick can be longer, because it can include time before the clocks were stopped.
-        assert_eq!((seen.len(), &seen[1..]), (3, &[100_000, 100_000][..]));
+        assert_eq!(seen, [100_000; 3]);
     }
 
     #[test]

@@ -301,7 +301,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_reader_gets_the_identity_then_the_status_then_the_events() {
         let telemetry = telemetry();
         telemetry.trace(leader_seen(1), 10);
@@ -318,7 +318,7 @@ mod tests {
         assert_eq!(next_trace(&mut reader).await, [2, 3]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn changes_are_sent_at_once_and_an_idle_member_sends_its_status_regularly() {
         let telemetry = telemetry();
         let mut reader = Reader::new(telemetry.subscribe());
@@ -336,7 +336,7 @@ mod tests {
         assert!(before.elapsed() >= MAX_STATUS_INTERVAL - MIN_STATUS_INTERVAL);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_events_that_led_to_a_status_come_before_it() {
         let telemetry = telemetry();
         let mut reader = Reader::new(telemetry.subscribe());
@@ -352,7 +352,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_next_reader_continues_after_a_disconnect_and_a_second_one_gets_only_new_events() {
         let telemetry = telemetry();
         let mut first = Reader::new(telemetry.subscribe());
@@ -367,7 +367,7 @@ mod tests {
         assert_eq!(next_trace(&mut second_reader).await, [3]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_slow_reader_gets_the_number_of_missed_events() {
         let telemetry = telemetry();
         let mut reader = Reader::new(telemetry.subscribe());
