@@ -4,6 +4,7 @@
 //! - [`Generator`] lists the puts and reads of a workload, and [`Mix`] its errands, with start
 //!   times. An [`ErrandClient`] makes the calls of an errand.
 //! - [`ClusterChanges`] finds the writes of other clients.
+//! - [`wire`] converts calls and watches to etcd's messages and back.
 //!
 //! Everything here is a pure function of its arguments and a seed: no process, socket, file or
 //! clock. It builds for WebAssembly.
@@ -13,6 +14,7 @@ mod decide;
 mod errand;
 mod generator;
 mod mix;
+pub mod wire;
 
 pub use changes::{ClusterChanges, FIRST_REVISION};
 pub use decide::{Change, Effect, decide};

@@ -132,7 +132,7 @@ impl AllKeys {
     ) {
         let start = cluster.map_or(FIRST_REVISION, |cluster| self.next(cluster));
         let request = ClusterChanges::watch_request(start);
-        let create = lab_wire::watch_request(&request, start, false);
+        let create = lab_core::wire::watch_request(&request, start, false);
         // The connection stays open as long as the stream of requests. This token ends the stream
         // of requests when the function returns.
         let end_requests = CancellationToken::new();
@@ -166,7 +166,7 @@ impl AllKeys {
     /// Handles a response. Returns whether the watch continues.
     fn receive(&self, cluster: ClusterId, mut response: WireResponse) -> bool {
         let changes = std::mem::take(&mut response.events);
-        let content = lab_wire::watch_response(&response, changes).content;
+        let content = lab_core::wire::watch_response(&response, changes).content;
         let continues = self.clusters().entry(cluster).or_default().handle(content);
         self.0.received.notify_waiters();
         continues

@@ -400,10 +400,10 @@ impl Connection {
                 self.answer_of(answer.header, None, 0)
             }
             Call::Txn { compare, then, otherwise } => {
-                let request = lab_wire::txn_request(compare, then, otherwise);
+                let request = lab_core::wire::txn_request(compare, then, otherwise);
                 let answer = self.kv().txn(request).await?.into_inner();
                 self.remember_cluster(answer.header.as_ref());
-                return Ok(Outcome::Txn(Box::new(lab_wire::txn_answer(answer))));
+                return Ok(Outcome::Txn(Box::new(lab_core::wire::txn_answer(answer))));
             }
             Call::Compact { revision } => {
                 let request = CompactionRequest { revision: *revision, physical: false };

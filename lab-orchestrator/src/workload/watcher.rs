@@ -88,7 +88,7 @@ impl Watcher {
         let received = self.receive(
             watch,
             &connection,
-            lab_wire::watch_request(&request, start_revision, false),
+            lab_core::wire::watch_request(&request, start_revision, false),
             resume_point,
         );
         let why = match ending.run_until_cancelled(received).await {
@@ -112,7 +112,7 @@ impl Watcher {
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let progress_requests = stream::unfold(progress, |mut progress| async move {
             progress.tick().await;
-            Some((lab_wire::progress_request(), progress))
+            Some((lab_core::wire::progress_request(), progress))
         });
         // The connection stays open as long as the stream of requests. This token ends the stream
         // of requests when the function returns.
@@ -129,7 +129,7 @@ impl Watcher {
             let response = match responses.message().await {
                 Ok(Some(mut response)) => {
                     let events = std::mem::take(&mut response.events);
-                    lab_wire::watch_response(&response, events)
+                    lab_core::wire::watch_response(&response, events)
                 }
                 Ok(None) => return Some("the member ended the stream".into()),
                 Err(status) => return Some(status.message().to_owned()),

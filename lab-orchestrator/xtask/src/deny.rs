@@ -23,7 +23,10 @@ const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
     ("node-protocol", &["postcard", "serde", "thiserror"]),
     // schemars is optional. Only `raft-lab` uses it, for the schema of scenario files.
     ("lab-protocol", &["node-protocol", "postcard", "schemars", "serde", "thiserror"]),
-    ("lab-core", &["lab-protocol", "lab-state", "node-protocol", "rand", "rand_chacha"]),
+    (
+        "lab-core",
+        &["bytes", "etcd-api", "lab-protocol", "lab-state", "node-protocol", "rand", "rand_chacha"],
+    ),
     ("lab-state", &["lab-protocol", "node-protocol", "postcard", "serde", "thiserror"]),
     ("lab-scenario", &["lab-protocol", "schemars", "serde"]),
     (

@@ -100,14 +100,15 @@ fn read_from(shared: &Shared, changes: &mut ClusterChanges) {
     let store = shared.store.read();
     while changes.next_revision() <= store.revision().0 {
         let start = changes.next_revision();
-        let request = lab_wire::watch_request(&ClusterChanges::watch_request(start), start, false);
+        let request =
+            lab_core::wire::watch_request(&ClusterChanges::watch_request(start), start, false);
         let mut stream = WatchStream::new(shared.hub.clone(), usize::MAX, ActiveBug::default());
         let mut responses = stream.request(request, &store);
         // If the state cannot be read, the report ends at an earlier revision.
         responses.extend(stream.poll(&store).map(|polled| polled.responses).unwrap_or_default());
         for mut response in responses {
             let events = std::mem::take(&mut response.events);
-            changes.handle(lab_wire::watch_response(&response, events).content);
+            changes.handle(lab_core::wire::watch_response(&response, events).content);
         }
         if changes.next_revision() == start {
             return;

@@ -65,13 +65,13 @@ impl Read {
                 let request = RangeRequest { key, ..RangeRequest::default() };
                 let answer = store.range(&request).expect("a range of one key");
                 let row = answer.kvs.first();
-                let value = row.map(|row| (lab_wire::text(&row.value), row.mod_revision));
+                let value = row.map(|row| (lab_core::wire::text(&row.value), row.mod_revision));
                 let revision = answer.header.unwrap_or_default().revision;
                 Outcome::Ok(Answer { revision, term, value, number: answer.count })
             }
             Self::Txn(request) => {
                 let answer = store.read_txn(request).expect("ranges of the present");
-                Outcome::Txn(Box::new(TxnAnswer { term, ..lab_wire::txn_answer(answer) }))
+                Outcome::Txn(Box::new(TxnAnswer { term, ..lab_core::wire::txn_answer(answer) }))
             }
         }
     }
@@ -101,7 +101,7 @@ fn to_outcome(response: Response, status: &Status) -> Outcome {
         Response::LeaseRevoke(revoked) => (revoked.header, 0),
         Response::Compact(compacted) => (compacted.header, 0),
         Response::Txn(txn) => {
-            return Outcome::Txn(Box::new(TxnAnswer { term, ..lab_wire::txn_answer(txn) }));
+            return Outcome::Txn(Box::new(TxnAnswer { term, ..lab_core::wire::txn_answer(txn) }));
         }
         other @ (Response::Published
         | Response::ChangeMembers

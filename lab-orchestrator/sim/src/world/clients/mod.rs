@@ -2,7 +2,7 @@
 //! then change to another member.
 //!
 //! ```text
-//!   draw ─► Call ─► lab_wire ─► inbox of a member ─► … ─► answers ─► Outcome ─► journal, draw
+//!   draw ─► Call ─► lab_core::wire ─► inbox of a member ─► … ─► answers ─► Outcome ─► journal, draw
 //! ```
 
 mod answers;
@@ -282,7 +282,7 @@ pub(super) fn send_call(member: &Member, op: OpId, call: &Call) -> CallState {
         }
         Call::Get { key, .. } => read(running, Read::Key(key.clone())),
         Call::Txn { compare, then, otherwise } => {
-            let request = lab_wire::txn_request(compare, then, otherwise);
+            let request = lab_core::wire::txn_request(compare, then, otherwise);
             match kv::txn_writes(&request) {
                 true => propose(running, Op::Txn(request)),
                 false => read(running, Read::Txn(request)),

@@ -349,7 +349,7 @@ impl World {
         let client = lab_watch.as_ref().map_or(random_client, |watch| watch.client);
         let Watch { id, request, id_on_stream, is_open, next, .. } = &mut watches[watch_index];
         let start_revision = next.unwrap_or(0);
-        let create_request = lab_wire::watch_request(request, start_revision, fragment);
+        let create_request = lab_core::wire::watch_request(request, start_revision, fragment);
         let responses = stream.server.request(create_request, &running.shared().store.read());
         *is_open = false;
         // A create request always has a response, so the default is never used.
@@ -519,7 +519,9 @@ impl World {
         let Some(stream) = self.clients.watchers[watcher_index].stream(number) else { return };
         let Some(running) = &self.members[stream.member].running else { return };
         if by_client {
-            stream.server.request(lab_wire::progress_request(), &running.shared().store.read());
+            stream
+                .server
+                .request(lab_core::wire::progress_request(), &running.shared().store.read());
         } else {
             stream.server.notify_progress();
         }
@@ -543,7 +545,7 @@ impl World {
         }
         let mut canceled = Vec::new();
         for watch in watches.extract_if(.., |watch| is_waiting(watch)) {
-            let cancel = lab_wire::cancel_request(watch.id_on_stream);
+            let cancel = lab_core::wire::cancel_request(watch.id_on_stream);
             stream.server.request(cancel, &running.shared().store.read());
             canceled.push(watch.id);
         }
@@ -640,7 +642,7 @@ impl Watch {
         if response.fragment {
             return None;
         }
-        Some(lab_wire::watch_response(response, std::mem::take(&mut self.pieces)))
+        Some(lab_core::wire::watch_response(response, std::mem::take(&mut self.pieces)))
     }
 
     /// Stores the revision at which the watch continues. Returns whether it continues.

@@ -157,7 +157,7 @@ async fn follow_stream(
             return std::future::pending().await;
         }
         progress.tick().await;
-        Some((lab_wire::progress_request(), progress))
+        Some((lab_core::wire::progress_request(), progress))
     });
     // The request stream must end with this function. Otherwise it would keep the connection open
     // for ever.

@@ -12,7 +12,7 @@ use etcd_api::etcdserverpb::{
 };
 use lab_protocol::{Compare, CompareResult, CompareTarget, TxnAnswer, TxnOp, TxnResult};
 
-use crate::rows::{range, row};
+use crate::wire::rows::{range, row};
 
 /// Converts a transaction to etcd's request.
 pub fn txn_request(compare: &[Compare], then: &[TxnOp], otherwise: &[TxnOp]) -> TxnRequest {

@@ -11,7 +11,7 @@ use lab_protocol::{
     WatchContent, WatchEvent, WatchEventKind, WatchFilter, WatchRequest, WatchResponse,
 };
 
-use crate::rows::{range, row};
+use crate::wire::rows::{range, row};
 
 /// Creates the request that opens a watch. `start_revision` replaces that of `request`: it is
 /// higher when the watch is resumed. With `fragment`, the member may split large responses.

@@ -1,7 +1,7 @@
 //! Converts the lab's calls and watches to etcd's messages and back.
 //!
 //! The lab's clients send these messages to real members, and the simulation passes them directly
-//! to a member's parts. This package opens no connections.
+//! to a member's parts. This module opens no connections.
 
 mod rows;
 mod transaction;
