@@ -53,7 +53,7 @@ use node_core::settings::MemberSettings;
 use node_core::shared::Shared;
 use node_core::storage::wal::Wal;
 use node_core::training::ActiveBug;
-use node_files::RealFiles;
+use node_restore::files::RealFiles;
 use node_service::api::ApiState;
 use node_service::compactor;
 use node_service::config::Config;

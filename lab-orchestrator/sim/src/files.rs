@@ -14,7 +14,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use node_core::storage::{Disk as _, MemoryDisk};
-use node_files::{FileDescription, Files, PathKind, ReadFile, Readers, WriteFile};
+use node_restore::files::{FileDescription, Files, PathKind, ReadFile, Readers, WriteFile};
 use parking_lot::Mutex;
 
 /// The working directory of the terminal.

@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use node_core::clock::{Clock as _, ManualClock};
 use node_ctl::{Machine, MemberConnection, Rpc, RpcAnswer, SnapshotPieces};
-use node_files::Files;
+use node_restore::files::Files;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tonic::Status;

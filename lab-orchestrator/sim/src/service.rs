@@ -15,7 +15,7 @@ use node_core::causes::with_causes;
 use node_core::member::MemberParts;
 use node_core::request::Request;
 use node_ctl::{Rpc, RpcAnswer};
-use node_files::{Files, Readers};
+use node_restore::files::{Files, Readers};
 use node_service::api::{ApiState, ClientError, Credentials, LeaseService};
 use node_service::config::Config;
 use node_service::force_new_cluster::ForceRemovedMembers;

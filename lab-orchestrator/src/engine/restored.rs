@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use lab_protocol::node_protocol::ClusterId;
-use node_files::RealFiles;
+use node_restore::files::RealFiles;
 use node_restore::{RestoredDir, RestoredDirError};
 
 /// The beginning of a restored cluster.

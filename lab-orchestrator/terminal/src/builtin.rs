@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use lab_protocol::{CommandId, MemberNo, TerminalOutput};
-use node_files::{Files, PathKind, Readers};
+use node_restore::files::{Files, PathKind, Readers};
 
 use crate::desk::Desk;
 

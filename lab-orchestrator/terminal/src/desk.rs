@@ -4,7 +4,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use lab_protocol::MemberNo;
-use node_files::{Files, PathKind};
+use node_restore::files::{Files, PathKind};
 
 /// The folder in which the terminal's commands run. Paths that lead out of it are refused.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ impl Desk {
     /// A desk in this folder of the real file system.
     #[cfg(unix)]
     pub fn real(root: PathBuf) -> Self {
-        Self::new(Arc::new(node_files::RealFiles), root)
+        Self::new(Arc::new(node_restore::files::RealFiles), root)
     }
 
     /// The file system of the desk.

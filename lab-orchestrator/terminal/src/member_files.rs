@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use lab_protocol::{Damage, MemberFile};
-use node_files::{Files, Readers};
+use node_restore::files::{Files, Readers};
 
 /// Paths relative to a data directory.
 #[derive(Clone, Copy, Debug)]
@@ -113,7 +113,7 @@ fn damage_file(files: &dyn Files, path: &Path, damage: Damage) -> std::io::Resul
 
 #[cfg(test)]
 mod tests {
-    use node_files::RealFiles;
+    use node_restore::files::RealFiles;
 
     use super::*;
 

@@ -7,8 +7,8 @@ use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use lab_protocol::{Event, Integrity, MemberNo, SnapshotFile};
-use node_files::{FileDescription, Files, PathKind};
 use node_restore::Status;
+use node_restore::files::{FileDescription, Files, PathKind};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 

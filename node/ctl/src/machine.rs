@@ -9,8 +9,8 @@ use bytes::Bytes;
 use etcd_api::etcdserverpb as pb;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use node_files::Files;
 use node_identity::urls::Url;
+use node_restore::files::Files;
 use tonic::Status;
 
 /// The machine on which a command runs: a real one, or that of the simulated lab.

@@ -3,10 +3,9 @@
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
-use node_bolt::schema::{KEY, RevisionError, RevisionKey};
-use node_bolt::{HashError, Pair, ReadError, Reader, SnapshotParts, verify_hash};
-use node_files::{Files, ReadFile};
-
+use crate::bolt::schema::{KEY, RevisionError, RevisionKey};
+use crate::bolt::{HashError, Pair, ReadError, Reader, SnapshotParts, verify_hash};
+use crate::files::{Files, ReadFile};
 use crate::other_file::OtherFile;
 
 /// Size of the read buffer in bytes: a few pages.

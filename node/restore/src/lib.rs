@@ -21,11 +21,15 @@
 //! The data directory of an etcd that has run is refused. Its log may contain votes, and entries
 //! that the database does not have yet. To keep its keys, save a snapshot.
 //!
+//! [`bolt`] is the format of the database file, and [`files`] the file system that is used.
+//!
 //! Source: `etcd-io/etcd etcdutl/snapshot/v3_snapshot.go`, and the files that etcdctl 3.4.23 and
 //! etcdutl 3.5.30 write.
 
+pub mod bolt;
 pub mod directory;
 mod file;
+pub mod files;
 mod other_file;
 mod restore;
 mod restored_dir;

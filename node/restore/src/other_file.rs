@@ -4,10 +4,9 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _};
 use std::path::Path;
 
-use node_bolt::{ReadError, Reader};
-use node_files::Files;
-
+use crate::bolt::{ReadError, Reader};
 use crate::directory;
+use crate::files::Files;
 
 /// Number of bytes at the start of a file that determine its kind.
 const HEAD_BYTES: u64 = 512;
@@ -152,7 +151,7 @@ fn has_changed_line_ends(file: &mut BufReader<impl io::Read>, length: u64) -> io
         let bytes = file.fill_buf()?;
         if bytes.is_empty() {
             // A database has whole units of 512 bytes, and perhaps a hash.
-            return Ok(count > 0 && !matches!(length % 512, 0 | node_bolt::HASH_BYTES));
+            return Ok(count > 0 && !matches!(length % 512, 0 | crate::bolt::HASH_BYTES));
         }
         for &byte in bytes {
             if byte == b'\n' && previous != b'\r' {

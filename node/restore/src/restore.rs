@@ -4,17 +4,17 @@ use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use node_bolt::format::PageSize;
-use node_bolt::schema::{self, BUCKETS, MetaError, MetaRows, RevisionKey};
-use node_bolt::{Image, Plan, ReadError, Reader, WriteError};
-use node_files::{Files, Readers, WriteFile};
 use node_identity::urls::Url;
 use node_identity::{FirstMember, InitialCluster, InitialClusterError, cluster_id};
 use node_protocol::{ClusterId, MemberId};
 
+use crate::bolt::format::PageSize;
+use crate::bolt::schema::{self, BUCKETS, MetaError, MetaRows, RevisionKey};
+use crate::bolt::{Image, Plan, ReadError, Reader, WriteError};
 use crate::directory::wal::{self, InitialLog};
 use crate::directory::{self, FIRST_TERM, snap};
 use crate::file::{self, FileError, Integrity, RowsError};
+use crate::files::{Files, Readers, WriteFile};
 use crate::other_file::OtherFile;
 
 /// Settings of a restore.
@@ -295,7 +295,7 @@ const REPORT_BYTES: u64 = 1 << 20;
 impl DatabaseWriter<'_> {
     /// Counts the bytes of a pair, and reports the progress about once per [`REPORT_BYTES`].
     /// Returns an error if the callback stops the restore.
-    fn report_progress(&mut self, pair: &node_bolt::Pair) -> Result<(), FillError> {
+    fn report_progress(&mut self, pair: &crate::bolt::Pair) -> Result<(), FillError> {
         let before = self.done_bytes / REPORT_BYTES;
         self.done_bytes += (pair.key.len() + pair.value.len()) as u64;
         if self.done_bytes / REPORT_BYTES == before {

@@ -3,13 +3,12 @@
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
-use node_bolt::schema::{MetaError, MetaRows, RevisionKey};
-use node_bolt::{Pair, ReadError, Reader, schema};
-use node_files::Files;
-
+use crate::bolt::schema::{MetaError, MetaRows, RevisionKey};
+use crate::bolt::{Pair, ReadError, Reader, schema};
 use crate::directory;
 use crate::directory::wal::{self, EXTENSION, InitialLog, LogError};
 use crate::file::{self, DatabaseReader, FileError, RowsError};
+use crate::files::Files;
 use crate::other_file::OtherFile;
 
 /// Data directory of a member that has not run yet.

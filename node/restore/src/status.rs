@@ -3,11 +3,10 @@
 use std::io;
 use std::path::Path;
 
-use node_bolt::Reader;
-use node_bolt::schema::{KEY, RevisionKey};
-use node_files::Files;
-
+use crate::bolt::Reader;
+use crate::bolt::schema::{KEY, RevisionKey};
 use crate::file::{self, Integrity, RowsError};
+use crate::files::Files;
 use crate::other_file::OtherFile;
 
 /// Summary of a snapshot's content, counted as etcd does.

@@ -6,14 +6,14 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use etcd_api::mvccpb::KeyValue;
-use node_bolt::format::PageSize;
-use node_bolt::schema::{self, MetaRows, RevisionKey};
-use node_bolt::{Image, Plan, WriteError};
-use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use prost::Message as _;
 
+use crate::bolt::format::PageSize;
+use crate::bolt::schema::{self, MetaRows, RevisionKey};
+use crate::bolt::{Image, Plan, WriteError};
+use crate::files::RealFiles;
 use crate::{Restore, RestoreError, Restored, RestoredDir, directory};
 
 const KEYS: i64 = 500;

@@ -5,9 +5,9 @@ use std::io::BufReader;
 use std::path::Path;
 use std::time::Duration;
 
-use node_bolt::Reader;
-use node_bolt::schema::{self, MetaRows};
-use node_files::Files;
+use node_restore::bolt::Reader;
+use node_restore::bolt::schema::{self, MetaRows};
+use node_restore::files::Files;
 
 /// Time between a change of the state and the update of the copy. The copy may lag by 5 s; the
 /// other 2 s are for flushing the state and for writing the copy.

@@ -21,9 +21,9 @@ use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use node_files::{Files, Readers};
 use node_protocol::MemberId;
 use node_restore::FileError;
+use node_restore::files::{Files, Readers};
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, HardState};
 
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
     use node_core::recover::{self, Beginning, Options};
     use node_core::storage::{DataDirectory, Disk, Identity, MemoryDisk, WalOptions};
-    use node_files::RealFiles;
+    use node_restore::files::RealFiles;
 
     fn member(id: u64, learner: bool) -> Member {
         let peer_urls = vec![format!("http://m{id}.test:2380")];

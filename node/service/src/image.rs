@@ -17,8 +17,8 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_bolt::schema::{self, MetaRows, RevisionKey};
-use node_bolt::{HASH_BYTES, Image, Plan, WriteError, format::PageSize};
+use node_restore::bolt::schema::{self, MetaRows, RevisionKey};
+use node_restore::bolt::{HASH_BYTES, Image, Plan, WriteError, format::PageSize};
 use prost::Message;
 use tokio::sync::mpsc;
 

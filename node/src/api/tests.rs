@@ -613,7 +613,7 @@ async fn the_maintenance_service_returns_status_hash_alarms_and_snapshot() {
     }
     assert_eq!(image.len() % 512, 32, "whole pages, then a hash");
     assert_eq!(remaining[remaining.len() - 2..], [0, 0]);
-    node_bolt::verify_hash(&mut Cursor::new(image)).expect("the hash is right");
+    node_restore::bolt::verify_hash(&mut Cursor::new(image)).expect("the hash is right");
     let mut health = HealthClient::new(server.channel().await);
     let serving = health.check(HealthCheckRequest::default()).await.expect("answers");
     assert_eq!(serving.into_inner().status, 1);

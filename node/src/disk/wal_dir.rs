@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use node_core::storage::{DataDirectory, Disk, State, StateError};
-use node_files::RealFiles;
+use node_restore::files::RealFiles;
 use node_restore::{RestoredDir, RestoredDirError};
 
 use super::RealDisk;

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_files::RealFiles;
 use node_restore::directory;
+use node_restore::files::RealFiles;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 

@@ -18,7 +18,7 @@ use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{MemberAddRequest, PutRequest, RangeRequest};
 use etcd_api::mvccpb::KeyValue;
-use node_bolt::{Reader, schema};
+use node_restore::bolt::{Reader, schema};
 use prost::Message as _;
 use rand::{Rng as _, SeedableRng as _};
 use testkit::{Process, eventually};

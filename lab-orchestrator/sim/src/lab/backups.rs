@@ -16,8 +16,8 @@ use jiff::tz::Offset;
 use lab_protocol::{Backup, BackupVerdict, Event};
 use node_core::clock::Clock as _;
 use node_ctl::EmbeddedCommand;
-use node_files::{Files as _, Readers};
 use node_restore::Status;
+use node_restore::files::{Files as _, Readers};
 
 use super::{SimulatedLab, Timer, index_of};
 use crate::machine::SimulatedMachine;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use lab_protocol::{Damage, Event, MemberFile, MemberNo, Process};
 use lab_terminal::{MemberFiles, NodeLine};
-use node_files::Files as _;
+use node_restore::files::Files as _;
 use node_service::config::{Config, Invocation};
 
 use super::{LabSettings, SimulatedLab, index_of, not_simulated};

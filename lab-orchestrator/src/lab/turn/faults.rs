@@ -6,7 +6,7 @@ use lab_protocol::{
     ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, LinkCondition, MemberFile,
     MemberNo, Process,
 };
-use node_files::RealFiles;
+use node_restore::files::RealFiles;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 

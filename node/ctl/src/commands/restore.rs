@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 #[cfg(feature = "program")]
 use indicatif::{ProgressBar, ProgressStyle};
-use node_files::Files;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
+use node_restore::files::Files;
 use node_restore::{
     Bump, FileError, Integrity, Progress, Restore, RestoreError, Restored, RowsError, Stage,
     Status, StatusError,

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use node_files::{Files, Readers, WriteFile};
+use node_restore::files::{Files, Readers, WriteFile};
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 

@@ -3,9 +3,9 @@
 use std::fs;
 use std::process::Command;
 
-use node_bolt::format::PageSize;
-use node_bolt::schema::{self, RevisionKey};
-use node_bolt::{Image, Plan, WriteError};
+use node_restore::bolt::format::PageSize;
+use node_restore::bolt::schema::{self, RevisionKey};
+use node_restore::bolt::{Image, Plan, WriteError};
 
 fn fill(image: &mut Image<'_>) -> Result<(), WriteError> {
     image.bucket(schema::KEY)?;

@@ -1,7 +1,7 @@
 //! The paths in etcd's data directory, and the formats of two kinds of files in it.
 //!
 //! ```text
-//!   DIR/member/snap/db                       the database, in the format of `node-bolt`
+//!   DIR/member/snap/db                       the database, in the format of `node_restore::bolt`
 //!   DIR/member/snap/<term>-<index>.snap      the members at this log entry, see [`snap`]
 //!   DIR/member/wal/<sequence>-<index>.wal    the log, see [`wal`]
 //! ```

@@ -18,8 +18,6 @@
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use node_bolt::schema;
-use node_files::Files;
 use node_identity::FirstMember;
 use node_protocol::{ClusterId, MemberId};
 use prost::Message;
@@ -28,6 +26,8 @@ use super::wire::{
     ADD_VOTER, CONF_CHANGE, ConfChange, Entry, HardState, LogSnapshot, Metadata, Record, kind,
 };
 use super::{FIRST_TERM, snap};
+use crate::bolt::schema;
+use crate::files::Files;
 
 /// Name of the first log file.
 pub const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use node_files::Files;
 use node_protocol::ClusterId;
+use node_restore::files::Files;
 
 use super::beginning::determine_beginning;
 use super::error::OpenError;

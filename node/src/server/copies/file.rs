@@ -8,10 +8,10 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-use node_bolt::format::PageSize;
-use node_bolt::{GrowingImage, WriteError, schema};
-use node_files::{Files as _, RealFiles};
 use node_restore::FileError;
+use node_restore::bolt::format::PageSize;
+use node_restore::bolt::{GrowingImage, WriteError, schema};
+use node_restore::files::{Files as _, RealFiles};
 
 use node_core::kv::RowKey;
 use node_service::image::{ImageError, StateBuckets};

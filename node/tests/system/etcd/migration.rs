@@ -297,7 +297,7 @@ async fn try_logins(member: &Client) -> Vec<(String, Result<(), String>)> {
 /// Returns the rows of etcd's three buckets about users in a snapshot.
 fn stored_users(snapshot: &Path) -> Vec<String> {
     let file = File::open(snapshot).expect("the snapshot was saved");
-    let mut reader = node_bolt::Reader::open(file).expect("a snapshot");
+    let mut reader = node_restore::bolt::Reader::open(file).expect("a snapshot");
     let mut rows = Vec::new();
     for bucket in ["auth", "authUsers", "authRoles"] {
         let pairs = reader.bucket(bucket.as_bytes()).expect("a valid page").expect("the bucket");

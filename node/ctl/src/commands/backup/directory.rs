@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use node_files::RealFiles;
+use node_restore::files::RealFiles;
 use rustix::fs::statvfs;
 
 use super::doubt::LastBackup;

@@ -7,9 +7,9 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use node_files::RealFiles;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
+use node_restore::files::RealFiles;
 use node_restore::{FileError, Integrity, Restore, RestoreError, Status, StatusError, directory};
 use rustix::io::Errno;
 
@@ -160,9 +160,9 @@ mod tests {
     use std::fs::File;
 
     use super::*;
-    use node_bolt::format::PageSize;
-    use node_bolt::schema::{KEY, RevisionKey};
-    use node_bolt::{HASH_BYTES, Image, Plan, WriteError};
+    use node_restore::bolt::format::PageSize;
+    use node_restore::bolt::schema::{KEY, RevisionKey};
+    use node_restore::bolt::{HASH_BYTES, Image, Plan, WriteError};
 
     const LAST_REVISION: i64 = 40;
     /// Large enough that a restore reports progress; only then can it be stopped.

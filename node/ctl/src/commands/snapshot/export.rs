@@ -7,7 +7,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use node_files::RealFiles;
+use node_restore::files::RealFiles;
 
 use super::{PartFile, failed};
 use crate::failure::{Failure, print_error};

@@ -1,4 +1,4 @@
-//! Checks that etcd and its tools accept the images that `node-bolt` writes, and that `node-bolt`
+//! Checks that etcd and its tools accept the images that `node_restore::bolt` writes, and that `node_restore::bolt`
 //! can read theirs.
 //!
 //! `testkit` finds `etcd` and `etcdctl`. After etcd 3.4, some commands moved from `etcdctl` to
@@ -11,11 +11,11 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use etcd_api::mvccpb::KeyValue;
-use node_bolt::format::PageSize;
-use node_bolt::schema::{
+use node_restore::bolt::format::PageSize;
+use node_restore::bolt::schema::{
     self, Lease, Member, MetaRows, REMOVED, RevisionKey, member_id, member_key,
 };
-use node_bolt::{Image, Plan, Reader, WriteError, verify_hash};
+use node_restore::bolt::{Image, Plan, Reader, WriteError, verify_hash};
 use prost::Message;
 use testkit::{Process, Programs, free_ports, wait_for};
 

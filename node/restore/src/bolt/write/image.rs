@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::io::{BufWriter, Write};
 
-use crate::format::{BUCKET_BYTES, Meta, PageSize};
-use crate::hash::HashingWriter;
-
 use super::WriteError;
 use super::pages::{Content, Pages};
 use super::tree::Tree;
+use crate::bolt::format::{BUCKET_BYTES, Meta, PageSize};
+use crate::bolt::hash::HashingWriter;
 
 /// An image that is being filled, one bucket after the other.
 pub struct Image<'a> {
@@ -93,7 +92,7 @@ impl<'a> Image<'a> {
 /// them.
 ///
 /// ```
-/// use node_bolt::{Image, Plan, WriteError};
+/// use node_restore::bolt::{Image, Plan, WriteError};
 ///
 /// fn fill(image: &mut Image<'_>) -> Result<(), WriteError> {
 ///     image.bucket(b"key")?;

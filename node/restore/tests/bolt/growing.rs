@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::io::Cursor;
 
-use node_bolt::format::PageSize;
-use node_bolt::{GrowingImage, Pair, Reader, WriteError};
+use node_restore::bolt::format::PageSize;
+use node_restore::bolt::{GrowingImage, Pair, Reader, WriteError};
 
 fn pair(number: u32) -> Pair {
     // Some values are longer than a page.

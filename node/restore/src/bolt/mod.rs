@@ -3,7 +3,7 @@
 //!
 //! `etcdctl snapshot save` receives such a file; `snapshot status` and `snapshot restore` open one.
 //! A member writes its own state with [`Plan`]; tools that recover data open a file with
-//! [`Reader`]; [`schema`] has the buckets and rows of etcd. This package uses no socket and no
+//! [`Reader`]; [`schema`] has the buckets and rows of etcd. This module uses no socket and no
 //! clock.
 //!
 //! ```text

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use crate::{FileDescription, Files, PathKind, ReadFile, Readers, WriteFile};
+use crate::files::{FileDescription, Files, PathKind, ReadFile, Readers, WriteFile};
 
 /// The file system of the operating system.
 #[derive(Clone, Copy, Debug)]

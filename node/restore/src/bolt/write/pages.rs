@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::format::{
+use crate::bolt::format::{
     BUCKET_FLAG, ELEMENT_BYTES, FREELIST_KIND, HEADER_BYTES, Kind, Meta, PageSize, header,
 };
 

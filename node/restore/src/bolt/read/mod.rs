@@ -13,7 +13,7 @@
 //! than the file has, and a cycle cannot cause an endless loop.
 //!
 //! The reader does not find a changed value, because bbolt has no checksums for values. In a saved
-//! snapshot, [`crate::verify_hash`] finds it.
+//! snapshot, [`crate::bolt::verify_hash`] finds it.
 
 mod node;
 mod reader;
@@ -24,7 +24,7 @@ pub use walk::{Pair, Pairs};
 
 use std::io;
 
-use crate::format::MetaFault;
+use crate::bolt::format::MetaFault;
 
 /// Why an image cannot be read, or cannot be read further.
 #[derive(Debug, thiserror::Error)]

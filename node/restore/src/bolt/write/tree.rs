@@ -9,7 +9,9 @@
 //! children than fit into it; these two begin the next branch. So every branch has at least two
 //! children, as bbolt requires when it deletes keys and merges pages.
 
-use crate::format::{ELEMENT_BYTES, HEADER_BYTES, Kind, MAX_KEY_BYTES, MAX_VALUE_BYTES, PageSize};
+use crate::bolt::format::{
+    ELEMENT_BYTES, HEADER_BYTES, Kind, MAX_KEY_BYTES, MAX_VALUE_BYTES, PageSize,
+};
 
 use super::WriteError;
 use super::pages::{Content, Node, Pages};

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Seek, SeekFrom};
 
-use crate::format::{BUCKET_BYTES, Escaped, META_BYTES, Meta, MetaFault, PageSize, u64_at};
+use crate::bolt::format::{BUCKET_BYTES, Escaped, META_BYTES, Meta, MetaFault, PageSize, u64_at};
 
 use super::ReadError;
 use super::node::Node;
@@ -160,8 +160,8 @@ fn check_page_size(meta: Meta, size: PageSize) -> Result<Meta, MetaFault> {
 mod tests {
     use std::io::Cursor;
 
-    use crate::format::{BUCKET_FLAG, Kind, header};
-    use crate::{Pair, Plan, WriteError};
+    use crate::bolt::format::{BUCKET_FLAG, Kind, header};
+    use crate::bolt::{Pair, Plan, WriteError};
 
     use super::*;
 
@@ -176,7 +176,7 @@ mod tests {
 
     /// Returns an image whose root bucket has one element: the bucket `b` with this value.
     fn image(value: &[u8]) -> Vec<u8> {
-        let fill = |image: &mut crate::Image<'_>| image.bucket(b"b");
+        let fill = |image: &mut crate::bolt::Image<'_>| image.bucket(b"b");
         let plan = Plan::measure::<WriteError>(PageSize::MIN, fill).unwrap();
         let mut image = Vec::new();
         plan.write::<WriteError>(&mut image, fill).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn the_second_meta_page_is_found_at_any_page_size() {
         for size in PageSize::all() {
-            let fill = |image: &mut crate::Image<'_>| image.bucket(b"b");
+            let fill = |image: &mut crate::bolt::Image<'_>| image.bucket(b"b");
             let plan = Plan::measure::<WriteError>(size, fill).unwrap();
             let mut image = Vec::new();
             plan.write::<WriteError>(&mut image, fill).unwrap();

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
-use node_bolt::format::PageSize;
-use node_bolt::{Image, Plan, ReadError, Reader, WriteError, verify_hash};
+use node_restore::bolt::format::PageSize;
+use node_restore::bolt::{Image, Plan, ReadError, Reader, WriteError, verify_hash};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 

@@ -2,7 +2,7 @@
 
 use std::io::{Read, Seek};
 
-use crate::format::{Escaped, Meta};
+use crate::bolt::format::{Escaped, Meta};
 
 use super::ReadError;
 use super::node::{Elements, LeafElement, Node};

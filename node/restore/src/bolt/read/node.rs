@@ -3,7 +3,7 @@
 use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 
-use crate::format::{
+use crate::bolt::format::{
     BUCKET_FLAG, ELEMENT_BYTES, Escaped, HEADER_BYTES, Kind, Meta, u16_at, u32_at, u64_at,
 };
 

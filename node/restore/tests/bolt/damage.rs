@@ -3,8 +3,8 @@
 
 use std::io::Cursor;
 
-use node_bolt::format::{MetaFault, PageSize};
-use node_bolt::{Image, Pair, Plan, ReadError, Reader, WriteError};
+use node_restore::bolt::format::{MetaFault, PageSize};
+use node_restore::bolt::{Image, Pair, Plan, ReadError, Reader, WriteError};
 use proptest::collection::vec;
 use proptest::prelude::*;
 

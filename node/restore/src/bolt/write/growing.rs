@@ -17,7 +17,7 @@
 
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
-use crate::format::{Meta, PageSize};
+use crate::bolt::format::{Meta, PageSize};
 
 use super::WriteError;
 use super::image::Image;

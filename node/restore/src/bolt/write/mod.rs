@@ -15,7 +15,7 @@
 //! a bucket's tree after its last pair, and the root bucket at the end. Only the current leaf and
 //! one branch per level are in memory, so the longest pair determines how much memory is used.
 //!
-//! For the layout, see [`crate::format`].
+//! For the layout, see [`crate::bolt::format`].
 
 mod growing;
 mod image;
@@ -27,7 +27,7 @@ pub use image::{Image, Plan};
 
 use std::io;
 
-use crate::format::Escaped;
+use crate::bolt::format::Escaped;
 
 /// Why an image could not be written. The output so far is not a valid image.
 #[derive(Debug, thiserror::Error)]
