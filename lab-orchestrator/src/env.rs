@@ -63,6 +63,8 @@ fn shell(lab: &RunningLab) -> Result<String> {
         // hand.
         if !telemetry_url.is_empty() {
             let flags = format!("--listen-telemetry-urls {telemetry_url} --peer-proxy {proxy_url}");
+            export(&format!("{name}_LAB_FLAGS"), &flags)?;
+            // The earlier name of the same variable.
             export(&format!("{name}_SEAT"), &flags)?;
         }
         let start = shlex::try_join(start.iter().map(String::as_str)).context("quote a line")?;
@@ -120,7 +122,7 @@ mod tests {
         let text = shell(&RunningLab::new(Path::new("/a b"), desk, vec![member])).expect("quoted");
         let script = format!(
             "set -eu\n{text}echo \"$M1 $ENDPOINTS $ETCDCTL_API\"\nm1 --more\neval \"$M1_START\"\n\
-             set -- $M1_SEAT\necho $# \"$4\"\n"
+             test \"$M1_SEAT\" = \"$M1_LAB_FLAGS\"\nset -- $M1_LAB_FLAGS\necho $# \"$4\"\n"
         );
         let output = std::process::Command::new("sh").args(["-c", &script]).output().expect("sh");
         assert_eq!(

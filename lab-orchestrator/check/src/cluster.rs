@@ -61,7 +61,7 @@ impl Cluster {
             numbered.event,
             Event::RunStarted { .. }
                 | Event::MemberAdded { .. }
-                | Event::Seated { .. }
+                | Event::MemberDiscovered { .. }
                 | Event::Process { .. }
                 | Event::Identified { .. }
                 | Event::Status { .. }
@@ -74,7 +74,7 @@ impl Cluster {
                 self.members = members.iter().map(|plan| (plan.member, false)).collect();
                 self.initial_members = self.members.keys().copied().collect();
             }
-            Event::MemberAdded { plan, .. } | Event::Seated { plan } => {
+            Event::MemberAdded { plan, .. } | Event::MemberDiscovered { plan } => {
                 self.members.insert(plan.member, false);
             }
             Event::Process { member, process } => {

@@ -371,7 +371,7 @@ mod tests {
     fn added(script: Script, member: u8) -> Script {
         let (client_url, peer_url) = (String::new(), String::new());
         let plan = MemberPlan { member: MemberNo(member), client_url, peer_url };
-        script.then(Event::Seated { plan })
+        script.then(Event::MemberDiscovered { plan })
     }
 
     fn voters(exactly: u32, without: &[u8]) -> Voters {

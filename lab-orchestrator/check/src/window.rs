@@ -46,7 +46,7 @@ impl EarlierEvents {
                 *self = Self::default();
                 self.lasting.push(numbered.clone());
             }
-            Event::MemberAdded { .. } | Event::Seated { .. } | Event::Restored { .. } => {
+            Event::MemberAdded { .. } | Event::MemberDiscovered { .. } | Event::Restored { .. } => {
                 self.lasting.push(numbered.clone());
             }
             // Members report their identity at each start. Keep the first report of each identity.

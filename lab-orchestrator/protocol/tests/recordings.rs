@@ -280,7 +280,7 @@ fn events_after_0_1() -> Vec<Event> {
             harm: vec![("h".into(), 10)],
             debrief: vec!["d".into()],
         })),
-        Event::Seated {
+        Event::MemberDiscovered {
             plan: MemberPlan { member: M2, client_url: "c".into(), peer_url: "p".into() },
         },
         Event::Asked { id: CommandId(1), by: CommandSource::Page, command: Command::Hint },
@@ -507,4 +507,12 @@ fn journals_of_the_first_format_are_read() {
     let read = recording.events.iter().map(|numbered| &numbered.event);
     assert!(read.eq(events().iter().take(recording.events.len())));
     assert_eq!(recording.events.len(), FIRST_FORMAT.lines().count());
+}
+
+#[test]
+fn a_renamed_event_keeps_its_name_in_json() {
+    let json = r#"{"Seated":{"plan":{"member":4,"client_url":"c","peer_url":"p"}}}"#;
+    let event: Event = serde_json::from_str(json).expect("an event");
+    assert!(matches!(event, Event::MemberDiscovered { .. }), "{event:?}");
+    assert_eq!(serde_json::to_string(&event).expect("JSON"), json);
 }

@@ -239,7 +239,7 @@ impl Loop {
         for new in &found.members {
             if let Some(&member) = self.known.get(&new.id) {
                 if new.origin.is_some() && self.without_url.remove(&new.id) {
-                    self.journal.append(Event::Seated { plan: plan(member, new) });
+                    self.journal.append(Event::MemberDiscovered { plan: plan(member, new) });
                     self.journal.append(Event::Note { text: introduction(member, new) });
                     self.observe(vec![(member, new)]);
                 }

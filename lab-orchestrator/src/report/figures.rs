@@ -126,7 +126,7 @@ impl Figures {
             Event::RunStarted { members, .. } => {
                 members.iter().for_each(|plan| self.add_member(plan.member));
             }
-            Event::MemberAdded { plan, .. } | Event::Seated { plan } => {
+            Event::MemberAdded { plan, .. } | Event::MemberDiscovered { plan } => {
                 self.add_member(plan.member)
             }
             Event::Process { member, process } => self.add_process_change(*member, process, at),

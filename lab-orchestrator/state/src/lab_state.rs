@@ -380,7 +380,7 @@ impl LabState {
                     member.id = Some((*id, *cluster));
                 }
             }
-            Event::Seated { plan } => self.add_members(std::slice::from_ref(plan)),
+            Event::MemberDiscovered { plan } => self.add_members(std::slice::from_ref(plan)),
             Event::Trace { member, traced } => {
                 if let Some(member) = self.members.get_mut(member) {
                     member.trace(&traced.event);

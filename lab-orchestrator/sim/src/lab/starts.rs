@@ -46,7 +46,7 @@ impl SimulatedLab {
         if !self.state.members.contains_key(&member) {
             let cluster = flags.iter().find_map(|flag| flag.strip_prefix("--initial-cluster="));
             self.starts[index_of(member)].joins = Some(cluster.unwrap_or_default().to_owned());
-            self.append(Event::Seated { plan: member_plan(index_of(member)) });
+            self.append(Event::MemberDiscovered { plan: member_plan(index_of(member)) });
         }
         self.starts[index_of(member)].data_dir = Some(data_dir);
         self.start_with(member, &flags)

@@ -80,7 +80,7 @@ impl Loop {
                     cluster.unwrap_or_default().to_owned(),
                 )
                 .await;
-                self.lab.journal.append(Event::Seated { plan });
+                self.lab.journal.append(Event::MemberDiscovered { plan });
             }
             Some(Process::Up { .. } | Process::Paused { .. }) => {
                 return Err(format!("{member} runs already; crash or stop it first"));

@@ -309,7 +309,7 @@ impl Story {
             | Event::Drill(_)
             | Event::Lesson(_)
             | Event::ChangesSeen(_)
-            | Event::Seated { .. }
+            | Event::MemberDiscovered { .. }
             | Event::Snapshots(_)
             | Event::Identified { .. }
             | Event::Telemetry { .. }

@@ -343,7 +343,7 @@ impl Tape {
             | Event::Backup(_)
             | Event::Snapshots(_)
             | Event::Scored(_)
-            | Event::Seated { .. }
+            | Event::MemberDiscovered { .. }
             | Event::Drill(_)
             | Event::Lesson(_)
             | Event::ChangesSeen(_)

@@ -508,7 +508,9 @@ fn a_wiped_member_is_replaced_and_never_restarted() {
             ),
             (
                 |lab| {
-                    lab.event(Event::Seated { plan: plan(4) }).join(4).configure(&[1, 2, 3], &[4])
+                    lab.event(Event::MemberDiscovered { plan: plan(4) })
+                        .join(4)
+                        .configure(&[1, 2, 3], &[4])
                 },
                 "Clients can write | m1 leads in term 2. m4 is a learner: it receives the log, \
                  but it has no vote. | Promote m4",
