@@ -26,6 +26,8 @@ mod commands;
 mod desk;
 mod endpoints;
 mod help;
+#[cfg(test)]
+mod hint_tests;
 mod line;
 mod member_files;
 mod names;

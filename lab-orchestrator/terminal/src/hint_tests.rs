@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use lab_protocol::MemberNo;
-use lab_terminal::{Desk, MemberAddresses, Variables, read, split};
+
+use crate::{Desk, MemberAddresses, Variables, read, split};
 
 /// Returns the variables of a lab in which a member was added.
 fn variables() -> Variables {
