@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::nearest::suggest;
 use super::spelling::usual_spelling;
-use super::target::is_name;
-use super::{Condition, Span, Target};
+use super::target::{is_name, parse_link};
+use super::{Condition, LinkTarget, Span, Target};
 
 /// An action. It is one of these sentences:
 ///
@@ -39,24 +39,6 @@ impl Action {
     /// Returns the parsed action.
     pub fn verb(&self) -> &Verb {
         &self.verb
-    }
-}
-
-/// A link, or both links between two members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LinkTarget {
-    /// The sender.
-    pub from: Target,
-    /// The receiver.
-    pub to: Target,
-    /// Whether the other direction is included.
-    pub both: bool,
-}
-
-impl fmt::Display for LinkTarget {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { from, to, both } = self;
-        write!(f, "{from}{}{to}", if *both { "<>" } else { ">" })
     }
 }
 
@@ -463,18 +445,6 @@ fn parse_members(first: &str, rest: &str) -> Result<Verb, String> {
         },
     };
     Ok(Verb::Members { change, must_fail })
-}
-
-/// Parses `m1>m2`, or `m1<>m2` for both directions.
-pub(super) fn parse_link(text: &str) -> Result<LinkTarget, String> {
-    let (from, to, both) = match (text.split_once("<>"), text.split_once('>')) {
-        (Some((from, to)), _) => (from, to, true),
-        (None, Some((from, to))) => (from, to, false),
-        (None, None) => {
-            return Err(format!("`{text}` is not a link; write `m1>m2` or, both ways, `m1<>m2`"));
-        }
-    };
-    Ok(LinkTarget { from: from.parse()?, to: to.parse()?, both })
 }
 
 fn parse_delay(text: &str) -> Result<Verb, String> {

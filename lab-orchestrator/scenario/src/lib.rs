@@ -37,9 +37,7 @@ mod target;
 mod template;
 mod variant;
 
-pub use action::{
-    Action, FaultVerb, LinkTarget, MemberFault, MemberVerb, NamedTarget, Shape, Verb,
-};
+pub use action::{Action, FaultVerb, MemberFault, MemberVerb, NamedTarget, Shape, Verb};
 pub use checks::{
     AtLeast, AtMost, BootstrapSteps, CHECK_DOCS, CHECK_NAMES, CheckDoc, Checks, NoParameters,
     ReconnectLimit, ResignTimeLimit, SinceStep, Tolerance, VotersAtEnd, list_of_checks,
@@ -55,7 +53,7 @@ pub use only_the_lab::OnlyTheLab;
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
 pub use span::{Span, TimeUnit, TimeUnitLengths};
 pub use spelling::{normal_width, usual_spelling};
-pub use target::Target;
+pub use target::{LinkTarget, Target};
 pub use template::{Template, TemplatePart};
 pub use variant::Variant;
 

@@ -6,8 +6,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::action::parse_link;
 use super::nearest::did_you_mean;
+use super::target::parse_link;
 use super::{LinkTarget, Span, Target, TimeUnitLengths};
 use lab_protocol::ReportKind;
 

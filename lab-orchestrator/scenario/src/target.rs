@@ -212,3 +212,33 @@ impl From<Target> for String {
         target.to_string()
     }
 }
+
+/// A link, or both links between two members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkTarget {
+    /// The sender.
+    pub from: Target,
+    /// The receiver.
+    pub to: Target,
+    /// Whether the other direction is included.
+    pub both: bool,
+}
+
+impl fmt::Display for LinkTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { from, to, both } = self;
+        write!(f, "{from}{}{to}", if *both { "<>" } else { ">" })
+    }
+}
+
+/// Parses `m1>m2`, or `m1<>m2` for both directions.
+pub(super) fn parse_link(text: &str) -> Result<LinkTarget, String> {
+    let (from, to, both) = match (text.split_once("<>"), text.split_once('>')) {
+        (Some((from, to)), _) => (from, to, true),
+        (None, Some((from, to))) => (from, to, false),
+        (None, None) => {
+            return Err(format!("`{text}` is not a link; write `m1>m2` or, both ways, `m1<>m2`"));
+        }
+    };
+    Ok(LinkTarget { from: from.parse()?, to: to.parse()?, both })
+}
