@@ -14,6 +14,8 @@
 //!                      └─ variant, variant, …: the same scenario with one difference
 //! ```
 //!
+//! With the feature `file`, `check_file` reads the bytes of a file and reports all its mistakes.
+//!
 //! Sentences are read in any letter case and width, and `spelling` has the rules for that.
 //!
 //! A scenario does not describe the end of a run, because it is always the same: the lab heals all
@@ -26,6 +28,8 @@ mod condition;
 mod drill;
 mod endpoints;
 mod expect;
+#[cfg(feature = "file")]
+mod file;
 mod learn;
 mod measure;
 mod nearest;
@@ -45,6 +49,8 @@ pub use checks::{
 pub use condition::Condition;
 pub use drill::{Deductions, Drill, OtherSolution, WrongSolution};
 pub use expect::{Expectation, Owed, When};
+#[cfg(feature = "file")]
+pub use file::{CheckedFile, FileMistakes, Place, check_file};
 pub use lab_protocol::THE_END;
 pub use learn::{CANDIDATE, Choice, HoldAt, Learn, Predict, TransferAnswer, TransferQuestion};
 pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};

@@ -28,7 +28,8 @@ const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
         &["bytes", "etcd-api", "lab-protocol", "lab-state", "node-protocol", "rand", "rand_chacha"],
     ),
     ("lab-state", &["lab-protocol", "node-protocol", "postcard", "serde", "thiserror"]),
-    ("lab-scenario", &["lab-protocol", "schemars", "serde"]),
+    // The reader of TOML is optional too. The browser's workers do not have it.
+    ("lab-scenario", &["lab-protocol", "schemars", "serde", "serde_path_to_error", "toml"]),
     (
         "lab-runner",
         &[

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::MemberNo;
-use lab_scenario::{
+use crate::{
     Action, ClusterSettings, Condition, FaultVerb, LinkTarget, MemberVerb, Shape, Target, Verb,
     nearest,
 };
+use lab_protocol::MemberNo;
 
 /// Returns the number of the member that a command line starts: `raft-node --name m4 …`.
 fn started_member(line: &str) -> Option<u8> {

@@ -1,6 +1,6 @@
 //! Explains mistakes in scenario files: what is wrong, and how to write it.
 
-use lab_scenario::{CHECK_DOCS, did_you_mean, nearest};
+use crate::{CHECK_DOCS, did_you_mean, nearest};
 use toml::Value;
 
 /// Fields with a time.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Shares, WorkloadSpec};
-use lab_scenario::{
+use crate::{
     Action, Choice, Condition, Expectation, FaultVerb, Learn, Scenario, Span, Step, Target,
     Template, TemplatePart, Verb, When, usual_spelling,
 };
+use lab_protocol::{Shares, WorkloadSpec};
 
 /// A warning: its kind, the words in the file that it is about, and the reason.
 pub(super) struct Lint {

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use lab_scenario::Scenario;
+use crate::Scenario;
 use serde_path_to_error::Segment;
 use toml::de::{DeTable, DeValue};
 use toml::{Table, Value};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_scenario::{
+use crate::{
     Action, CHECK_NAMES, Checks, ClusterSettings, Drill, Scenario, Span, Step, Target, Verb,
     did_you_mean,
 };

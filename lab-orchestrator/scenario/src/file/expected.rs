@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_scenario::{
+use crate::{
     CANDIDATE, Choice, Condition, Expectation, Learn, Owed, Scenario, THE_END, Target, Template,
     TemplatePart, Variant, When, did_you_mean,
 };

@@ -11,7 +11,7 @@
 //!
 //! Each character keeps its line and column, so that places fit the file in an editor.
 
-use lab_scenario::normal_width;
+use crate::normal_width;
 
 /// A mistake: its offset in the text, and the reason.
 pub(super) type TextMistake = (usize, String);
