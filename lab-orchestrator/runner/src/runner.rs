@@ -4,7 +4,6 @@
 //! runner's [`JournalSession`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
 use lab_check::{CheckSuite, LessonObserver, RunCounters, Scorer};
@@ -16,6 +15,7 @@ use lab_scenario::{Condition, Drill, Learn, Scenario, THE_END};
 use crate::connection::{LabConnection, LabFailure};
 use crate::draws::Draws;
 use crate::observed::Observed;
+use crate::play::Play;
 use crate::session::{ActionError, CALL_DEADLINE, JournalSession, SessionChecks};
 
 /// Time for a healed cluster to converge, in addition to ten election timeouts.
@@ -35,29 +35,6 @@ const PERSONS_STEP: &str = "you repair the cluster";
 
 /// Prints a line of progress for the user.
 pub type Progress<'a> = &'a mut (dyn FnMut(&str) + Send);
-
-/// The solution that replaces the person in a drill.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Play {
-    /// The best solution of the drill.
-    Solution,
-    /// No action.
-    Nothing,
-    /// Another solution, by its name.
-    Other(String),
-    /// A wrong solution, by its name.
-    Wrong(String),
-}
-
-impl fmt::Display for Play {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Solution => f.write_str("solution"),
-            Self::Nothing => f.write_str("nothing"),
-            Self::Other(name) | Self::Wrong(name) => f.write_str(name),
-        }
-    }
-}
 
 /// State in which the cluster is judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

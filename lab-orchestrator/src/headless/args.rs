@@ -166,11 +166,7 @@ fn plays(args: &RunArgs, name: &str, scenario: &Scenario) -> Result<Vec<Play>> {
     if args.without_faults {
         return Ok(vec![Play::Nothing]);
     }
-    let mut all = vec![Play::Solution, Play::Nothing];
-    if let Some(drill) = &scenario.drill {
-        all.extend(drill.other.iter().map(|other| Play::Other(other.name.clone())));
-        all.extend(drill.wrong.iter().map(|wrong| Play::Wrong(wrong.name.clone())));
-    }
+    let mut all = Play::all(scenario);
     if args.every_way && scenario.drill.is_some() {
         return Ok(all);
     }

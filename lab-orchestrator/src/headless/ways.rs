@@ -1,6 +1,5 @@
 //! Judges `--every-way` and `--both-ways`: each way to play a drill must end as its file says.
 
-use lab_protocol::Judgement;
 use lab_scenario::Scenario;
 
 use super::Report;
@@ -30,35 +29,15 @@ pub(super) fn best_points(play: &Play, report: Option<&Report>, best: Option<u32
     report.map(|report| report.score.as_ref().map_or(0, |score| score.points))
 }
 
-/// Judges one way to play a drill. The best solution must win. Another solution must win with fewer
-/// points than `best`. Doing nothing must lose. A wrong solution must lose, and the debrief must
-/// explain why.
+/// Judges one way to play a drill. `best` has the points of its best solution.
 pub(super) fn drill_outcome(
     scenario: &Scenario,
     play: &Play,
     report: &Report,
     best: Option<u32>,
 ) -> Outcome {
-    let won = report.verdict.judgement == Judgement::Valid;
-    let explained = |why: &str| {
-        report.score.iter().any(|score| score.debrief.iter().any(|sentence| sentence == why))
-    };
-    let is_as_expected = match play {
-        Play::Solution => won,
-        Play::Nothing => !won,
-        // Without a result of the best solution, there is nothing to compare with.
-        Play::Other(_) => {
-            let is_worse = |points| best.is_none_or(|best| points < best);
-            won && report.score.iter().all(|score| is_worse(score.points))
-        }
-        Play::Wrong(name) => {
-            let wrong = scenario.drill.iter().flat_map(|drill| &drill.wrong);
-            !won && wrong.filter(|wrong| wrong.name == *name).all(|wrong| explained(&wrong.why))
-        }
-    };
-    // A verdict contains steps only if they failed. The scenario's own steps, which damage the
-    // cluster, must have succeeded.
-    let own_steps: Vec<_> = (1..=scenario.steps.len()).map(|step| format!("step {step}")).collect();
-    let succeeded = report.verdict.checks.iter().all(|check| !own_steps.contains(&check.check));
-    if is_as_expected && succeeded { Outcome::Valid } else { Outcome::Invalid }
+    match play.ended_as_expected(scenario, &report.verdict, report.score.as_ref(), best) {
+        true => Outcome::Valid,
+        false => Outcome::Invalid,
+    }
 }
