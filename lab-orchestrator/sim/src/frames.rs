@@ -399,9 +399,10 @@ impl FramedLab {
 
     /// Reports the end of the scenario, and each command that needs real processes.
     fn report(&mut self, event: &Event) {
-        if let Event::Refused { why, .. } = event
-            && let Some(why) = self.launch.with_real_command(why)
+        if let Event::Refused { id, .. } = event
+            && let Some(missing) = self.lab.not_simulated(*id)
         {
+            let why = self.launch.with_real_command(missing);
             self.send(&ServerFrame::Notice { text: format!("Not done: {why}.") });
             self.send_scenario();
         } else if let Event::Judged(_) = event {

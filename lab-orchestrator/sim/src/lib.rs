@@ -45,7 +45,7 @@ mod twins;
 mod world;
 
 pub use frames::FramedLab;
-pub use lab::{LabSettings, MAX_MEMBERS, NOT_SIMULATED, SimulatedLab, planted_bug};
+pub use lab::{LabSettings, MAX_MEMBERS, NotSimulated, SimulatedLab, SimulationError, planted_bug};
 pub use launch::{Launch, PageScenario, TimedCommand};
 pub use plan::{Action, Plan};
 pub use run::{Outcome, Settings, checks, record_plan, run, run_plan};

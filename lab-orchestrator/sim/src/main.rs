@@ -72,7 +72,7 @@ Examples:
   cargo sim --seed 17 --shrink --save /tmp/17  only the faults that its broken rule needs
   cargo sim --plan /tmp/17/plan.json           repeats the saved lifetime
 
-`cargo lab-test simulation` repeats every plan in lab-orchestrator/sim/tests/plans. None may break a rule.";
+`cargo test` repeats every plan in lab-orchestrator/sim/tests/plans. None may break a rule.";
 
 /// Default number of members.
 const DEFAULT_MEMBERS: usize = 3;

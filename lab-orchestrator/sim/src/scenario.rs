@@ -25,7 +25,7 @@ use lab_scenario::Scenario;
 use lab_state::LabState;
 use parking_lot::Mutex;
 
-use crate::lab::{LabSettings, NOT_SIMULATED, SimulatedLab};
+use crate::lab::{LabSettings, NotSimulated, SimulatedLab, SimulationError};
 use connection::{Queues, Reply, Request, SimulatedConnection};
 
 /// Simulated time between two polls of the runner. Scenarios have no shorter times.
@@ -54,12 +54,35 @@ pub enum Player {
 /// Why a scenario has no verdict.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoVerdict {
-    /// A step needs something that only a lab on real processes has.
-    #[error("{0}")]
-    NotSimulated(String),
+    /// The scenario needs something that only a lab on real processes has.
+    #[error("{place}: {missing}")]
+    NotSimulated {
+        /// The place in the scenario: `the start`, or a step such as `step 3`.
+        place: String,
+        /// The thing that is not simulated.
+        missing: NotSimulated,
+    },
     /// The lab failed.
     #[error("{0}")]
     Lab(String),
+}
+
+impl NoVerdict {
+    /// `step` is `None` before the first step.
+    fn not_simulated(step: Option<u32>, missing: NotSimulated) -> Self {
+        let place = step.map_or("the start".into(), |number| format!("step {number}"));
+        Self::NotSimulated { place, missing }
+    }
+}
+
+impl From<SimulationError> for NoVerdict {
+    /// Converts an error at the start of the lab.
+    fn from(error: SimulationError) -> Self {
+        match error {
+            SimulationError::NotSimulated(missing) => Self::not_simulated(None, missing),
+            SimulationError::Other(why) => Self::Lab(why),
+        }
+    }
 }
 
 /// The verdict of a scenario, and the score of a drill.
@@ -85,7 +108,7 @@ impl ScenarioLab {
     ///
     /// # Errors
     /// A member cannot start.
-    pub fn start(settings: LabSettings) -> Result<Self, String> {
+    pub fn start(settings: LabSettings) -> Result<Self, SimulationError> {
         let mut lab = SimulatedLab::start(settings)?;
         let (events, (queues, replies)) = (lab.take_events(), Default::default());
         Ok(Self { lab, events, runner: None, queues, replies, step: None, result: None })
@@ -95,7 +118,7 @@ impl ScenarioLab {
     ///
     /// # Errors
     /// A member cannot start.
-    pub fn start_with(settings: LabSettings, run: ScenarioRun) -> Result<Self, String> {
+    pub fn start_with(settings: LabSettings, run: ScenarioRun) -> Result<Self, SimulationError> {
         let seed = settings.seed;
         let mut lab = Self::start(settings)?;
         lab.queues.lock().events.extend(lab.events.iter().cloned().map(Arc::new));
@@ -117,7 +140,7 @@ impl ScenarioLab {
         say: &mut dyn FnMut(&str),
     ) -> Result<Judged, NoVerdict> {
         assert_ne!(run.player, Player::Person, "a lesson would wait for ever");
-        let mut lab = Self::start_with(settings, run).map_err(NoVerdict::Lab)?;
+        let mut lab = Self::start_with(settings, run)?;
         loop {
             lab.run_until(lab.now_micros() + POLL_MICROS);
             lab.events.clear();
@@ -151,6 +174,11 @@ impl ScenarioLab {
     /// As [`SimulatedLab::state`].
     pub fn state(&self) -> &LabState {
         self.lab.state()
+    }
+
+    /// As [`SimulatedLab::not_simulated`].
+    pub fn not_simulated(&self, id: CommandId) -> Option<&NotSimulated> {
+        self.lab.not_simulated(id)
     }
 
     /// As [`SimulatedLab::take_events`].
@@ -228,15 +256,14 @@ impl ScenarioLab {
             _ => return,
         };
         let Some(reply) = self.replies.remove(id) else { return };
-        match (reply, result) {
+        match (self.lab.not_simulated(*id), reply) {
             // End without a verdict: the checks mean nothing if a part of the scenario is left out.
-            (_, Err(SubmitError::Refused { why, .. })) if why.contains(NOT_SIMULATED) => {
-                let place = self.step.map_or("the start".into(), |number| format!("step {number}"));
-                self.end(Err(NoVerdict::NotSimulated(format!("{place}: {why}"))));
+            (Some(missing), _) => {
+                self.end(Err(NoVerdict::not_simulated(self.step, missing.clone())))
             }
             // The runner may have stopped waiting; the journal has the result.
-            (Reply::Caller(caller), result) => drop(caller.send(result)),
-            (Reply::Background, result) => self.queues.lock().background_results.push_back(result),
+            (None, Reply::Caller(caller)) => drop(caller.send(result)),
+            (None, Reply::Background) => self.queues.lock().background_results.push_back(result),
         }
     }
 

@@ -5,8 +5,9 @@
 use lab_protocol::{Command, CommandId, CommandSource, Numbered, WorkloadSpec};
 use lab_state::{LabState, ScenarioSummary};
 
+use crate::lab::NotSimulated;
 use crate::launch::{Launch, TimedCommand};
-use crate::scenario::ScenarioLab;
+use crate::scenario::{NoVerdict, ScenarioLab};
 
 const SECOND_MICROS: u64 = 1_000_000;
 
@@ -39,15 +40,20 @@ impl ScriptedLab {
         self.lab.state()
     }
 
+    /// Returns the thing that is not simulated, if the command was refused for this reason.
+    pub(crate) fn not_simulated(&self, id: CommandId) -> Option<&NotSimulated> {
+        self.lab.not_simulated(id)
+    }
+
     /// Describes the scenario of `launch`, with its result in this lab.
     pub(crate) fn scenario(&self, launch: &Launch) -> Option<ScenarioSummary> {
         let summary = launch.scenario.as_ref()?.summary.clone();
         let result = self.lab.result().map(|result| match result {
             Ok((verdict, _)) => Ok(verdict.clone()),
-            Err(error) => {
-                let why = error.to_string();
-                Err(launch.with_real_command(&why).unwrap_or(why))
+            Err(NoVerdict::NotSimulated { place, missing }) => {
+                Err(format!("{place}: {}", launch.with_real_command(missing)))
             }
+            Err(NoVerdict::Lab(why)) => Err(why.clone()),
         });
         Some(ScenarioSummary { result, ..summary })
     }

@@ -167,14 +167,14 @@ fn perform(performance: &Performance, say: &mut (dyn FnMut(&str) + Send)) -> Res
     let (began, seed) = (Instant::now(), *seed);
     let settings = match LabSettings::of_scenario(scenario, seed) {
         Ok(settings) => settings,
-        Err(why) => return Ok(report_without_run(name, scenario, seed, why)),
+        Err(why) => return Ok(report_without_run(name, scenario, seed, why.to_string())),
     };
     let player = Player::Automatic(play.clone());
     let run = ScenarioRun { name: name.clone(), scenario: scenario.clone(), player };
     let (verdict, score) = match ScenarioLab::perform(settings, run, say) {
         Ok(judged) => judged,
-        Err(NoVerdict::NotSimulated(why)) => {
-            return Ok(report_without_run(name, scenario, seed, why));
+        Err(why @ NoVerdict::NotSimulated { .. }) => {
+            return Ok(report_without_run(name, scenario, seed, why.to_string()));
         }
         Err(error @ NoVerdict::Lab(_)) => return Err(error).context("perform the scenario"),
     };

@@ -3,7 +3,7 @@
 
 use lab_protocol::{Event, Link, LinkCondition, MemberNo, OpId};
 
-use super::{SimulatedLab, Timer, index_of, not_simulated};
+use super::{SimulatedLab, SimulationError, Timer, index_of, not_simulated};
 use crate::world::{RequestId, RequestResult};
 
 /// A request or an answer on its way between a client and a member.
@@ -24,7 +24,7 @@ impl SimulatedLab {
         &mut self,
         link: Link,
         condition: LinkCondition,
-    ) -> Result<(), String> {
+    ) -> Result<(), SimulationError> {
         match condition {
             LinkCondition::Open
             | LinkCondition::Cut

@@ -7,7 +7,9 @@ use node_core::cluster::MemberChange as Request;
 use node_core::inbox::Input;
 use node_protocol::MemberId;
 
-use super::{ANSWER_MICROS, Done, Purpose, SimulatedLab, Timer, index_of, not_simulated};
+use super::{
+    ANSWER_MICROS, Done, Purpose, SimulatedLab, SimulationError, Timer, index_of, not_simulated,
+};
 use crate::world::RequestResult;
 
 /// Pause before another look at a member that is busy.
@@ -29,7 +31,11 @@ impl SimulatedLab {
     ///
     /// # Errors
     /// The reason why it cannot happen.
-    pub(super) fn perform(&mut self, id: CommandId, effect: Effect) -> Result<Done, String> {
+    pub(super) fn perform(
+        &mut self,
+        id: CommandId,
+        effect: Effect,
+    ) -> Result<Done, SimulationError> {
         match effect {
             Effect::Start(member) => self.start_member(member)?,
             Effect::Crash(member) => {
@@ -163,7 +169,7 @@ impl SimulatedLab {
                     self.start_timer(later, Timer::GrantTicks { id, order, left });
                     return;
                 }
-                Err(why) => break Err(why),
+                Err(why) => break Err(why.into()),
             }
         };
         self.effect_ended(id, result);
@@ -246,10 +252,13 @@ impl SimulatedLab {
                 Ok(())
             }
             (RequestResult::Members(_), MemberChange::Other) => Ok(()),
-            (RequestResult::Refused(why), _) => Err(why),
-            (RequestResult::NotSent, _) => Err("the member that was asked is down".into()),
+            (RequestResult::Refused(why), _) => Err(why.into()),
+            (RequestResult::NotSent, _) => {
+                Err("the member that was asked is down".to_owned().into())
+            }
             (_, _) => Err("the member that was asked ended before it answered; the change may \
                  still happen"
+                .to_owned()
                 .into()),
         };
         self.start_timer(self.now_micros() + ANSWER_MICROS, Timer::EndEffect(id, result));

@@ -2,7 +2,7 @@
 
 use lab_protocol::{Command, Ended, Event, Fault, LinkCondition};
 
-use super::{SimulatedLab, Timer, index_of, not_simulated};
+use super::{SimulatedLab, SimulationError, Timer, index_of, not_simulated};
 
 /// One cycle of a starved process, in milliseconds: it runs, then it is stopped.
 const STARVE_CYCLE_MILLIS: u32 = 50;
@@ -17,7 +17,11 @@ impl SimulatedLab {
     ///
     /// # Errors
     /// It is not simulated.
-    pub(super) fn inject(&mut self, fault: Fault, millis: Option<u64>) -> Result<(), String> {
+    pub(super) fn inject(
+        &mut self,
+        fault: Fault,
+        millis: Option<u64>,
+    ) -> Result<(), SimulationError> {
         match fault {
             Fault::SlowSync { member, millis } => {
                 self.world.set_sync(index_of(member), u64::from(millis) * 1_000, false);
@@ -51,7 +55,7 @@ impl SimulatedLab {
     ///
     /// # Errors
     /// A member cannot start again.
-    pub(super) fn lift(&mut self, fault: Fault) -> Result<(), String> {
+    pub(super) fn lift(&mut self, fault: Fault) -> Result<(), SimulationError> {
         let is_active = self.faults.0.contains(&(fault, true));
         self.faults.0.retain(|(active, _)| *active != fault);
         let result = match fault {
@@ -89,7 +93,7 @@ impl SimulatedLab {
         *is_active = !*is_active;
         let is_active = *is_active;
         if let Err(why) = self.set_active(fault, is_active) {
-            self.append(Event::Note { text: why });
+            self.append(Event::Note { text: why.to_string() });
         }
         let (up_millis, down_millis) = match fault {
             Fault::Restarting { up_millis, down_millis, .. }
@@ -106,7 +110,7 @@ impl SimulatedLab {
 
     /// Ends the process or cuts the link of an intermittent fault. If `active` is false, starts the
     /// process or heals the link.
-    fn set_active(&mut self, fault: Fault, active: bool) -> Result<(), String> {
+    fn set_active(&mut self, fault: Fault, active: bool) -> Result<(), SimulationError> {
         match fault {
             Fault::Flapping { link, .. } => {
                 let condition = if active { LinkCondition::Cut } else { LinkCondition::Open };

@@ -25,6 +25,7 @@ mod starts;
 mod terminal;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use lab_core::{PlannedErrand, decide};
 use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo, Numbered, OpId, ReadBack};
@@ -116,7 +117,7 @@ impl Default for LabSettings {
 /// # Errors
 /// This program has no such bug. Without the feature `training` it has none.
 #[cfg(all(feature = "training", not(target_family = "wasm")))]
-pub fn planted_bug(name: &str) -> Result<ActiveBug, String> {
+pub fn planted_bug(name: &str) -> Result<ActiveBug, SimulationError> {
     if name == "promise-before-fsync" {
         return Err(not_simulated("a message that leaves while its fsync has not ended"));
     }
@@ -129,11 +130,12 @@ pub fn planted_bug(name: &str) -> Result<ActiveBug, String> {
 /// # Errors
 /// Always: only a program that is built with the feature `training` has planted bugs.
 #[cfg(not(all(feature = "training", not(target_family = "wasm"))))]
-pub fn planted_bug(name: &str) -> Result<ActiveBug, String> {
+pub fn planted_bug(name: &str) -> Result<ActiveBug, SimulationError> {
     Err(format!(
         "this program has no planted bugs, such as `{name}`; `cargo run --release -p \
          raft-lab --features training -- run --simulated FILE` has them"
-    ))
+    )
+    .into())
 }
 
 /// Whether an effect has happened.
@@ -149,7 +151,7 @@ struct Pending {
     /// Number of its effects that have not happened yet.
     effects: usize,
     /// The first reason why an effect cannot happen.
-    failed: Option<String>,
+    failed: Option<SimulationError>,
     /// The timer that submits the next line of the same text.
     then: Option<Timer>,
 }
@@ -185,7 +187,7 @@ enum Timer {
     /// The pause of the errand with this number ends.
     ContinueErrand(u64),
     /// An effect of a command ends with this result.
-    EndEffect(CommandId, Result<(), String>),
+    EndEffect(CommandId, Result<(), SimulationError>),
     /// The running tools continue.
     PollTools,
     /// The next backup begins.
@@ -211,6 +213,9 @@ pub struct SimulatedLab {
     events: Vec<Numbered>,
     last_command: u64,
     pending: BTreeMap<CommandId, Pending>,
+    /// The commands that were refused because they need real processes. The journal has only the
+    /// text of a refusal.
+    not_simulated: BTreeMap<CommandId, NotSimulated>,
     last_request: u64,
     purposes: BTreeMap<RequestId, Purpose>,
     /// Results of read-backs in progress.
@@ -234,7 +239,7 @@ impl SimulatedLab {
     ///
     /// # Errors
     /// A member cannot start.
-    pub fn start(settings: LabSettings) -> Result<Self, String> {
+    pub fn start(settings: LabSettings) -> Result<Self, SimulationError> {
         let mut lab = Self {
             world: new_world(&settings),
             clients: LabClients::new(settings.seed),
@@ -243,6 +248,7 @@ impl SimulatedLab {
             events: Vec::new(),
             last_command: 0,
             pending: BTreeMap::new(),
+            not_simulated: BTreeMap::new(),
             last_request: 0,
             purposes: BTreeMap::new(),
             read_backs: BTreeMap::new(),
@@ -261,7 +267,7 @@ impl SimulatedLab {
     }
 
     /// Records the start of a run, and starts its members.
-    fn begin(&mut self) -> Result<(), String> {
+    fn begin(&mut self) -> Result<(), SimulationError> {
         self.world.begin(usize::from(self.settings.members));
         for member in (1..=self.settings.members).map(MemberNo) {
             if !self.settings.hold_back.contains(&member) {
@@ -275,7 +281,7 @@ impl SimulatedLab {
 
     /// Replaces the cluster by a new one, for this command. All other commands in progress are
     /// refused.
-    fn start_over(&mut self, id: CommandId) -> Result<(), String> {
+    fn start_over(&mut self, id: CommandId) -> Result<(), SimulationError> {
         let others = self.pending.extract_if(.., |other, _| *other != id);
         for other in others.map(|(other, _)| other).collect::<Vec<_>>() {
             let why = "the lab started over meanwhile".into();
@@ -318,6 +324,11 @@ impl SimulatedLab {
     /// The state after all events so far.
     pub fn state(&self) -> &LabState {
         &self.state
+    }
+
+    /// Returns the thing that is not simulated, if the command was refused for this reason.
+    pub fn not_simulated(&self, id: CommandId) -> Option<&NotSimulated> {
+        self.not_simulated.get(&id)
     }
 
     /// Takes the events that were not taken yet.
@@ -372,7 +383,7 @@ impl SimulatedLab {
                 }
                 self.effect_ended(id, Ok(()));
             }
-            Err(why) => self.effect_ended(id, Err(why)),
+            Err(why) => self.effect_ended(id, Err(why.into())),
         }
         id
     }
@@ -467,7 +478,7 @@ impl SimulatedLab {
 
     /// Records that an effect of a command has happened, or the reason why it cannot happen. After
     /// the last effect, the command is done or refused.
-    fn effect_ended(&mut self, id: CommandId, result: Result<(), String>) {
+    fn effect_ended(&mut self, id: CommandId, result: Result<(), SimulationError>) {
         let Some(pending) = self.pending.get_mut(&id) else { return };
         pending.effects -= 1;
         if let Err(why) = result {
@@ -481,7 +492,12 @@ impl SimulatedLab {
         }
         let event = match self.pending.remove(&id).and_then(|pending| pending.failed) {
             None => Event::Done { id },
-            Some(why) => Event::Refused { id, why },
+            Some(SimulationError::Other(why)) => Event::Refused { id, why },
+            Some(SimulationError::NotSimulated(missing)) => {
+                let why = missing.to_string();
+                self.not_simulated.insert(id, missing);
+                Event::Refused { id, why }
+            }
         };
         self.append(event);
     }
@@ -506,12 +522,43 @@ impl SimulatedLab {
     }
 }
 
-/// Part of the reason for each refusal of something that exists only in a lab on real processes.
-pub const NOT_SIMULATED: &str = "not simulated";
+/// Why the lab cannot start, or cannot do what a command asks for.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SimulationError {
+    /// Only a lab on real processes can do it.
+    #[error(transparent)]
+    NotSimulated(NotSimulated),
+    /// Any other reason.
+    #[error("{0}")]
+    Other(String),
+}
 
-/// Returns the reason for a refusal: `what` exists only in a lab on real processes.
-pub(crate) fn not_simulated(what: &str) -> String {
-    format!("{what}: {NOT_SIMULATED}; a lab on real processes has it (`raft-lab up`)")
+impl From<String> for SimulationError {
+    fn from(why: String) -> Self {
+        Self::Other(why)
+    }
+}
+
+/// Something that exists only in a lab on real processes.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub struct NotSimulated {
+    /// Its name, such as `TLS`.
+    pub what: String,
+}
+
+/// The words that follow the name of a [`NotSimulated`] in messages.
+pub(crate) const NOT_SIMULATED: &str = "not simulated";
+
+impl fmt::Display for NotSimulated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { what } = self;
+        write!(f, "{what}: {NOT_SIMULATED}; a lab on real processes has it (`raft-lab up`)")
+    }
+}
+
+/// Returns the error for `what`, which exists only in a lab on real processes.
+pub(crate) fn not_simulated(what: &str) -> SimulationError {
+    SimulationError::NotSimulated(NotSimulated { what: what.to_owned() })
 }
 
 /// Returns the index of a member in the world.

@@ -8,7 +8,7 @@ use lab_terminal::{MemberFiles, NodeLine};
 use node_restore::files::Files as _;
 use node_service::config::{Config, Invocation};
 
-use super::{LabSettings, SimulatedLab, index_of, not_simulated};
+use super::{LabSettings, SimulatedLab, SimulationError, index_of, not_simulated};
 use crate::addresses::addresses;
 use crate::files::DESK;
 use crate::world::member_plan;
@@ -25,7 +25,7 @@ pub(super) struct MemberStart {
 
 impl SimulatedLab {
     /// Starts a member with the lab's flags.
-    pub(super) fn start_member(&mut self, member: MemberNo) -> Result<(), String> {
+    pub(super) fn start_member(&mut self, member: MemberNo) -> Result<(), SimulationError> {
         let MemberStart { token, joins, .. } = self.starts[index_of(member)].clone();
         let state = if joins.is_some() { "existing" } else { "new" };
         let cluster = joins.map_or_else(|| self.variables().expand("$CLUSTER"), Ok)?;
@@ -38,10 +38,10 @@ impl SimulatedLab {
     }
 
     /// Starts a member with typed flags.
-    pub(super) fn start_typed_member(&mut self, node: NodeLine) -> Result<(), String> {
+    pub(super) fn start_typed_member(&mut self, node: NodeLine) -> Result<(), SimulationError> {
         let NodeLine { member, data_dir, flags } = node;
         if self.world.is_up(index_of(member)) {
-            return Err(format!("{member} runs already; crash or stop it first"));
+            return Err(format!("{member} runs already; crash or stop it first").into());
         }
         if !self.state.members.contains_key(&member) {
             let cluster = flags.iter().find_map(|flag| flag.strip_prefix("--initial-cluster="));
@@ -52,7 +52,11 @@ impl SimulatedLab {
         self.start_with(member, &flags)
     }
 
-    fn start_with(&mut self, member: MemberNo, last_flags: &[String]) -> Result<(), String> {
+    fn start_with(
+        &mut self,
+        member: MemberNo,
+        last_flags: &[String],
+    ) -> Result<(), SimulationError> {
         let own = addresses(member);
         let mut flags = self.settings.member_flags();
         flags.extend([
@@ -110,7 +114,7 @@ impl SimulatedLab {
         member: MemberNo,
         file: MemberFile,
         damage: Damage,
-    ) -> Result<(), String> {
+    ) -> Result<(), SimulationError> {
         // redb can panic on a damaged file. `raft-node` catches this, but WebAssembly cannot.
         if file == MemberFile::State {
             return Err(not_simulated("a damaged state file"));
@@ -139,7 +143,7 @@ impl LabSettings {
 }
 
 /// Refuses the flags that would have no effect in a simulated lab.
-fn check_simulated(member: MemberNo, config: &Config) -> Result<(), String> {
+fn check_simulated(member: MemberNo, config: &Config) -> Result<(), SimulationError> {
     if let Some(flag) = config.tls_flag() {
         return Err(not_simulated(&format!("TLS ({flag})")));
     }

@@ -22,7 +22,9 @@ use lab_terminal::{
 };
 use node_ctl::{CommandOutput, EmbeddedCommand, Machine as _};
 
-use super::{ANSWER_MICROS, Done, MAX_MEMBERS, SimulatedLab, Timer, index_of, not_simulated};
+use super::{
+    ANSWER_MICROS, Done, MAX_MEMBERS, SimulatedLab, SimulationError, Timer, index_of, not_simulated,
+};
 use crate::addresses::addresses;
 use crate::files::DESK;
 
@@ -45,9 +47,9 @@ pub(super) struct Terminal {
 
 impl SimulatedLab {
     /// Runs one line.
-    pub(super) fn run_line(&mut self, id: CommandId, line: &str) -> Result<Done, String> {
+    pub(super) fn run_line(&mut self, id: CommandId, line: &str) -> Result<Done, SimulationError> {
         if self.terminal.tools.len() >= MAX_LINES {
-            return Err(format!("{MAX_LINES} lines are in progress already; wait for one"));
+            return Err(format!("{MAX_LINES} lines are in progress already; wait for one").into());
         }
         check_line_before(&self.state.terminal, id)?;
         let desk = self.desk();

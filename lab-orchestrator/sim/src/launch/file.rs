@@ -9,7 +9,7 @@ use lab_scenario::Scenario;
 use lab_state::ScenarioSummary;
 use serde::Deserialize;
 
-use crate::lab::{LabSettings, NOT_SIMULATED};
+use crate::lab::{LabSettings, SimulationError, not_simulated};
 use crate::scenario::{Player, ScenarioLab, ScenarioRun};
 
 /// A scenario that the page can start.
@@ -19,7 +19,7 @@ pub struct PageScenario {
     pub(crate) summary: ScenarioSummary,
     /// Starts it with a seed. Only this closure refers to the runner, so a program that reads no
     /// scenario contains neither the runner nor the checks.
-    pub(super) start: Arc<dyn Fn(u64) -> Result<ScenarioLab, String> + Send + Sync>,
+    pub(super) start: Arc<dyn Fn(u64) -> Result<ScenarioLab, SimulationError> + Send + Sync>,
 }
 
 impl fmt::Debug for PageScenario {
@@ -42,7 +42,7 @@ impl PageScenario {
         };
         let run = ScenarioRun { name: file.name, scenario: file.scenario, player: Player::Person };
         let start = move |seed| match &run.scenario.cluster.bug {
-            Some(bug) => Err(format!("the planted bug {bug} is {NOT_SIMULATED}")),
+            Some(bug) => Err(not_simulated(&format!("the planted bug {bug}"))),
             None => {
                 ScenarioLab::start_with(LabSettings::of_scenario(&run.scenario, seed)?, run.clone())
             }

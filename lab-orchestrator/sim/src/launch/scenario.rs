@@ -2,7 +2,7 @@
 
 use super::Launch;
 use super::file::{PageScenario, not_found};
-use crate::lab::{LabSettings, NOT_SIMULATED};
+use crate::lab::{LabSettings, NOT_SIMULATED, NotSimulated, SimulationError};
 use crate::scenario::ScenarioLab;
 
 impl Launch {
@@ -24,18 +24,20 @@ impl Launch {
     pub(crate) fn start_lab(&self) -> Result<ScenarioLab, String> {
         let started = match (&self.scenario, self.other.get("scenario")) {
             (Some(scenario), _) => (scenario.start)(self.settings.seed),
-            (None, Some(name)) => Err(not_found(name)),
+            (None, Some(name)) => Err(not_found(name).into()),
             (None, None) => ScenarioLab::start(self.settings.clone()),
         };
-        started.map_err(|why| self.with_real_command(&why).unwrap_or(why))
+        started.map_err(|error| match error {
+            SimulationError::NotSimulated(missing) => self.with_real_command(&missing),
+            SimulationError::Other(why) => why,
+        })
     }
 
-    /// If the refusal `why` says that something is not simulated, returns it with the shell line
-    /// that starts a lab on real processes. Returns `None` for any other refusal.
-    pub(crate) fn with_real_command(&self, why: &str) -> Option<String> {
-        let (what, _) = why.split_once(NOT_SIMULATED)?;
+    /// Returns the message for something that is not simulated, with the shell line that starts a
+    /// lab on real processes.
+    pub(crate) fn with_real_command(&self, NotSimulated { what }: &NotSimulated) -> String {
         let command = self.real_command();
-        Some(format!("{what}{NOT_SIMULATED}. Run `{command}` to get it on real processes"))
+        format!("{what}: {NOT_SIMULATED}. Run `{command}` to get it on real processes")
     }
 
     /// The shell line that starts the same lab on real processes.

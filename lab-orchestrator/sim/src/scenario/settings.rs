@@ -2,14 +2,14 @@
 
 use lab_scenario::{Scenario, Span, Target};
 
-use crate::lab::{LabSettings, not_simulated, planted_bug};
+use crate::lab::{LabSettings, SimulationError, not_simulated, planted_bug};
 
 impl LabSettings {
     /// Returns the settings of the simulated lab that a scenario needs.
     ///
     /// # Errors
     /// The scenario needs something that is not simulated.
-    pub fn of_scenario(scenario: &Scenario, seed: u64) -> Result<Self, String> {
+    pub fn of_scenario(scenario: &Scenario, seed: u64) -> Result<Self, SimulationError> {
         let cluster = &scenario.cluster;
         if cluster.tls || cluster.users {
             return Err(not_simulated("TLS"));
