@@ -6,7 +6,7 @@
 //! Linux the limit applies to the thread's processor time, so that other load on the machine does
 //! not matter.
 
-#[path = "../tests/made/mod.rs"]
+#[path = "../tests/check/made/mod.rs"]
 mod made;
 
 use std::collections::HashMap;

@@ -392,7 +392,7 @@ fn check(arguments: &[String]) -> Result<()> {
 /// Runs the tests that judge generated histories. An argument replaces their number.
 fn rules(arguments: &[String]) -> Result<()> {
     let number = arguments.first().map_or("5000", String::as_str);
-    let tests = "--test rules --test second_opinion --test watches";
+    let tests = "--test check";
     PlainCommand::cargo(&format!("test --release --package lab-check {tests}"))
         .env("LAB_CHECK_HISTORIES", number)
         .run()

@@ -2,8 +2,8 @@
 //! violation.
 //!
 //! A violation is planted only where the rest of the history proves it. So each valid history must
-//! be judged *valid*, and each changed one *invalid*. `tests/second_opinion` does the same for
-//! linearizability, and `tests/watches` for watches.
+//! be judged *valid*, and each changed one *invalid*. `second_opinion` does the same for
+//! linearizability, and `watches` for watches.
 //!
 //! `cargo gate rules` judges 5,000 histories of both kinds for each rule.
 
@@ -12,11 +12,7 @@ mod errands;
 mod expectations;
 mod lab;
 mod leases;
-#[path = "../made/mod.rs"]
-mod made;
 mod members;
-#[path = "../made/number.rs"]
-mod number;
 mod outages;
 mod raft;
 mod read_backs;
@@ -29,7 +25,7 @@ use lab_protocol::{Event, Judgement, MemberNo, MemberPlan, Numbered};
 /// The number of valid histories for each rule. The number of histories with a violation is the
 /// same.
 fn histories() -> u64 {
-    number::histories(100)
+    crate::number::histories(100)
 }
 
 /// Judges the history of each seed without and with a violation. `make` gets the seed, and whether

@@ -13,11 +13,11 @@ use lab_protocol::{
     WatchResponse,
 };
 
-use crate::lab::Lab;
+use super::lab::Lab;
+use super::members::is_end;
+use super::raft::faulty;
+use super::{insert, judge_all, judge_each, started};
 use crate::made::Random;
-use crate::members::is_end;
-use crate::raft::faulty;
-use crate::{insert, judge_all, judge_each, started};
 
 /// A run in which all disks are lost, and the revision of the snapshot that was restored.
 fn restored(seed: u64, with_old_token: bool) -> (Lab, i64) {

@@ -3,10 +3,10 @@
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{Answer, Call, ChangesSeen, ClientNo, Event, MemberNo, Numbered, OpId, Outcome};
 
+use super::started;
 use crate::made::Random;
 use crate::made::store::Store;
 use crate::made::watching::Watching;
-use crate::started;
 
 const CLIENTS: usize = 3;
 const OPERATIONS: u64 = 40;

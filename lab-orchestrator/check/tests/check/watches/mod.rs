@@ -1,23 +1,19 @@
 //! Judges generated watches. Correct ones must be valid, even if outcomes of writes are unknown and
 //! leases end. If all outcomes are known, the check must find every planted error.
 
-#[path = "../made/mod.rs"]
-mod made;
 mod mutate;
-#[path = "../made/number.rs"]
-mod number;
 
 use std::collections::BTreeMap;
 
+use crate::made::Random;
+use crate::made::history::{Shape, make};
 use lab_check::{Check as _, WatchGuarantees};
 use lab_protocol::{CheckResult, Event, Judgement, Numbered};
-use made::Random;
-use made::history::{Shape, make};
 use mutate::{Mutation, mutate};
 
 /// The number of correct histories, and of those that get each planted error.
 fn histories() -> u64 {
-    number::histories(1500)
+    crate::number::histories(1500)
 }
 
 fn shape(random: &mut Random) -> Shape {

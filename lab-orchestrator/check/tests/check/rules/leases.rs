@@ -14,8 +14,8 @@ use lab_protocol::{
     WatchEvent, WatchEventKind,
 };
 
+use super::{histories, insert, judge_all, remove, started};
 use crate::made::Random;
-use crate::{histories, insert, judge_all, remove, started};
 
 const SECOND: u64 = 1_000_000;
 const MILLISECOND: u64 = 1000;

@@ -8,10 +8,10 @@ use lab_protocol::node_protocol::TraceEvent;
 use lab_protocol::{Event, Judgement, MemberNo, Numbered, TelemetryState};
 use lab_scenario::Scenario;
 
-use crate::lab::Lab;
+use super::lab::Lab;
+use super::raft::faulty;
+use super::{histories, insert, line};
 use crate::made::Random;
-use crate::raft::faulty;
-use crate::{histories, insert, line};
 
 /// A scenario with the checks that no correct cluster violates, whatever fails.
 const GUARANTEES: &str = r#"
@@ -103,7 +103,7 @@ fn of_engine(events: &mut Vec<Numbered>, name: &str, has_traces: bool) {
             _ => {}
         }
     }
-    crate::remove(events, |numbered| match &numbered.event {
+    super::remove(events, |numbered| match &numbered.event {
         Event::Trace { traced, .. } => {
             !has_traces || !matches!(traced.event, TraceEvent::Became { .. })
         }

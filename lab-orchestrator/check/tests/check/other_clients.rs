@@ -2,16 +2,13 @@
 //! of this client then look like those of a client outside the lab. It writes and deletes keys, and
 //! compacts. No check may say *invalid*.
 
-#[path = "../made/mod.rs"]
-mod made;
-
 use std::collections::BTreeSet;
 
+use crate::made::Random;
+use crate::made::history::{Shape, make, make_with_changes};
 use lab_check::{AckedNotLost, Check, Linearizable, WatchGuarantees};
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{ChangesSeen, ClientNo, Event, Judgement, Numbered, OpId, WatchEvent};
-use made::Random;
-use made::history::{Shape, make, make_with_changes};
 
 const HISTORIES: u64 = 1000;
 

@@ -22,9 +22,9 @@ use lab_protocol::node_protocol::telemetry::{EntryBrief, Fingerprint};
 use lab_protocol::node_protocol::{Index, Role, Status, Term, TraceEvent};
 use lab_protocol::{Call, Event, Outcome};
 
+use super::started;
 use crate::made::Random;
 use crate::made::store::Store;
-use crate::started;
 use clients::Operation;
 
 /// Time between two heartbeats, microseconds. An election timeout is ten of them.

@@ -6,9 +6,9 @@ use lab_protocol::{
     TxnResult,
 };
 
+use super::{judge_all, started};
 use crate::made::Random;
 use crate::made::history::{Shape, make};
-use crate::{judge_all, started};
 
 #[test]
 fn writes_that_are_lost_are_found() {

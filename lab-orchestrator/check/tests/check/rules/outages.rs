@@ -9,9 +9,9 @@ use lab_protocol::node_protocol::{Role, TraceEvent};
 use lab_protocol::{Answer, Call, ClientNo, Event, MemberNo, Numbered, OpId, Outcome};
 use lab_scenario::ClusterSettings;
 
-use crate::lab::Lab;
-use crate::raft::statuses;
-use crate::{insert, judge_all, remove};
+use super::lab::Lab;
+use super::raft::statuses;
+use super::{insert, judge_all, remove};
 
 /// Two followers in a cluster of five members crash.
 fn two_followers_die(seed: u64, heartbeats: usize) -> (Vec<Numbered>, [u8; 2]) {

@@ -8,9 +8,9 @@ use lab_protocol::{
     Outcome, Row, TxnAnswer, TxnOp, TxnResult,
 };
 
-use crate::clients::{OtherChanges, run};
+use super::clients::{OtherChanges, run};
+use super::{histories, judge_all, line};
 use crate::made::Random;
-use crate::{histories, judge_all, line};
 
 /// The keys of a client outside the lab that does not change the keys of the lab's clients.
 const OTHER_KEYS: &[&str] = &["greeting", "w/r/1"];

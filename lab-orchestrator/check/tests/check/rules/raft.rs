@@ -10,8 +10,8 @@ use lab_protocol::node_protocol::telemetry::{TermRun, Traced};
 use lab_protocol::node_protocol::{Index, Role, Status, Term, TraceEvent};
 use lab_protocol::{Command, Event, MemberNo, Numbered, Process};
 
-use crate::lab::Lab;
-use crate::{insert, judge_all};
+use super::lab::Lab;
+use super::{insert, judge_all};
 
 /// A run with crashes, pauses, cut links and leadership transfers. At the end, all members run and
 /// have converged.

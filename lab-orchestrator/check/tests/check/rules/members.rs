@@ -6,9 +6,9 @@ use lab_check::{
 use lab_protocol::{Command, Ended, Event, MemberNo, Numbered, Process};
 use lab_scenario::{Target, VotersAtEnd};
 
-use crate::lab::Lab;
-use crate::raft::faulty;
-use crate::{judge_all, judge_each};
+use super::lab::Lab;
+use super::raft::faulty;
+use super::{judge_all, judge_each};
 
 #[test]
 fn a_wrong_number_of_voters_is_found() {

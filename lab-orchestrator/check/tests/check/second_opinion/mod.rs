@@ -10,19 +10,15 @@
 //! do not remember the states that they tried, so they are too slow. The fast one reports a valid
 //! history as illegal if it has many unknown outcomes and the search takes too long.
 
-#[path = "../made/mod.rs"]
-mod made;
 mod mutate;
-#[path = "../made/number.rs"]
-mod number;
 mod search;
 
 use std::collections::BTreeMap;
 
+use crate::made::Random;
+use crate::made::history::{Shape, make};
 use lab_check::{Check as _, Linearizable};
 use lab_protocol::{CheckResult, Event, Judgement, Numbered};
-use made::Random;
-use made::history::{Shape, make};
 use mutate::{Mutation, mutate};
 use search::{Compared, SearchResult, search};
 
@@ -44,7 +40,7 @@ struct Agreement {
 #[test]
 fn a_search_and_the_check_agree() {
     let mut agreement = Agreement::default();
-    let histories = number::histories(2000);
+    let histories = crate::number::histories(2000);
     for seed in 0..histories {
         let mut random = Random::new(!seed);
         let shape = Shape {

@@ -4,8 +4,8 @@ use lab_check::{Check, CheckSuite};
 use lab_protocol::{CheckResult, Event, Numbered, Outcome, Process};
 use lab_scenario::Scenario;
 
-use crate::judge_each;
-use crate::lab::Lab;
+use super::judge_each;
+use super::lab::Lab;
 
 /// The result of the only expectation of a scenario.
 struct Expected(CheckSuite);

@@ -1,0 +1,4 @@
+//! Tests of reading and judging histories.
+
+mod forms;
+mod one_verdict;
