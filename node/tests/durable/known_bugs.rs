@@ -21,12 +21,11 @@ const RAISED_REVISION: &str = "ctl/tests/system/etcd/carried.rs::a_restore_can_r
 const FAILED_WRITE: &str = "core/src/storage/tests.rs::a_failed_write_is_final";
 const INTERRUPTED_COMPACTION: &str =
     "core/src/kv/tests/rules.rs::a_compaction_interrupted_by_a_crash_is_finished_after_the_restart";
-const PROMOTION_AND_RESTART: &str =
-    "../lab-orchestrator/sim/tests/members.rs::a_promotion_and_an_update_survive_a_full_restart";
+const PROMOTION_AND_RESTART: &str = "../lab-orchestrator/sim/tests/sim/members.rs::a_promotion_and_an_update_survive_a_full_restart";
 const REMOVED_MEMBER: &str =
     "tests/system/removed.rs::a_removed_member_exits_at_each_start_and_reports_why";
 const OLD_CONFIGURATION: &str =
-    "../lab-orchestrator/sim/tests/members.rs::messages_of_an_old_configuration_are_harmless";
+    "../lab-orchestrator/sim/tests/sim/members.rs::messages_of_an_old_configuration_are_harmless";
 
 const KNOWN_BUGS: &[KnownBug] = &[
     // The applied index must be written together with the applied changes.
@@ -145,7 +144,7 @@ const KNOWN_BUGS: &[KnownBug] = &[
     (
         "tikv/raft-rs#269",
         &[
-            "../lab-orchestrator/sim/tests/members.rs::a_learner_begins_with_a_snapshot_and_becomes_a_voter",
+            "../lab-orchestrator/sim/tests/sim/members.rs::a_learner_begins_with_a_snapshot_and_becomes_a_voter",
         ],
     ),
     // A failed sync is final.

@@ -98,7 +98,6 @@ fn plans_of_earlier_bugs_break_no_rule_now() {
 }
 
 /// Performs the same steps as `cargo sim` after it has found a lifetime that breaks a rule.
-#[cfg(feature = "training")]
 #[test]
 fn a_shrunk_and_saved_lifetime_breaks_the_same_rule_again() {
     use node_core::training::PlantedBug;

@@ -1,0 +1,228 @@
+//! Tests that every planted bug is found: a simulation that cannot fail would prove nothing.
+//!
+//! A bug is found in a lifetime ([`SEARCHES`]), in a scenario into which a test plants it
+//! ([`IN_SCENARIOS`]), or by a scenario file that plants it itself.
+//!
+//! A search begins at a seed that is known to show the bug. A change of the code can give this seed
+//! another lifetime. The search then continues with the next seeds, and prints the seed to write
+//! into its row. So a search of `cargo test` must succeed within a few seeds from any first one. The
+//! searches that need thousands of lifetimes ([`RARE`]) are long tests.
+
+use std::collections::BTreeSet;
+
+use clap::ValueEnum as _;
+use lab_runner::Play;
+use lab_sim::{Action, Outcome, Plan, Settings, checks, run, run_plan};
+use libtest_mimic::{Failed, Trial};
+use node_core::training::ActiveBug;
+use node_core::training::PlantedBug::{self, *};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use crate::files::{self, Run, describe, perform, read};
+use crate::not_simulated;
+
+/// A search for a lifetime in which a bug breaks a rule. Other broken rules do not count.
+#[derive(Clone, Copy)]
+struct Search {
+    bug: PlantedBug,
+    /// The name of a check, or a part of a violation that the simulation itself reports.
+    rule: &'static str,
+    /// The seed at which the search begins.
+    first_seed: u64,
+    /// Maximum number of lifetimes.
+    within: usize,
+    simulate: fn(u64, Settings) -> Outcome,
+}
+
+const fn search(bug: PlantedBug, rule: &'static str, first_seed: u64, within: usize) -> Search {
+    Search { bug, rule, first_seed, within, simulate: run }
+}
+
+const SEARCHES: &[Search] = &[
+    search(AcknowledgeBeforeCommit, "acked_not_lost", 16, 20),
+    search(AcknowledgeAtOnce, "acked_not_lost", 1, 200),
+    search(AcknowledgeAtOnce, "linearizable", 1, 20),
+    search(NothingPersisted, "election_safety", 1, 20),
+    // raft-rs panics when its term decreases.
+    search(VoteNotPersisted, "ended by itself", 3, 20),
+    search(VoteNotPersisted, "leader_completeness", 1, 200),
+    search(WinWithoutMajority, "election_safety", 1, 20),
+    search(WinWithoutMajority, "log_matching", 1, 200),
+    search(WinWithoutMajority, "state_machine_safety", 8, 200),
+    search(ReadsUnchecked, "linearizable", 1, 20),
+    search(ApplySkips, "acked_not_lost", 5, 20),
+    search(ApplySkips, "members_equal", 2, 200),
+    search(ApplyStalls, "convergence", 2, 20),
+    search(LeaseNotExtended, "lease_not_early", 1, 20),
+    search(LeaseEarly, "lease_not_early", 1, 20),
+    // A command is refused, and is applied later.
+    search(NoQueue, "linearizable", 1, 60),
+    search(ResendAppliedTwice, "linearizable", 2, 200),
+    search(PromiseBeforeFsync, "ended by itself", 4, 200),
+    search(AppliedIndexApart, "acked_not_lost", 14, 200),
+    search(ReadContextReused, "linearizable", 15, 200),
+    search(SnapshotKeepsLog, "ended by itself", 2, 200),
+    search(LeaderForgetsTail, "leader_append_only", 1, 200),
+    search(WatchSkipsCompacted, "watch_guarantees", 3, 60),
+    search(AppliedForgotten, "restart:", 14, 20),
+    search(TokensKept, "allowed a forbidden call", 17, 60),
+    Search {
+        simulate: crash_during_a_change,
+        ..search(MembersBeforeVotes, "its state lists", 5, 200)
+    },
+];
+
+/// Bugs that `cargo sim` must find too, although only few random lifetimes show them.
+const RARE: &[Search] = &[
+    search(OldTermCommitted, "state-machine safety", 1, 5000),
+    // Regression: `lease_not_early` compared only with the granted TTL. So it did not detect that a
+    // former leader revoked a lease which its successor had extended.
+    search(OldLeaderRevokes, "lease_not_early", 1, 3000),
+    search(LeaseBasedReads, "linearizable", 1, 3000),
+    // This was a real bug: the member list could be durable without its Raft configuration. After a
+    // crash the member skipped the change and voted by the old configuration.
+    search(MembersBeforeVotes, "its state lists", 1, 4000),
+    Search { simulate: change_members, ..search(NaiveConfigurationSwap, "convergence", 1, 2000) },
+];
+
+/// A bug, a file below `scenarios/`, and the checks or steps that must all be invalid with the bug.
+const IN_SCENARIOS: &[(PlantedBug, &str, &[&str])] = &[
+    (ApplySkips, "minor-followers", &["acked_not_lost", "members_equal"]),
+    (ApplySkips, "mixed-workload", &["set_complete"]),
+    (ApplyStalls, "minor-followers", &["converged"]),
+    (AcknowledgeBeforeCommit, "network-partition", &["acked_not_lost", "linearizable"]),
+    (CheckQuorumOff, "network-partition", &["minority_leader_leaves_office"]),
+    (ReadsUnchecked, "network-partition", &["linearizable"]),
+    (WinWithoutMajority, "network-partition", &["election_safety"]),
+    (ReadsNeedAll, "minor-followers", &["reads_succeed"]),
+    (NervousLeader, "minor-followers", &["no_term_change"]),
+    (NoQueue, "leader-failure", &["write_in_election_completes"]),
+    (LeaseNotExtended, "leader-failure", &["lease_extended"]),
+    (LeaseEarly, "leader-failure", &["lease_not_early"]),
+    (AcknowledgeAtOnce, "majority-failure", &["writes_stop_without_quorum"]),
+    (SerializableNeedsLeader, "majority-failure", &["serializable_reads_answer"]),
+    // The member with the wrong token joins the cluster, so the cluster never loses its leader.
+    (TokenIgnored, "bootstrap-failure", &["step 2"]),
+];
+
+/// Returns a test for each row, and two tests that no row is missing.
+pub(crate) fn tests() -> Vec<Trial> {
+    let mut tests = vec![
+        Trial::test("planted::every_bug_has_a_test", every_bug_has_a_test),
+        Trial::test("planted::every_check_finds_a_bug", every_check_finds_a_bug),
+    ];
+    for search in SEARCHES {
+        let rule = search.rule.trim_end_matches(':').replace(' ', "-");
+        let test = format!("planted::{}::{rule}", name(search.bug));
+        tests.push(Trial::test(test, move || {
+            let (Search { bug, rule, first_seed, .. }, seed) = (search, search.find()?);
+            if seed != *first_seed {
+                eprintln!(
+                    "{}: write the seed {seed} into the row of {bug:?} and `{rule}`",
+                    file!()
+                );
+            }
+            Ok(())
+        }));
+    }
+    for &(bug, file, invalid) in IN_SCENARIOS {
+        let test = format!("planted::{}::in::{file}", name(bug));
+        tests.push(Trial::test(test, move || find_in_scenario(bug, file, invalid)));
+    }
+    tests
+}
+
+/// Returns a test for each rare bug.
+pub(crate) fn long_tests() -> impl Iterator<Item = Trial> {
+    RARE.iter().map(|search| {
+        Trial::test(format!("long::rare_bugs::{}", name(search.bug)), || {
+            println!("{}: seed {}", name(search.bug), search.find()?);
+            Ok(())
+        })
+    })
+}
+
+impl Search {
+    /// Returns the first seed whose lifetime breaks the rule.
+    fn find(&self) -> Result<u64, Failed> {
+        let Self { bug, rule, first_seed, within, simulate } = *self;
+        let settings = Settings { members: 3, planted: ActiveBug::new(Some(bug)) };
+        let mut seen = BTreeSet::new();
+        for seed in (first_seed..).take(within) {
+            let violations = simulate(seed, settings).violations;
+            if violations.iter().any(|why| why.contains(rule)) {
+                return Ok(seed);
+            }
+            seen.extend(violations);
+        }
+        Err(format!("{within} seeds from {first_seed} on did not break `{rule}`, only {seen:#?}")
+            .into())
+    }
+}
+
+/// Simulates a lifetime with many changes of the members. One of eight random lifetimes is of this
+/// kind.
+fn change_members(seed: u64, settings: Settings) -> Outcome {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    run_plan(seed, Plan::of_changing_members(&mut random, settings.members), settings)
+}
+
+/// Simulates a lifetime in which all members crash while their slow disks store a new learner.
+fn crash_during_a_change(seed: u64, settings: Settings) -> Outcome {
+    let members = settings.members;
+    let mut actions = vec![(1_000_000, Action::Add(members, true))];
+    for member in 0..members {
+        let crash_at = 1_100_000 + 50_000 * ((seed + 3 * member as u64) % 9);
+        actions.push((500_000, Action::SlowDisk(member, 100_000)));
+        actions.extend([(crash_at, Action::Crash(member)), (2_000_000, Action::Restart(member))]);
+    }
+    actions.sort_by_key(|(at, _)| *at);
+    let plan = Plan { members, joiners: 1, election_ticks: 100, message_bytes: 1 << 20, actions };
+    run_plan(seed, plan, settings)
+}
+
+fn find_in_scenario(bug: PlantedBug, file: &str, invalid: &[&str]) -> Result<(), Failed> {
+    let mut scenario = read(&format!("{file}.toml"))?;
+    scenario.cluster.bug = Some(name(bug));
+    let (verdict, _) = perform(&scenario, &Play::Solution, 1)?;
+    let is_invalid =
+        |name: &&str| verdict.checks.iter().any(|it| it.check == *name && it.is_violated());
+    match invalid.iter().all(is_invalid) {
+        true => Ok(()),
+        false => {
+            Err(format!("{invalid:?} must be invalid; the run is {}", describe(&verdict)).into())
+        }
+    }
+}
+
+fn every_bug_has_a_test() -> Result<(), Failed> {
+    let mut found: BTreeSet<_> = SEARCHES.iter().map(|search| name(search.bug)).collect();
+    found.extend(IN_SCENARIOS.iter().map(|(bug, ..)| name(*bug)));
+    for file in files::all() {
+        // Such a run is valid only if the checks that its file names are violated.
+        let finds =
+            |run: &Run| !run.scenario.violated.is_empty() && not_simulated::listed(run).is_none();
+        let runs = Run::all_of(&file)?.into_iter().filter(finds);
+        found.extend(runs.filter_map(|run| run.scenario.cluster.bug));
+    }
+    match PlantedBug::value_variants().iter().find(|bug| !found.contains(&name(**bug))) {
+        Some(bug) => Err(format!("{bug:?} needs a row in {}, or a scenario file", file!()).into()),
+        None => Ok(()),
+    }
+}
+
+/// Each check that judges lifetimes must be able to fail.
+fn every_check_finds_a_bug() -> Result<(), Failed> {
+    for check in checks() {
+        if !SEARCHES.iter().any(|search| search.rule == check.name()) {
+            return Err(format!("{} needs a row in SEARCHES", check.name()).into());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name of a bug, as `--break` takes it.
+fn name(bug: PlantedBug) -> String {
+    bug.to_possible_value().expect("no bug is hidden").get_name().to_owned()
+}
