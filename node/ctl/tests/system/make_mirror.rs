@@ -36,7 +36,8 @@ impl Cluster {
         let [client, peer] = [0, 1].map(|at| format!("http://127.0.0.1:{}", self.ports[at]));
         let mut command = Command::new(raft_node());
         command
-            .arg("--data-dir")
+            // A mirror writes key by key, and a crash of a process needs no sync.
+            .args(["--unsafe-no-fsync", "--data-dir"])
             .arg(self.folder.path())
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
@@ -159,15 +160,23 @@ fn keys_per_revision(keys: &Keys) -> BTreeMap<i64, usize> {
 /// of changes, with a crash of the source between them.
 async fn mirror_all(program: &Path) {
     let (mut source, destination) = (Cluster::start(), Cluster::start());
-    for page in 0..25 {
+    // A page has 1,000 keys.
+    for page in 0..11 {
         let keys = (0..100).map(|n| put(format!("k/{page:02}/{n:02}"), "first"));
         source.write(keys.collect()).await;
     }
     destination.write(vec![put("k/00/00", "what was there before")]).await;
     let mut mirror = Process::start(&mut make_mirror(program, &source, &destination, &[]));
     for n in 0..100 {
-        source.write(vec![put(format!("k/{:02}/00", n % 25), format!("{n}"))]).await;
+        source.write(vec![put(format!("k/{:02}/00", n % 11), format!("{n}"))]).await;
     }
+    // Reading all keys again and again would slow the mirror down.
+    let mut client = destination.client().await;
+    let last = pb::RangeRequest { key: "k/10/99".into(), ..Default::default() };
+    eventually("the last key", async || {
+        client.range(last.clone()).await.is_ok_and(|found| found.get_ref().count == 1)
+    })
+    .await;
     let same_key = |key: &str| key.to_owned();
     destination.await_same("", &source, "", same_key).await;
 

@@ -375,6 +375,8 @@ struct ComparedProgram<'a> {
 impl ComparedProgram<'_> {
     fn command(&self, line: &str) -> Command {
         let dir = self.server.folder.path().display().to_string();
+        // Only a call without a listener may end at its time limit.
+        let is_answered = !line.contains("--command-timeout");
         let line = line
             .replace("LEASE", &self.lease)
             .replace("CLOSED", &self.closed_endpoint)
@@ -386,6 +388,9 @@ impl ComparedProgram<'_> {
         }
         if !line.contains("--endpoints") {
             command.args(["--endpoints", &self.server.client]);
+        }
+        if is_answered {
+            command.args(["--dial-timeout=30s", "--command-timeout=30s"]);
         }
         command.env("ETCDCTL_API", "3").args(split_words(&line));
         command
@@ -462,6 +467,7 @@ impl ComparedProgram<'_> {
     fn normalized(&self, text: &str, same: Same) -> String {
         let text = text
             .replace(&self.server.folder.path().display().to_string(), "<dir>")
+            .replace(&self.server.client, "<server>")
             .replace(&self.closed_endpoint, "<closed>");
         let mut plain = String::new();
         let mut word = String::new();
@@ -555,17 +561,17 @@ fn split_words(line: &str) -> Vec<String> {
 }
 
 impl Server {
-    fn start(etcd: &Path, etcdctl: &Path, ports: &[u16]) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let (client, peer) =
-            (format!("http://127.0.0.1:{}", ports[0]), format!("http://127.0.0.1:{}", ports[1]));
+    /// Starts a single member. Its ids depend on `peer`, a URL that it advertises but never calls.
+    fn start(etcd: &Path, etcdctl: &Path, peer: &str) -> Self {
+        let (folder, ports) = (tempfile::tempdir().expect("a folder"), free_ports(2));
+        let [client, listened] = [0, 1].map(|n| format!("http://127.0.0.1:{}", ports[n]));
         let mut command = Command::new(etcd);
         command
-            .args(["--name", "m1", "--initial-cluster-token", "same"])
+            .args(["--name", "m1", "--initial-cluster-token", "same", "--bcrypt-cost=4"])
             .arg("--data-dir")
             .arg(folder.path().join("data"))
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+            .args(["--listen-peer-urls", &listened, "--initial-advertise-peer-urls", peer])
             .args(["--initial-cluster", &format!("m1={peer}")]);
         let _process = Process::start(&mut command);
         let server = Self { _process, client: client.replace("http://", ""), folder };
@@ -637,16 +643,17 @@ fn both_programs_print_the_same() {
     let programs = Programs::find();
     let Programs { etcd, etcdctl, .. } = &programs;
     let is_since_35 = programs.is_since("3.5");
-    // The third port stays without a listener.
-    let ports = free_ports(3);
-    let closed_endpoint = format!("127.0.0.1:{}", ports[2]);
-    // Both servers use the same ports, one after the other, because their ids depend on the ports.
+    let ports = free_ports(2);
+    let closed_endpoint = format!("127.0.0.1:{}", ports[0]);
+    let peer = format!("http://127.0.0.1:{}", ports[1]);
     let record = |program: &Path| {
-        let server = Server::start(etcd, etcdctl, &ports);
+        let server = Server::start(etcd, etcdctl, &peer);
         run_all(program, &server, &closed_endpoint, is_since_35)
     };
-    let expected = record(etcdctl);
-    let found = record(&crate::raft_ctl());
+    let (expected, found) = std::thread::scope(|scope| {
+        let found = scope.spawn(|| record(&crate::raft_ctl()));
+        (record(etcdctl), found.join().expect("raft-ctl has run every line"))
+    });
     assert_eq!(found.len(), expected.len(), "both programs ran every line");
     let differing: Vec<_> = found
         .iter()
