@@ -8,6 +8,11 @@ use lab_runner::Play;
 use lab_scenario::{CheckedFile, Scenario, check_file};
 use lab_sim::{LabSettings, NoVerdict, Player, ScenarioLab, ScenarioRun};
 use libtest_mimic::Failed;
+use parking_lot::RwLock;
+
+/// `node-core` has one set of failpoints for the whole program, and tests run in several threads. So
+/// a simulation that can arm a failpoint takes this lock to write, and all others take it to read.
+pub(crate) static FAILPOINTS: RwLock<()> = RwLock::new(());
 
 /// Returns the folder `scenarios` of the repository.
 pub(crate) fn folder() -> PathBuf {
@@ -87,6 +92,9 @@ pub(crate) fn perform(
     play: &Play,
     seed: u64,
 ) -> Result<(Verdict, Option<Score>), NoVerdict> {
+    // Only a file with `training = true` may name a failpoint.
+    let _alone = scenario.cluster.training.then(|| FAILPOINTS.write());
+    let _beside_others = (!scenario.cluster.training).then(|| FAILPOINTS.read());
     let player = Player::Automatic(play.clone());
     let run = ScenarioRun { name: scenario.title.clone(), scenario: scenario.clone(), player };
     ScenarioLab::perform(LabSettings::of_scenario(scenario, seed)?, run, &mut |_| {})

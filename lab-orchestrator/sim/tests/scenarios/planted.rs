@@ -150,6 +150,7 @@ impl Search {
         let settings = Settings { members: 3, planted: ActiveBug::new(Some(bug)) };
         let mut seen = BTreeSet::new();
         for seed in (first_seed..).take(within) {
+            let _beside_others = files::FAILPOINTS.read();
             let violations = simulate(seed, settings).violations;
             if violations.iter().any(|why| why.contains(rule)) {
                 return Ok(seed);
