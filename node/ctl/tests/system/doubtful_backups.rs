@@ -22,6 +22,10 @@ impl Members {
 
     /// Starts a member in the directory `data`. The token decides the cluster id.
     fn start(&self, member: usize, data: &str, token: &str) -> Process {
+        Process::start(&mut self.command(member, data, token))
+    }
+
+    fn command(&self, member: usize, data: &str, token: &str) -> Command {
         let peers = self.urls.iter().enumerate().map(|(n, [_, peer])| format!("m{n}={peer}"));
         let [client, peer] = &self.urls[member];
         let mut command = Command::new(program("raft-node"));
@@ -29,7 +33,8 @@ impl Members {
         command.args(["--data-dir", data, "--initial-cluster-token", token]);
         command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
         command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
-        Process::start(command.args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")]))
+        command.args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")]);
+        command
     }
 
     /// Runs `raft-ctl` with the first member.
@@ -93,6 +98,27 @@ fn a_member_without_a_quorum_gives_only_a_doubtful_file() {
     members.wait_for_success("get key");
     members.assert_backup_succeeds("");
     assert_eq!(members.files("doubtful"), [""; 0]);
+}
+
+#[test]
+fn a_learner_alone_gives_a_backup_with_a_warning() {
+    let mut members = Members::new(1);
+    let _voter = members.start(0, "voter", "token");
+    members.wait_for_success("put key value");
+    members.urls.extend(Members::new(1).urls);
+    members
+        .wait_for_success(&format!("member add m1 --learner --peer-urls {}", members.urls[1][1]));
+    let mut learner = members.command(1, "learner", "token");
+    let _learner = Process::start(learner.arg("--initial-cluster-state=existing"));
+    members.urls.remove(0);
+    wait_for("the key", || members.ctl("get key --consistency=s").stdout == b"key\nvalue\n");
+    let output = members.backup("--command-timeout 60s");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && errors.contains("a learner cannot confirm"), "{errors}");
+
+    // With a voter that does not answer, the learner is no replacement.
+    members.urls[0][0] += &format!(",{}", Members::new(1).urls[0][0]);
+    members.assert_backup_fails("", "a learner cannot confirm");
 }
 
 #[test]

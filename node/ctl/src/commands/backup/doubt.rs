@@ -15,7 +15,7 @@ const NEW_CLUSTER_ADVICE: &str = "Check --endpoints. If the cluster has lost its
     backup. If you have restored or replaced it on purpose, run this command once with --once \
     --accept-new-cluster, or use another --dir";
 
-/// A cluster and its revision, as confirmed by a quorum.
+/// A cluster and its revision.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
     pub(super) cluster: u64,

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::doubt::{Doubt, Position};
 use crate::client::{Client, Timeout};
-use crate::failure::error_text;
+use crate::failure::{error_text, print_error};
 
 /// A member that has answered a status call.
 pub(super) struct Source {
@@ -15,7 +15,10 @@ pub(super) struct Source {
     pub(super) client: Client,
     /// Revision that the member has applied. Its cluster can be further.
     pub(super) revision: i64,
+    cluster: u64,
     is_learner: bool,
+    /// Whether the user has named only learners, and so has chosen backups without a confirmation.
+    has_no_voter: bool,
 }
 
 /// Asks all endpoints for their status at the same time. Returns voters before learners, and higher
@@ -25,6 +28,8 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
         (endpoint.clone(), Source::connect(client.for_endpoint(endpoint), endpoint).await)
     });
     let mut found = join_all(calls).await;
+    let has_no_voter = found.iter().all(|(_, it)| it.as_ref().is_ok_and(|it| it.is_learner));
+    found.iter_mut().flat_map(|(_, source)| source).for_each(|it| it.has_no_voter = has_no_voter);
     found.sort_by_key(|(_, source)| {
         Reverse(source.as_ref().ok().map(|source| (!source.is_learner, source.revision)))
     });
@@ -40,13 +45,18 @@ impl Source {
         })?;
         let response = client.status(Timeout::Command, pb::StatusRequest {}).await;
         let status = response.map_err(|status| error_text(&status))?;
-        let revision = status.header.map_or(0, |header| header.revision);
-        Ok(Self { client, revision, is_learner: status.is_learner })
+        let pb::ResponseHeader { revision, cluster_id: cluster, .. } =
+            status.header.unwrap_or_default();
+        Ok(Self { client, revision, cluster, is_learner: status.is_learner, has_no_voter: false })
     }
 
     /// Makes a linearizable read. Afterwards the member has every write that was acknowledged
-    /// before this call.
+    /// before this call. A learner refuses such a read.
     pub(super) async fn confirm(&self) -> Result<Position, Doubt> {
+        if self.has_no_voter {
+            print_error(&format!("warning: {}", Doubt::Learner));
+            return Ok(Position { cluster: self.cluster, revision: self.revision });
+        }
         if self.is_learner {
             return Err(Doubt::Learner);
         }
