@@ -1,9 +1,10 @@
-//! Makes sure that there is a page to embed.
+//! Says which folder has the page that `raft-lab` serves.
 //!
-//! - `xtask` builds the page before the program, and says so with [`BY_XTASK`].
-//! - A plain debug build gets a line that says how to build the page, so that tests and lints start
-//!   at once in a clean clone.
-//! - Every other build, such as `cargo install`, runs `xtask` from here and gets the whole page.
+//! - `xtask` builds the page into `page` before the program, and says so with [`BY_XTASK`].
+//! - A plain debug build reads `page` when it runs, so that tests and lints start at once in a clean
+//!   clone.
+//! - Every other build, such as `cargo install`, runs `xtask` from here, with a folder for the page
+//!   in this script's output folder.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -11,9 +12,6 @@ use std::{env, fs, io};
 
 /// A variable that `xtask` sets for all its commands.
 const BY_XTASK: &str = "RAFTLAB_XTASK";
-
-const PLACEHOLDER: &str = "<!doctype html><html lang=\"en\"><title>Raftlab</title>\
-     <p>The page is not built: run <code>cargo lab</code>.</p></html>\n";
 
 /// The sources of the page and of the book, besides the scenarios.
 const PAGE_SOURCES: [&str; 5] = ["../lab-ui", "../book", "../node/protocol", "protocol", "state"];
@@ -43,30 +41,30 @@ fn provide_page() -> io::Result<()> {
     let is_debug = env::var_os("PROFILE").is_some_and(|profile| profile == "debug");
     // Cargo marks the checkouts that it makes for `cargo install --git`.
     let is_installed = Path::new("../.cargo-ok").exists();
+    let output = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
+    let mut page = PathBuf::from("page");
     if env::var_os(BY_XTASK).is_none() && (is_installed || !is_debug) {
         PAGE_SOURCES.iter().for_each(|source| println!("cargo::rerun-if-changed={source}"));
-        run_xtask("page")?;
-        run_xtask("book")?;
-    } else if !Path::new("page/index.html").exists() {
-        fs::create_dir_all("page")?;
-        fs::write("page/index.html", PLACEHOLDER)?;
+        page = output.join("page");
+        run_xtask("page", &output)?;
+        run_xtask("book", &output)?;
+    } else if !is_debug {
+        println!("cargo::rerun-if-changed=page");
     }
     // A debug build embeds nothing: it reads the folders when it runs.
     if !is_debug {
-        println!("cargo::rerun-if-changed=page");
         println!("cargo::rerun-if-changed=../scenarios");
     }
-    Ok(())
+    let embedded =
+        format!("#[derive(RustEmbed)] #[folder = {page:?}] #[allow_missing = true] struct Page;");
+    fs::write(output.join("page.rs"), embedded)
 }
 
-fn run_xtask(task: &str) -> io::Result<()> {
-    let variable = |name| env::var_os(name).expect("cargo sets it");
-    // The target folder of this build is locked, so the page gets its own inside it.
-    let output = PathBuf::from(variable("OUT_DIR"));
-    let target = output.ancestors().nth(3).unwrap_or(&output).join("page-build");
-    let mut cargo = Command::new(variable("CARGO"));
-    cargo.args(["run", "--locked", "--package", "xtask", "--", task]);
-    cargo.env("CARGO_TARGET_DIR", target).stdout(io::stderr());
+fn run_xtask(task: &str, output: &Path) -> io::Result<()> {
+    let mut cargo = Command::new(env::var_os("CARGO").expect("cargo sets it"));
+    cargo.args(["run", "--locked", "--package", "xtask", "--", task]).stdout(io::stderr());
+    // The target folder of this build is locked, so the page gets its own.
+    cargo.env("CARGO_TARGET_DIR", output.join("target")).env("RAFTLAB_PAGE", output.join("page"));
     for name in OWN_SETTINGS {
         cargo.env_remove(name);
     }

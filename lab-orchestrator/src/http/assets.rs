@@ -6,10 +6,12 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use rust_embed::{EmbeddedFile, RustEmbed};
 
-/// `lab-orchestrator/page`: what `xtask` built, or the placeholder of `build.rs`.
-#[derive(RustEmbed)]
-#[folder = "page/"]
-struct Page;
+// The type `Page`, which has the files of the folder that `build.rs` names.
+include!(concat!(env!("OUT_DIR"), "/page.rs"));
+
+/// The start page of a program whose page was not built.
+const PLACEHOLDER: &str = "<!doctype html><html lang=\"en\"><title>Raftlab</title>\
+     <p>The page is not built: run <code>cargo lab</code>.</p></html>\n";
 
 /// Answers with a file of the page; `/book/` is a folder of it.
 pub(super) async fn asset(uri: Uri, headers: HeaderMap) -> Response {
@@ -36,6 +38,7 @@ pub(super) async fn asset(uri: Uri, headers: HeaderMap) -> Response {
     }
     match Page::get(&name) {
         Some(uncompressed) => file_response(&name, &uncompressed, false, &headers),
+        None if name == "index.html" => Html(PLACEHOLDER).into_response(),
         None => not_found(path),
     }
 }
@@ -174,12 +177,16 @@ mod tests {
         assert!(String::from_utf8_lossy(&page).contains("<a href=\"/\">"));
     }
 
-    #[tokio::test]
-    async fn an_unchanged_file_is_not_sent_again() {
-        let first = asset(Uri::from_static("/"), HeaderMap::new()).await;
+    #[test]
+    fn an_unchanged_file_is_not_sent_again() {
+        #[derive(RustEmbed)]
+        #[folder = "src/http/"]
+        struct Files;
+        let file = Files::get("assets.rs").expect("this file");
         let mut headers = HeaderMap::new();
+        let first = file_response("a.txt", &file, false, &headers);
         headers.insert(header::IF_NONE_MATCH, first.headers()[header::ETAG].clone());
-        let second = asset(Uri::from_static("/"), headers).await;
+        let second = file_response("a.txt", &file, false, &headers);
         assert_eq!(second.status(), StatusCode::NOT_MODIFIED);
         assert_eq!(first.headers()[header::CACHE_CONTROL], "no-cache");
     }

@@ -31,9 +31,11 @@ pub(crate) fn release(program: &str) -> PathBuf {
     target().join("release").join(program)
 }
 
-/// The built page, embedded in `raft-lab` and not committed.
+/// The built page, embedded in `raft-lab` and not committed. The build script of `raft-lab` names
+/// another folder in `RAFTLAB_PAGE`.
 pub(crate) fn page() -> PathBuf {
-    root().join("lab-orchestrator").join("page")
+    let usual = || root().join("lab-orchestrator").join("page");
+    std::env::var_os("RAFTLAB_PAGE").map_or_else(usual, PathBuf::from)
 }
 
 /// The page's own source folder.
