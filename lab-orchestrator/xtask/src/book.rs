@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 
 use crate::command::{PlainCommand, say};
 use crate::page::write_changed;
-use crate::{places, selection};
+use crate::places;
 
 /// Builds the book, checks its links, and puts it where `raft-lab` embeds it.
 ///
@@ -15,7 +15,11 @@ use crate::{places, selection};
 ///
 /// `programs_built`: whether the workspace tests have already built the builder.
 pub(crate) fn build(programs_built: bool) -> Result<()> {
-    build_with(selection::program("book-builder", programs_built))
+    let built = places::target().join("debug/book-builder").display().to_string();
+    build_with(match programs_built {
+        true => PlainCommand::new(built, Vec::<String>::new()),
+        false => PlainCommand::cargo("run -p book-builder --"),
+    })
 }
 
 /// Builds the book with this command of the builder.

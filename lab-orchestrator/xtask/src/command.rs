@@ -1,9 +1,8 @@
 //! Runs commands. Each command is printed as a person would type it, with the elapsed seconds.
 
 use std::ffi::OsStr;
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::Instant;
 
@@ -129,37 +128,6 @@ impl PlainCommand {
         self.must_succeed(output.status)?;
         String::from_utf8(output.stdout)
             .with_context(|| format!("read the output of `{}` as text", self.shell_text()))
-    }
-
-    /// Runs the command, prints its standard output, and calls `each` for every line. Returns the
-    /// exit status.
-    pub(crate) fn run_lines(&self, mut each: impl FnMut(&str)) -> Result<ExitStatus> {
-        self.announce();
-        let mut child =
-            self.command().stdout(Stdio::piped()).spawn().with_context(|| self.not_started())?;
-        let output = child.stdout.take().expect("the line above asked for a pipe");
-        for line in BufReader::new(output).lines() {
-            // Skip lines that are not UTF-8: they contain no results.
-            let Ok(line) = line else { continue };
-            println!("{line}");
-            each(&line);
-        }
-        child.wait().with_context(|| format!("wait for `{}`", self.shell_text()))
-    }
-
-    /// Runs the command and returns its exit status and its standard output, even if it fails. Its
-    /// standard error is printed.
-    pub(crate) fn run_and_read(&self) -> Result<(ExitStatus, Vec<u8>)> {
-        self.announce();
-        let output =
-            self.command().stderr(Stdio::inherit()).output().with_context(|| self.not_started())?;
-        Ok((output.status, output.stdout))
-    }
-
-    /// Runs the command and returns its status and all output, even if it fails.
-    pub(crate) fn keep_output(&self) -> Result<Output> {
-        self.announce();
-        self.command().stdin(Stdio::null()).output().with_context(|| self.not_started())
     }
 
     /// Returns whether the command succeeds. Shows no output.
@@ -288,16 +256,5 @@ mod tests {
             PlainCommand::cargo("build -p raft-node").with(["--locked"]).shell_text(),
             "cargo build -p raft-node --locked"
         );
-    }
-
-    #[test]
-    fn run_lines_passes_on_each_line_and_returns_the_status() {
-        let mut lines = Vec::new();
-        let status = PlainCommand::new("sh", ["-c", "echo one; echo two; exit 3"])
-            .quietly()
-            .run_lines(|line| lines.push(line.to_owned()))
-            .expect("sh is there");
-        assert_eq!(lines, ["one", "two"]);
-        assert_eq!(status.code(), Some(3));
     }
 }

@@ -29,17 +29,13 @@ pub(crate) fn build_programs() -> Result<()> {
 }
 
 /// Builds the page and the book, then the programs, because `raft-lab` embeds both.
-///
-/// `tests_built`: whether the workspace tests have already built the book's builder.
-pub(crate) fn build(tests_built: bool) -> Result<page::Sizes> {
+fn build() -> Result<()> {
     say("step 1 of 3: build the page");
-    let sizes = page::build()?;
-    sizes.print();
+    page::build()?.print();
     say("step 2 of 3: build the book");
-    book::build(tests_built)?;
+    book::build(false)?;
     say("step 3 of 3: build raft-node, raft-ctl and raft-lab, the longest step the first time");
-    build_programs()?;
-    Ok(sizes)
+    build_programs()
 }
 
 /// Cargo's arguments that leave out the commands of `raft-lab` that the page does not need.
@@ -67,7 +63,7 @@ fn quick(program: &str) -> String {
 /// reach it.
 pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
     let program = if release {
-        build(false)?;
+        build()?;
         places::release("raft-lab").display().to_string()
     } else {
         build_quickly(ONLY_FOR_THE_PAGE)?;

@@ -6,12 +6,10 @@
 //! ```text
 //!  cargo lab       programs ─► page ─► book ─► `raft-lab up`
 //!  cargo raft-lab  the same build with all commands of `raft-lab`; runs one of them
-//!  cargo lab-test  tests, public clients       in the background: page, book, release programs
-//!              ─► scenarios, drills, crashes…  in the background: lints, simulation
-//!              ─► page in Chromium ─► namespaces ─► table of all results
+//!  cargo lab-test  build and lint ─► `cargo test` ─► real processes, etcd and Chromium
+//!   … long         the long tests; `cargo gate NAME` runs one in its full length
 //!  cargo verify    checks formats, lints, licences, layers, wasm builds; changes no file
 //!  cargo tidy      formats the code, applies the suggestions of lints
-//!  cargo gate NAME one long acceptance test (*gate*)
 //!  cargo book      builds the book, which the lab serves with the page
 //!  cargo site      page, book and a simulated lab as static files
 //!  cargo dist      static programs, packages and an image
@@ -24,37 +22,22 @@
 //! `find protoc` is printed as `failed to find protoc`.
 
 mod book;
-mod breaks;
-mod catalogue;
-mod chromium;
 mod clients;
 mod command;
 mod course;
-mod crashes;
 mod deny;
 mod dist;
-mod drills;
-mod gate;
-mod install_gates;
 mod lab;
-mod lessons;
 mod licence;
-mod member_gates;
+mod long;
 mod messages;
-mod namespaces;
+mod nextest;
 mod page;
-mod parallel;
 mod places;
-mod proofs;
-mod results;
-mod running;
-mod second_client;
-mod selection;
-mod simulated;
 mod site;
 mod slim;
 mod test;
-mod verdict;
+mod tools;
 mod verify;
 
 use std::process::ExitCode;
@@ -93,9 +76,12 @@ enum Task {
         #[arg(long)]
         quick: bool,
     },
-    /// Run all tests, or only the named steps.
+    /// Run `cargo test` and the tests of real processes and the browser, or only the named steps.
+    #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
     Test {
-        /// Steps to run; all of them when none is named.
+        #[command(subcommand)]
+        long: Option<LongTests>,
+        /// Steps to run; by default `build`, `quick` and `system`.
         #[arg(value_enum)]
         steps: Vec<test::Step>,
     },
@@ -103,11 +89,11 @@ enum Task {
     Verify,
     /// Format the code, and apply the suggestions of the lints.
     Tidy,
-    /// Run one acceptance gate (a long test); without a name, list all gates.
+    /// Run one long test in its full length; without a name, list all.
     Gate {
-        /// The gate.
+        /// The name of the long test.
         name: Option<String>,
-        /// Arguments for the program behind the gate.
+        /// Arguments for the program behind the test.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -129,6 +115,21 @@ enum Task {
     },
 }
 
+#[derive(Subcommand)]
+enum LongTests {
+    /// Run the long tests, on release programs. `cargo gate` lists them.
+    Long {
+        /// Run them in their full length, which takes hours.
+        #[arg(long)]
+        full: bool,
+        /// The name of a long test, or a part of the names; by default all.
+        filter: Option<String>,
+        /// Arguments for the program behind the test.
+        #[arg(last = true)]
+        arguments: Vec<String>,
+    },
+}
+
 fn main() -> ExitCode {
     command::start_stopwatch();
     let outcome = match Arguments::parse().task {
@@ -136,10 +137,13 @@ fn main() -> ExitCode {
         Task::RaftLab { arguments } => lab::run_any_command(&arguments),
         Task::Page { quick: false } => page::build().map(|sizes| sizes.print()),
         Task::Page { quick: true } => page::build_with(page::Profile::Quick).map(drop),
-        Task::Test { steps } => test::run(&steps),
+        Task::Test { long: None, steps } => test::run(&steps),
+        Task::Test { long: Some(LongTests::Long { full, filter, arguments }), .. } => {
+            long::run(&filter.unwrap_or_default(), full, &arguments)
+        }
         Task::Verify => verify::run(),
         Task::Tidy => verify::tidy(),
-        Task::Gate { name, arguments } => gate::run(name.as_deref(), &arguments),
+        Task::Gate { name, arguments } => long::gate(name.as_deref(), &arguments),
         Task::Book => book::build(false),
         Task::Site => site::build_all(),
         Task::Dist { native } => dist::build(native),

@@ -120,6 +120,11 @@ pub(crate) fn compile(selection: &str, profile: Profile) -> Result<()> {
     }
 }
 
+/// Compiles the page's program.
+pub(crate) fn compile_page(profile: Profile) -> Result<()> {
+    compile("-p lab-ui --bin lab-ui", profile).context("build the page")
+}
+
 /// Builds the page into `lab-orchestrator/page`.
 pub(crate) fn build() -> Result<Sizes> {
     build_with(Profile::Small)
@@ -127,7 +132,7 @@ pub(crate) fn build() -> Result<Sizes> {
 
 /// Builds the page with a profile.
 pub(crate) fn build_with(profile: Profile) -> Result<Sizes> {
-    compile("-p lab-ui --bin lab-ui", profile).context("build the page")?;
+    compile_page(profile)?;
     let folder = places::page();
     fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
     let mut names = Vec::new();

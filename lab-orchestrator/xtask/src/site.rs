@@ -35,10 +35,14 @@ pub(crate) fn build_all() -> Result<()> {
     build()
 }
 
+/// Compiles the simulated lab for the browser.
+pub(crate) fn compile_workers() -> Result<()> {
+    page::compile("-p lab-worker --bins", page::Profile::Small).context("build the simulated lab")
+}
+
 /// Builds the files from the present page and book.
 pub(crate) fn build() -> Result<()> {
-    page::compile("-p lab-worker --bins", page::Profile::Small)
-        .context("build the simulated lab")?;
+    compile_workers()?;
     let site = folder();
     if site.is_dir() {
         fs::remove_dir_all(&site).with_context(|| format!("empty {}", site.display()))?;

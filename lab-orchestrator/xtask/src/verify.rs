@@ -1,42 +1,38 @@
 //! `cargo verify` checks the repository and changes no file. `cargo tidy` formats the code and
 //! applies suggestions.
 
-use anyhow::{Result, bail, ensure};
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::clients;
 use crate::command::{PlainCommand, say};
 use crate::page::{self, WASM};
-use crate::results::{Count, ResultTable};
-use crate::{deny, lab, selection};
+use crate::{deny, lab, nextest};
 
 /// Packages that must build for wasm: the page, the simulated lab, and packages that these use.
 const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-state -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
 
-/// Checks the formatting.
-pub(crate) fn formats() -> Result<()> {
-    PlainCommand::cargo("fmt --all --check").run()
+/// Cargo's arguments for all code. `--all-targets` leaves out the tests with `test = false`.
+const TARGETS: [&str; 2] = ["--all-targets", "--test *"];
+
+fn clippy(arguments: &str) -> PlainCommand {
+    PlainCommand::cargo(&format!("clippy {} {arguments}", nextest::packages()))
 }
 
 /// Runs clippy; warnings are errors.
 fn lints() -> Result<()> {
-    clients::clippy("--all-targets")?.with(["--", "-D", "warnings"]).run()?;
-    // `cargo lab` builds `raft-lab` with fewer commands.
-    clients::clippy(lab::ONLY_FOR_THE_PAGE)?
-        .with(["--bin", "raft-lab", "--", "-D", "warnings"])
-        .run()
-}
-
-/// Checks the same lints as [`lints`]. This is faster if the tests are built, because clippy has
-/// compiled them and cargo repeats its warnings.
-pub(crate) fn lints_of_built_tests() -> Result<()> {
-    for targets in [String::new(), format!("{} --bin raft-lab", lab::ONLY_FOR_THE_PAGE)] {
-        let build = selection::test(&format!("--no-run --message-format json {targets}"));
-        let (status, output) = build.run_and_read()?;
-        let messages = compiler_messages(&String::from_utf8_lossy(&output));
-        ensure!(status.success() && messages.is_empty(), "build without warnings:\n{messages}");
+    // `.ci/run` compiles the tests with clippy. Then cargo only has to repeat the warnings.
+    if std::env::var("RUSTC_WORKSPACE_WRAPPER").is_ok_and(|it| it.ends_with("clippy-driver")) {
+        for build in nextest::builds() {
+            let messages = compiler_messages(&build.with(["--message-format", "json"]).read()?);
+            ensure!(messages.is_empty(), "build without warnings:\n{messages}");
+        }
+    } else {
+        TARGETS.iter().try_for_each(|all| clippy(&format!("{all} -- -D warnings")).run())?;
     }
-    Ok(())
+    // `cargo lab` builds `raft-lab` with fewer commands.
+    clippy(&format!("{} --bin raft-lab -- -D warnings", lab::ONLY_FOR_THE_PAGE)).run()
 }
 
 /// The warnings and errors in cargo's JSON output, as the compiler prints them.
@@ -45,44 +41,49 @@ fn compiler_messages(output: &str) -> String {
     lines.filter_map(|line| Some(line["message"]["rendered"].as_str()?.to_owned())).collect()
 }
 
-/// Checks the wasm builds.
-pub(crate) fn wasm() -> Result<()> {
-    page::provide(WASM)?;
-    PlainCommand::cargo(&format!("check {FOR_WASM} --target {WASM}")).run()
+/// Checks what cargo's unification of features does to our builds.
+fn features() -> Result<()> {
+    let packages = |arguments: &str| -> Result<BTreeSet<String>> {
+        let tree = PlainCommand::cargo(&format!("tree --prefix none {arguments} --format"));
+        let tree = tree.with(["{p} {f}"]).quietly().read()?;
+        Ok(tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
+    };
+    let mut with_bugs = packages("--workspace --edges no-dev")?;
+    with_bugs.retain(|line| line.rsplit(' ').next().is_some_and(|it| it.contains("training")));
+    ensure!(with_bugs.is_empty(), "keep planted bugs out of the shipped programs: {with_bugs:?}");
+    let twice = &packages("")? - &packages("--workspace")?;
+    ensure!(
+        twice.is_empty(),
+        "share one build: `cargo test --workspace` gives {twice:?} more features than `cargo \
+         test`; add them in node/testkit/Cargo.toml"
+    );
+    Ok(())
 }
 
-/// Runs only the test of the layers.
-fn layers() -> Result<()> {
-    selection::test("--quiet --test layers").run()
+/// Checks formats, licences, dependencies and lints.
+pub(crate) fn run_on_the_host() -> Result<()> {
+    PlainCommand::cargo("fmt --all --check").run()?;
+    deny::check()?;
+    features()?;
+    lints()
 }
 
-/// Adds the checks that take seconds to the table, as rows of `step`.
-pub(crate) fn measure_quick(results: &mut ResultTable, step: &'static str) {
-    results.measure(step, "formats", || formats().map(|()| Count::ONE));
-    results
-        .measure(step, "licences, duplicates, dependencies", || deny::check().map(|()| Count::ONE));
-}
-
-/// Checks formats, licences, dependencies, lints, wasm builds and layers.
+/// Also checks the wasm builds and the layers.
 pub(crate) fn run() -> Result<()> {
-    let mut results = ResultTable::default();
-    measure_quick(&mut results, "verify");
-    results.measure("verify", "lints", || lints().map(|()| Count::ONE));
-    results.measure("verify", "shared packages and page build for wasm", || {
-        wasm().map(|()| Count::ONE)
-    });
-    results.measure("verify", "layers", || layers().map(|()| Count::ONE));
-    println!("{}", results.table());
-    if results.total().failed > 0 {
-        bail!("pass all checks: see the table above; `cargo tidy` corrects most mistakes");
-    }
+    run_on_the_host()?;
+    page::provide(WASM)?;
+    PlainCommand::cargo(&format!("check {FOR_WASM} --target {WASM}")).run()?;
+    PlainCommand::cargo("test --quiet --test layers").run()?;
+    say("verify: all checks pass");
     Ok(())
 }
 
 /// Formats the code and applies clippy's suggestions.
 pub(crate) fn tidy() -> Result<()> {
     PlainCommand::cargo("fmt --all").run()?;
-    clients::clippy("--all-targets --fix --allow-dirty --allow-staged")?.run()?;
+    for targets in TARGETS {
+        clippy(&format!("{targets} --fix --allow-dirty --allow-staged")).run()?;
+    }
     PlainCommand::cargo("fmt --all").run()?;
     say("tidy: done; `cargo verify` shows the remaining mistakes");
     Ok(())

@@ -8,7 +8,7 @@
 //   4. its sentences, or the parts of a list, one by one.
 // If all leave English words, the result with the fewest wins, and the text is reported as missing.
 // A translation that is given again stays as it is, also if it was cut and ends with `…`.
-// The cases in `lab-ui/e2e/src/checks/language/catalog.js` test this file.
+// The cases in `lab-ui/e2e/tests/system/checks/language/catalog.js` test this file.
 
 // Limits for one text. They bound the time for any input.
 const MAX_LENGTH = 4000;

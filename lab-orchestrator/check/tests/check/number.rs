@@ -1,6 +1,6 @@
 //! The number of histories that a test generates.
 
-/// The environment variable with the number. `cargo gate rules` sets it.
+/// The environment variable with the number. `cargo lab-test long --full rules` sets it.
 const HISTORIES: &str = "LAB_CHECK_HISTORIES";
 
 /// Returns the number in the variable, or `default_number` without it.

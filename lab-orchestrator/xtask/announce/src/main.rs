@@ -14,7 +14,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// Duration of the first build, measured by `cargo gate clean-clone`.
+/// Duration of the first build, measured by `cargo lab-test long clean-clone`.
 const FIRST_BUILD: &str = "about 6 minutes on two idle cores";
 
 fn main() -> ExitCode {
@@ -67,7 +67,8 @@ fn xtask_for(arguments: &[String]) -> (&'static str, &'static str) {
                          --no-default-features --features raft-ctl/program";
     match arguments.first().map(String::as_str) {
         Some("lab" | "raft-lab") => (QUICK, "quick/xtask"),
-        _ => ("--workspace", "debug/xtask"),
+        // With a test among the targets, the features are those of `cargo test`.
+        _ => ("--profile test --test layers", "debug/xtask"),
     }
 }
 

@@ -5,7 +5,7 @@
 //! be judged *valid*, and each changed one *invalid*. `second_opinion` does the same for
 //! linearizability, and `watches` for watches.
 //!
-//! `cargo gate rules` judges 5,000 histories of both kinds for each rule.
+//! `cargo lab-test long --full rules` judges 5,000 histories of both kinds for each rule.
 
 mod clients;
 mod errands;

@@ -1,0 +1,13 @@
+//! The tests of `raft-lab` in a plain `cargo test`: its files, its simulated runs, and one run on
+//! real processes.
+
+mod anywhere;
+mod command;
+mod course;
+mod engines;
+mod files;
+mod first_run;
+mod grade;
+mod kept;
+mod simulated;
+mod statements;

@@ -1,0 +1,107 @@
+//! Scenario files on real processes.
+//!
+//! `cargo test` performs all files on the simulated lab. The short tests here show that real
+//! processes do what the simulation assumes, and perform the runs that cannot be simulated.
+
+use std::fs;
+
+use testkit::long::{arguments, length};
+use testkit::repository;
+
+use crate::lab::LabCommand;
+
+/// Kinds of faults that no file in `scenarios/faults` has: crashes, partitions, a failed start,
+/// changes of members, and backups.
+const OTHER_FAULTS: [&str; 6] = [
+    "leader-failure",
+    "network-partition",
+    "majority-failure",
+    "bootstrap-failure",
+    "replace-a-member",
+    "backup-habit",
+];
+
+/// Drills with a restore, a forced new cluster, and a wiped disk.
+const DRILLS: [&str; 3] = ["DR-02-two-disks", "DR-09-force-new-cluster", "M-06-wiped-disk"];
+
+/// Files beside a second client: clients of every kind, and a drill.
+const WITH_SECOND_CLIENT: [&str; 2] = ["mixed-workload", "drills/DR-05-mixed-snapshots"];
+
+/// The names of the scenario files in these folders below `scenarios`, such as `faults/bridge`.
+fn files_in(folders: &[&str]) -> Vec<String> {
+    let mut names = Vec::new();
+    for folder in folders {
+        let entries = fs::read_dir(repository().join("scenarios").join(folder));
+        let entries = entries.expect("a folder of scenarios").flatten();
+        let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
+        names.extend(files.filter_map(|it| Some(format!("{folder}{}", it.strip_suffix(".toml")?))));
+    }
+    names.sort();
+    names
+}
+
+fn test(group: &str, line: &str, file: &str) -> (String, LabCommand) {
+    let command = LabCommand::new(line).with([format!("scenarios/{file}.toml")]);
+    (format!("{group}::{}", file.replace('/', "::")), command)
+}
+
+pub(crate) fn short() -> Vec<(String, LabCommand)> {
+    let mut tests = not_simulated();
+    for file in files_in(&["faults/"]).iter().map(String::as_str).chain(OTHER_FAULTS) {
+        // A file that cannot be simulated has a test already.
+        let (listed, _) = test("not_simulated", "run", file);
+        if tests.iter().all(|(name, _)| *name != listed) {
+            tests.push(test("scenarios", "run", file));
+        }
+    }
+    tests.extend(DRILLS.map(|it| test("both_ways", "run --both-ways", &format!("drills/{it}"))));
+    let second_client = "run --second-client --every-way";
+    tests.extend(WITH_SECOND_CLIENT.map(|file| test("second_client", second_client, file)));
+    tests
+}
+
+/// The runs in `scenarios/not-simulated.txt`.
+fn not_simulated() -> Vec<(String, LabCommand)> {
+    let list = fs::read_to_string(repository().join("scenarios/not-simulated.txt"));
+    let list = list.expect("the list of runs that cannot be simulated");
+    let lines = list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let run = |line: &str| {
+        let cells: Vec<_> = line.split('|').map(str::trim).collect();
+        let (file, way) = (cells[0].trim_end_matches(".toml"), cells[1]);
+        if way == "*" {
+            return test("not_simulated", "run --every-way", file);
+        }
+        let (name, command) = test("not_simulated", "run", file);
+        (format!("{name}::{}", way.replace(' ', "-")), command.with(["--variant", way]))
+    };
+    lines.map(run).collect()
+}
+
+/// Arguments that begin with `-` go to `raft-lab`. The others choose the files whose names begin
+/// with them.
+pub(crate) fn long() -> Vec<(String, LabCommand)> {
+    let (flags, wanted): (Vec<_>, Vec<_>) =
+        arguments().into_iter().partition(|argument| argument.starts_with('-'));
+    let is_wanted = |file: &&String| {
+        let name = file.rsplit('/').next().unwrap_or_default();
+        wanted.is_empty() || wanted.iter().any(|wanted| name.starts_with(wanted))
+    };
+    let scenarios = ["", "faults/", "catalogue/", "drills/"].as_slice();
+    // The short length takes every eighth file, where another group performs all of them.
+    let some = if wanted.is_empty() { length(8, 1) } else { 1 };
+    let groups = [
+        ("long::catalogue", "matrix --jobs 1", length(&scenarios[..3], scenarios), 1),
+        ("long::drills", "run --every-way", &["drills/"], 1),
+        ("long::course", "matrix --jobs 1", length(&["lessons/"][..], &["lessons/", "drills/"]), 1),
+        ("long::etcd", "matrix --jobs 1 --engine etcd", scenarios, some),
+        ("long::second_client", "run --second-client --every-way", scenarios, some),
+    ];
+    let mut tests = Vec::new();
+    for (group, line, folders, step) in groups {
+        for file in files_in(folders).iter().filter(is_wanted).step_by(step) {
+            let (name, command) = test(group, line, file);
+            tests.push((name, command.with(flags.clone())));
+        }
+    }
+    tests
+}

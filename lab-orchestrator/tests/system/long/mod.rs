@@ -1,0 +1,98 @@
+//! Long tests of the lab's process, of the ways to install it, and of programs outside the
+//! workspace's usual build.
+
+mod installing;
+
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+use testkit::long::{arguments, length};
+use testkit::{Process, program, repository, wait_for};
+
+use self::installing::{start_until_leader, succeed};
+use crate::processes::{ProcessInfo, is_running, started_members};
+
+/// The path of a file of the repository. The build fails if there is no such file.
+macro_rules! existing {
+    ($path:literal) => {{
+        const _: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../", $path));
+        repository().join($path)
+    }};
+}
+
+fn up(arguments: &[&str]) -> (Process, Vec<Pid>) {
+    let (lab, _) = start_until_leader(Command::new(program("raft-lab")).arg("up").args(arguments));
+    let members = started_members(&lab, 3);
+    (lab, members)
+}
+
+#[test]
+fn idle_cpu() {
+    /// Percent of one core, for the lab and its members together.
+    const ALLOWED_PERCENT: f64 = 10.0;
+    let (lab, mut processes) = up(&["--no-workload"]);
+    processes.push(Pid::from_child(&lab));
+    let used = || -> Duration {
+        processes.iter().map(|pid| ProcessInfo::of(*pid).expect("it runs").processor_time).sum()
+    };
+    // Members use more processor time while they start.
+    sleep(Duration::from_secs(10));
+    let (before, began) = (used(), Instant::now());
+    sleep(Duration::from_secs(length(15, 60)));
+    let percent = 100.0 * (used() - before).as_secs_f64() / began.elapsed().as_secs_f64();
+    println!("{percent:.1} % of one core");
+    assert!(percent <= ALLOWED_PERCENT, "{percent:.1} % of one core");
+}
+
+#[test]
+fn no_orphans() {
+    let (mut lab, members) = up(&[]);
+    kill_process(members[0], Signal::STOP).expect("paused");
+    lab.crash();
+    let killed = Instant::now();
+    wait_for("the end of all members", || !members.iter().any(|member| is_running(*member)));
+    assert!(killed.elapsed() < Duration::from_secs(2), "it took {:?}", killed.elapsed());
+}
+
+/// The arguments are the seconds for each target, and then names of targets.
+#[test]
+fn fuzz() {
+    let mut arguments = arguments();
+    if arguments.is_empty() {
+        arguments.push(length("20", "600").into());
+    }
+    succeed(Command::new(existing!("node/fuzz/run.sh")).args(arguments));
+}
+
+/// Measures the time to judge a generated history.
+#[test]
+fn check() {
+    let example = existing!("lab-orchestrator/check/examples/million.rs");
+    let mut cargo = installing::cargo("run --release --package lab-check --example");
+    succeed(cargo.arg(example.file_stem().expect("a name")).arg("--").args(arguments()));
+}
+
+#[test]
+fn clean_clone() {
+    installing::measure_a_clean_clone();
+}
+
+#[test]
+fn warm_lab() {
+    installing::measure_a_second_start(|| installing::cargo("lab --"));
+}
+
+/// An argument names a folder with the programs of `cargo install`, which are then tried too.
+#[test]
+fn packages() {
+    let mut script = Command::new(existing!("lab-orchestrator/xtask/packages/roots.sh"));
+    script.arg(installing::packages()).arg(testkit::target_folder().join("roots"));
+    succeed(script.args(arguments()).current_dir(repository()));
+}
+
+#[test]
+fn same_builds() {
+    installing::compare_two_builds();
+}

@@ -1,0 +1,30 @@
+//! Tests of the lab with real processes and sockets. `cargo lab-test` runs them, and
+//! `cargo lab-test long` those in the module `long`.
+//!
+//! A test that needs etcd or `etcdctl` has `etcd` in its name.
+
+mod backups;
+mod by_hand;
+#[path = "../quick/command.rs"]
+mod command;
+mod engine_etcd;
+mod errands;
+mod failed_start;
+mod faults;
+mod kine;
+mod labs;
+mod language;
+mod long;
+mod namespaces;
+mod observer;
+mod other_clients;
+mod processes;
+mod prove_endpoints;
+mod released;
+mod second_client;
+mod secured;
+mod strace;
+mod supervision;
+mod typed;
+mod up;
+mod web;

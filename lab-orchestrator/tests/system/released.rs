@@ -1,0 +1,93 @@
+//! Opens what the released commits have written: lab directories, recordings and progress. The
+//! files are in `tests/kept`, in a folder for each commit.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::json;
+use tempfile::TempDir;
+use testkit::{program, repository, wait_for};
+
+use crate::command::raft_lab;
+use crate::up::{Up, json};
+
+fn kept(name: &str) -> PathBuf {
+    repository().join("lab-orchestrator/tests/kept").join(name)
+}
+
+/// Unpacks an archive with one folder. Returns a temporary folder, and this folder in it.
+fn unpack(name: &str) -> (TempDir, String) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xzf"]).arg(kept(name)).current_dir(folder.path());
+    assert!(tar.status().expect("there is a tar").success());
+    let inner = fs::read_dir(folder.path()).expect("a folder").next().expect("one entry");
+    (folder, inner.expect("an entry").path().display().to_string())
+}
+
+/// Resumes a lab, and reads its keys from a shell. Returns the client URLs.
+fn resume(archive: &str, authentication: bool) -> String {
+    let (_folder, dir) = unpack(archive);
+    let lab = Up::start(&["--no-workload", "--dir", &dir]);
+    let script = r#"eval "$("$0" env --dir "$1")" &&
+        "$2" --endpoints "$ENDPOINTS" get kept- --prefix --keys-only &&
+        "$2" --endpoints "$ENDPOINTS" auth status"#;
+    let output = wait_for("the keys", || {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script]).arg(program("raft-lab")).arg(&dir).arg(program("raft-ctl"));
+        let output = shell.output().expect("there is a shell");
+        let text = |bytes| String::from_utf8(bytes).expect("text");
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    });
+    let (keys, status) = output.split_once("Authentication Status: ").expect("both answers");
+    let keys: Vec<_> = keys.split_whitespace().collect();
+    assert_eq!(keys, ["kept-1", "kept-2", "kept-3", "kept-4", "kept-5"]);
+    assert!(status.starts_with(&authentication.to_string()), "{status}");
+    let endpoints = lab.endpoints();
+    lab.end();
+    endpoints
+}
+
+#[test]
+fn a_lab_of_50e6699_resumes_with_its_keys() {
+    assert!(resume("50e6699/lab-dir.tar.gz", false).starts_with("http://"));
+}
+
+#[test]
+fn a_secured_lab_of_5970a006_resumes_with_tls_users_and_keys() {
+    assert!(resume("5970a006/secured-lab-dir.tar.gz", true).starts_with("https://"));
+}
+
+fn assert_valid_and_replayed(commit: &str) {
+    let (folder, run) = unpack(&format!("{commit}/run-recording.tar.gz"));
+    let (code, text) = raft_lab(folder.path(), &format!("check {run}"));
+    assert!(code == 0 && text.contains("\"linearizable\""), "{code}: {text}");
+    let recording = lab_orchestrator::record::read(Path::new(&run)).expect("a recording");
+    assert!(!recording.torn);
+    let last = recording.events.last().expect("events").seq;
+    let replay = Up::replay(&run);
+    wait_for("the last event", || json(&replay.get("/api/state"))["seq"] == last);
+}
+
+#[test]
+fn a_recording_of_50e6699_is_valid_and_is_replayed() {
+    assert_valid_and_replayed("50e6699");
+}
+
+#[test]
+fn a_recording_of_5970a006_is_valid_and_is_replayed() {
+    assert_valid_and_replayed("5970a006");
+}
+
+#[test]
+fn the_progress_of_5970a006_is_shown() {
+    let home = tempfile::tempdir().expect("a folder");
+    fs::create_dir(home.path().join("raftlab")).expect("made");
+    fs::copy(kept("5970a006/progress.json"), home.path().join("raftlab/progress.json"))
+        .expect("copied");
+    let lab = Up::start_with(&[("XDG_STATE_HOME", home.path())], &["--members=1", "--no-workload"]);
+    let expected = json!({ "leader-dies": { "score": 2, "of": 3 } });
+    assert_eq!(json(&lab.get("/api/progress")), expected);
+    lab.end();
+}

@@ -1,0 +1,79 @@
+//! Tests `raft-lab up` as a person starts it: the workload that runs from the start, the printed
+//! lines, and in the modules the course and a class.
+
+mod class;
+mod course;
+mod process;
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use testkit::wait_for;
+
+pub(crate) use self::process::{Up, json};
+
+#[test]
+fn clients_write_and_read_from_the_start() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let dir = folder.path().join("lab").display().to_string();
+    // The second lab resumes the cluster and then starts over.
+    for starts_over in [false, true] {
+        let lab = Up::start(&["--dir", &dir]);
+        wait_for("an acknowledged write", || {
+            lab.get("/api/events").lines().any(|line| line.contains("\"Returned\""))
+        });
+        if starts_over {
+            let answer = lab.request("POST", "/api/command", "\"StartOver\"");
+            assert!(answer.contains("\"done\":true"), "{answer}");
+        }
+        let rate = "\"workload\":{\"puts_per_second\":50,";
+        wait_for("the default rate", || lab.get("/api/state").contains(rate));
+        lab.end();
+    }
+}
+
+#[test]
+fn no_client_writes_with_no_workload() {
+    let lab = Up::start(&["--no-workload"]);
+    wait_for("a leader", || lab.get("/api/state").contains("\"role\":\"Leader\""));
+    let state = lab.get("/api/state");
+    assert!(state.contains("\"workload\":null"), "{state}");
+    lab.end();
+}
+
+#[test]
+fn a_lesson_has_only_its_own_workload() {
+    let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/leader-failure.toml");
+    let text = fs::read_to_string(original).expect("it is there");
+    let folder = tempfile::tempdir().expect("a folder");
+    let lesson = folder.path().join("lesson.toml");
+    fs::write(&lesson, text.replace("puts_per_second = 50", "puts_per_second = 7"))
+        .expect("a file");
+    let lab = Up::start(&["--lesson", &lesson.display().to_string()]);
+    let had_rate =
+        |rate: u32| lab.get("/api/events").contains(&format!("puts_per_second\":{rate},"));
+    wait_for("the lesson's rate", || had_rate(7));
+    assert!(!had_rate(50), "the default workload has run");
+    lab.end();
+}
+
+#[test]
+fn printed_commands_can_be_pasted_even_if_the_path_has_spaces() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let dir = folder.path().join("it's my raft lab").display().to_string();
+    let lab = Up::start(&["--no-workload", "--members=1", "--dir", &dir]);
+    let shell = |script: &str| {
+        let output = Command::new("sh").args(["-c", script]).output().expect("a shell");
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    let line = lab.greeting.lines().find_map(|line| line.trim().strip_prefix("a shell"));
+    let line = line.expect("a line for a shell").trim();
+    let desk = shell(&format!("{line}\necho \"$RAFTLAB_DESK\""));
+    assert!(desk.starts_with(&dir), "{desk}");
+    let rest = lab.end();
+    // Check the printed command that resumes the cluster, without running it.
+    let line = rest.split('`').nth(1).expect("a line that resumes it");
+    assert_eq!(shell(&format!("set -- {line}\necho \"$2 $4\"")).trim(), format!("up {dir}"));
+}

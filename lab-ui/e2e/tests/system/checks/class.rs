@@ -1,0 +1,57 @@
+//! A teacher and a viewer, each in its own browser.
+//!
+//! Error texts complete the sentence "failed to …".
+
+use anyhow::{Result, ensure};
+
+use super::site_drills::wait_for;
+use crate::accessible::{axe_source, ensure_accessible};
+use crate::browser::{Appearance, Chromium};
+use crate::environment::Environment;
+use crate::lab_page::{LabPage, TIMEOUT};
+use crate::learner::{CARD, Input, Learner};
+
+/// The viewer follows the teacher into a lesson and votes. The votes are hidden until the teacher
+/// shows them. After the run, the viewer reads the reason of its own choice.
+pub(super) async fn class(environment: &Environment) -> Result<()> {
+    let axe = axe_source(&environment.screenshots).await?;
+    let lab_page = LabPage::open(environment, &["--class", "127.0.0.1:0"]).await?;
+    let teacher = Learner { tab: &lab_page.tab, input: Input::Pointer };
+    let link = teacher.tab.text("document.querySelector('#class-link').textContent").await?;
+    let mut chromium = Chromium::start(&environment.chromium).await?;
+    let tab = chromium.tab().await?;
+    let phone = Appearance { width: 390, height: 844, mobile: true, ..Appearance::DESKTOP };
+    tab.set_appearance(phone).await?;
+    tab.open(&link).await?;
+    wait_for(&tab, "#class-name").await?;
+    tab.enter("#class-name", "Viewer 1").await?;
+    let has_buttons = tab.value("document.querySelector('[data-action]') !== null").await?;
+    ensure!(has_buttons == false, "show a viewer no buttons that change the lab");
+
+    teacher.activate(".course-button").await?;
+    teacher.activate("[data-way=first]").await?;
+    let viewer = Learner { tab: &tab, input: Input::Pointer };
+    viewer.activate("[data-answer='About 1 to 3 seconds']").await?;
+    let has_voted = format!("({CARD}).includes('1 of 1 have voted')");
+    teacher.tab.wait("the teacher sees that a vote has arrived", &has_voted, CARD, TIMEOUT).await?;
+    let bars =
+        "[...document.querySelectorAll('[data-votes]')].map(bar => bar.dataset.votes).join()";
+    ensure!(teacher.tab.text(bars).await?.is_empty(), "hide the votes");
+    teacher.activate("#show-votes").await?;
+    for (name, tab) in [("class-teacher", teacher.tab), ("class-viewer", &tab)] {
+        tab.wait("the votes are shown", &format!("{bars} === '0,1,0,0'"), CARD, TIMEOUT).await?;
+        tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
+        ensure_accessible(tab, &axe, name).await?;
+    }
+
+    teacher.activate("[data-lesson=predict]").await?;
+    viewer.activate("[data-lesson=answers]").await?;
+    let has_reason = format!("({CARD}).includes('A follower waits 1 to 2 seconds')");
+    tab.wait("the viewer reads the reason of its choice", &has_reason, CARD, TIMEOUT).await?;
+    let csv = teacher.tab.text("fetch('/api/class/answers.csv').then(it => it.text())").await?;
+    let has_row = csv.lines().any(|row| row.contains("Viewer 1") && row.contains("About 1 to 3"));
+    ensure!(has_row, "find the viewer's answer in: {csv}");
+    tab.ensure_no_console_errors()?;
+    chromium.close().await?;
+    lab_page.end().await
+}

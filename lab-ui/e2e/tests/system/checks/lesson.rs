@@ -1,0 +1,244 @@
+//! The course: the first lesson on real processes, and every lesson without a server.
+//!
+//! Error texts complete the sentence "failed to …".
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use testkit::long::length;
+
+use super::simulated::{Site, TEXT};
+use super::site_drills::wait_for;
+use super::visible_controls::reason_hidden;
+use crate::accessible::{axe_source, ensure_accessible};
+use crate::browser::{Appearance, Chromium, Tab};
+use crate::environment::Environment;
+use crate::lab::Lab;
+use crate::lab_page::TIMEOUT;
+use crate::learner::{CARD, Input, Learner};
+
+/// The windows in which headline, task and picture must be in sight.
+const SIZES: [(i64, i64); 4] = [(390, 844), (1280, 720), (1440, 789), (1920, 1080)];
+
+/// A usual speed of silent reading.
+const WORDS_PER_MINUTE: f64 = 200.0;
+
+/// Longest time from opening the page to the explanation of a leader's death.
+const FIRST_LESSON_LIMIT: Duration = Duration::from_secs(180);
+
+/// The first lesson is taken on real processes, and the next one begins. Then another lab, on
+/// another port and in another browser, shows the first lesson as done.
+pub(super) async fn lesson(environment: &Environment) -> Result<()> {
+    let axe = axe_source(&environment.screenshots).await?;
+    let progress = tempfile::tempdir().context("make a folder")?;
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    check_sizes(&tab, environment, "start", &["[data-way=first]"]).await?;
+    ensure_accessible(&tab, &axe, "on the start page").await?;
+    let learner = Learner { tab: &tab, input: Input::Pointer };
+    learner.activate("[data-way=first]").await?;
+    let mut seen = Vec::new();
+    let look = async |page: &'static str| {
+        if !seen.contains(&page) {
+            let task = if page == "end" { "#next" } else { ".lesson-acts .strong" };
+            let name = format!("lesson-{page}");
+            check_sizes(&tab, environment, &name, &[".now", task, "#ring-box"]).await?;
+            ensure_accessible(&tab, &axe, &name).await?;
+        }
+        seen.push(page);
+        // The learner has said that a new leader takes over at once.
+        let card = tab.text(CARD).await?;
+        let is_corrected = card.contains("was not right") && card.contains("No member is told");
+        ensure!(page != "answer" || is_corrected, "read the reason of a wrong answer in: {card}");
+        Ok(())
+    };
+    learner.take_lesson(look).await?;
+    let moments = seen.iter().filter(|page| **page == "moment").count();
+    ensure!(moments == 3, "hold the picture three times: {seen:?}");
+    wait_for(&tab, "[data-action=Crash][aria-disabled=false]").await?;
+    learner.activate("#next").await?;
+    wait_for(&tab, "[data-question]").await?;
+    tab.ensure_no_console_errors()?;
+    chromium.close().await?;
+    lab.end().await?;
+
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    let done = "[...document.querySelectorAll('.done a')].map(link => link.dataset.entry).join()";
+    let done = tab.text(done).await?;
+    ensure!(done == "leader-dies", "see that the first lesson is done, not `{done}`");
+    chromium.close().await?;
+    lab.end().await
+}
+
+/// Measures the time from opening the page to the explanation of a leader's death. The script finds
+/// the lesson by the words on the screen, and waits as long as a person needs to read each text.
+pub(super) async fn first_lesson(environment: &Environment) -> Result<()> {
+    let progress = tempfile::tempdir().context("make a folder")?;
+    let began = Instant::now();
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    let mut all_words = 0;
+    let mut read = async |text: String| {
+        let words = text.split_whitespace().count();
+        all_words += words;
+        tokio::time::sleep(Duration::from_secs_f64(words as f64 * 60.0 / WORDS_PER_MINUTE)).await;
+    };
+    let top =
+        "[...document.querySelectorAll('h1, .lead, .ways')].map(part => part.innerText).join(' ')";
+    read(tab.text(top).await?).await;
+    tab.click_text("See it fail").await?;
+    let mut explained = None;
+    let look = async |page: &'static str| {
+        if explained.is_none() {
+            read(tab.text(CARD).await?).await;
+            explained = (page == "why").then(|| began.elapsed());
+        }
+        Ok(())
+    };
+    Learner { tab: &tab, input: Input::Pointer }.take_lesson(look).await?;
+    let took = explained.context("read the explanation")?;
+    println!("        explained after {:.0} s, with {all_words} words read", took.as_secs_f64());
+    ensure!(took <= FIRST_LESSON_LIMIT, "explain a leader's death within three minutes");
+    chromium.close().await?;
+    lab.end().await
+}
+
+/// A lesson with named measurements asks for numbers. An instant failover was once graded *close*.
+pub(super) async fn numbers(environment: &Environment) -> Result<()> {
+    let site = Site::open_address(environment, "scenario=leader-failure&seed=1").await?;
+    let tab = &site.tab;
+    let learner = Learner { tab, input: Input::Pointer };
+    wait_for(tab, "[data-question=gap]").await?;
+    ensure!(tab.text(CARD).await?.contains("seconds"), "ask for the pause in seconds");
+    tab.press_key("+").await?;
+    tab.enter("[data-answer=gap]", "0.2").await?;
+    for control in [
+        "[data-lesson=next][aria-disabled=false]",
+        "[data-question=who] [data-answer=No]",
+        "[data-lesson=next][aria-disabled=false]",
+        ".lesson:has([data-question=lost]) [data-lesson=skip]",
+    ] {
+        learner.activate(control).await?;
+    }
+    wait_for(tab, "[data-question=terms]").await?;
+    tab.enter("[data-answer=terms]", "1").await?;
+    learner.activate("[data-lesson=predict][aria-disabled=false]").await?;
+    let grades = [("gap", "wrong"), ("who", "right"), ("lost", "skipped"), ("terms", "right")];
+    for (question, grade) in grades {
+        wait_for(tab, &format!("[data-revealed={question}][data-grade={grade}]")).await?;
+        learner.activate("[data-lesson=next]").await?;
+    }
+    site.end().await
+}
+
+/// Without a server, the first lesson is taken in German with the keyboard alone.
+pub(super) async fn by_keyboard(environment: &Environment) -> Result<()> {
+    take_lessons(environment, Input::Keyboard, "de", 1).await
+}
+
+/// Without a server, every lesson is taken in English with the pointer.
+pub(super) async fn every_lesson(environment: &Environment) -> Result<()> {
+    take_lessons(environment, Input::Pointer, "en", length(4, usize::MAX)).await
+}
+
+/// Without a server, every lesson is taken in German with the keyboard alone.
+pub(super) async fn every_lesson_by_keyboard(environment: &Environment) -> Result<()> {
+    take_lessons(environment, Input::Keyboard, "de", length(4, usize::MAX)).await
+}
+
+async fn take_lessons(
+    environment: &Environment,
+    input: Input,
+    language: &str,
+    count: usize,
+) -> Result<()> {
+    let axe = axe_source(&environment.screenshots).await?;
+    let site = Site::open_address(environment, "course").await?;
+    let (tab, start_page) = (&site.tab, format!("{}?lang={language}#course", site.url));
+    tab.set_appearance(Appearance { width: 1280, height: 720, ..Appearance::DESKTOP }).await?;
+    tab.open(&start_page).await?;
+    wait_for(tab, "[data-entry]").await?;
+    ensure_accessible(tab, &axe, "on the start page").await?;
+    let names = "[...document.querySelectorAll('[data-entry]:not(:has(.entry-kind))')]\
+         .map(link => link.dataset.entry).join()";
+    let (learner, mut failed) = (Learner { tab, input }, Vec::new());
+    for (index, name) in tab.text(names).await?.split(',').take(count).enumerate() {
+        let picture = environment.screenshots.join(format!("course-{language}-{name}.png"));
+        let mut seen = Vec::new();
+        let look = async |page: &'static str| {
+            if seen.is_empty() {
+                // A higher speed shortens the check.
+                tab.press_key("+").await?;
+                tab.press_key("+").await?;
+            }
+            if !seen.contains(&page) && (index == 0 || page == "moment") {
+                ensure_accessible(tab, &axe, page).await?;
+                tab.screenshot(&picture).await?;
+            }
+            seen.push(page);
+            let is_unanswered = "document.querySelector('[data-grade=\"not measured\"]') !== null";
+            ensure!(tab.value(is_unanswered).await? == false, "answer: {}", tab.text(CARD).await?);
+            Ok(())
+        };
+        if let Err(error) = take_repeat_and_leave(&learner, name, look).await {
+            println!("        {name}: failed to {error:#}");
+            failed.push(name.to_owned());
+            tab.open("about:blank").await?;
+            tab.open(&start_page).await?;
+        }
+    }
+    ensure!(failed.is_empty(), "take the lessons {}", failed.join(", "));
+    site.end().await
+}
+
+/// Begins and ends on the start page.
+async fn take_repeat_and_leave(
+    learner: &Learner<'_>,
+    name: &str,
+    look: impl AsyncFnMut(&'static str) -> Result<()>,
+) -> Result<()> {
+    let tab = learner.tab;
+    learner.activate(&format!("[data-entry='{name}']")).await?;
+    learner.take_lesson(look).await?;
+    let untranslated = tab.text("[...window.raftlabMissing ?? []].join(' | ')").await?;
+    learner.activate("#again").await?;
+    wait_for(tab, ".lesson [data-question]").await?;
+    learner.activate(".course-button").await?;
+    wait_for(tab, &format!(".done [data-entry='{name}']")).await?;
+    ensure!(untranslated.is_empty(), "translate: {untranslated}");
+    Ok(())
+}
+
+/// Starts a lab that keeps its progress in this folder, and opens the address that it prints.
+async fn open_start_page(
+    environment: &Environment,
+    progress: &std::path::Path,
+) -> Result<(Lab, Chromium, Tab)> {
+    let lab = Lab::start_with_progress(&environment.program, &[], progress).await;
+    let mut chromium = Chromium::start(&environment.chromium).await?;
+    let tab = chromium.tab().await?;
+    tab.set_appearance(Appearance::DESKTOP).await?;
+    tab.open(&lab.url).await?;
+    let has_course = "document.querySelector('[data-entry]') !== null";
+    tab.wait("the start page has the course", has_course, TEXT, TIMEOUT).await?;
+    Ok((lab, chromium, tab))
+}
+
+/// Checks in each window that these elements are in sight without scrolling, and takes screenshots.
+async fn check_sizes(
+    tab: &Tab,
+    environment: &Environment,
+    name: &str,
+    selectors: &[&str],
+) -> Result<()> {
+    for (width, height) in SIZES {
+        let mobile = width < 900;
+        tab.set_appearance(Appearance { width, height, mobile, ..Appearance::DESKTOP }).await?;
+        tab.value("scrollTo(0, 0)").await?;
+        for selector in selectors {
+            let (what, reason) = (format!("`{selector}` is in sight"), reason_hidden(selector));
+            let in_sight = tab.wait(&what, &format!("{reason} === ''"), &reason, TIMEOUT).await;
+            in_sight.with_context(|| format!("show `{name}` at {width}x{height}"))?;
+        }
+        tab.screenshot(&environment.screenshots.join(format!("{name}-{width}.png"))).await?;
+    }
+    tab.set_appearance(Appearance::DESKTOP).await
+}
