@@ -76,6 +76,12 @@ impl PlainCommand {
         self.with(["--config", &setting])
     }
 
+    /// Compiles with the plain compiler, also in CI. Clippy optimises less, and this build ships.
+    pub(crate) fn without_clippy(self) -> Self {
+        const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
+        if std::env::var_os(WRAPPER).is_some() { self.env(WRAPPER, "") } else { self }
+    }
+
     /// Sets the working directory; the default is the repository's root.
     pub(crate) fn in_folder(mut self, folder: &Path) -> Self {
         folder.clone_into(&mut self.folder);

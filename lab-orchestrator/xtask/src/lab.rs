@@ -24,6 +24,7 @@ pub(crate) const PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab
 /// Builds the release programs and nothing else.
 pub(crate) fn build_programs() -> Result<()> {
     PlainCommand::cargo(&format!("build --release {PACKAGES} {PROGRAMS}"))
+        .without_clippy()
         .run()
         .context("build raft-node, raft-ctl and raft-lab")
 }

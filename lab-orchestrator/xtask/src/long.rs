@@ -90,7 +90,9 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
 fn build_release() -> Result<String> {
     lab::build_programs()?;
     let training = "--features raft-node/training --bin raft-node-training";
-    PlainCommand::cargo(&format!("build --release {} {training}", lab::PACKAGES)).run()?;
+    PlainCommand::cargo(&format!("build --release {} {training}", lab::PACKAGES))
+        .without_clippy()
+        .run()?;
     Ok(places::target().join("release").display().to_string())
 }
 

@@ -40,7 +40,7 @@ fn command(action: &str, tier: Tier, filter: &str) -> Result<PlainCommand> {
             say("cargo-nextest is not installed: it is built once, which takes some minutes");
             let install = format!("install --locked --debug cargo-nextest@{VERSION} --root");
             let install = PlainCommand::cargo(&install).with([own.display().to_string()]);
-            install.env("RUSTC_WORKSPACE_WRAPPER", "").run()?;
+            install.without_clippy().run()?;
         }
     }
     let line = format!("nextest {action} {} --test *", packages());

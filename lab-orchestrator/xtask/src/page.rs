@@ -114,7 +114,7 @@ pub(crate) fn compile(selection: &str, profile: Profile) -> Result<()> {
     let cargo =
         cargo.with([profile.name(), "--target-dir", &profile.target().display().to_string()]);
     match profile {
-        Profile::Small => cargo.without_local_paths(WASM).run(),
+        Profile::Small => cargo.without_local_paths(WASM).without_clippy().run(),
         // The terminal has room for one progress bar, that of the programs.
         Profile::Quick => cargo.env("CARGO_TERM_PROGRESS_WHEN", "never").run(),
     }
