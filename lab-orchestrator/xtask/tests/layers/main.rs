@@ -87,7 +87,9 @@ fn modules_have_no_import_cycle() {
     assert!(packages.len() > 20, "only {} packages were found", packages.len());
     let mut complaints = Vec::new();
     for package in packages {
-        for cycle in Imports::of(&sources::read(&format!("{package}/src"))).cycles() {
+        // The package of the browser tests has only its test program.
+        let folder = if package == "lab-ui/e2e" { "tests/system" } else { "src" };
+        for cycle in Imports::of(&sources::read(&format!("{package}/{folder}"))).cycles() {
             complaints.push(format!("{package}: {cycle}: move the shared code into a third file"));
         }
     }
