@@ -49,8 +49,11 @@ pub(crate) fn build() -> Result<()> {
     }
     let mut names = Vec::new();
     page::copy_all(&places::page(), &site, &mut names)?;
-    for (name, _) in WORKERS {
-        page::copy_all(&page::bind(name, page::Profile::Small)?, &site, &mut names)?;
+    for (name, limit) in WORKERS {
+        // This folder stays, so an unchanged program is not compressed again.
+        let bound = page::bind(name, page::Profile::Small)?;
+        compress_worker(&bound, name, limit)?;
+        page::copy_all(&bound, &site, &mut names)?;
     }
     for name in ["worker.js", "copies.js"] {
         let path = places::root().join("lab-orchestrator/sim/worker").join(name);
@@ -61,17 +64,14 @@ pub(crate) fn build() -> Result<()> {
     pages::complete(&site)?;
     mark_as_simulated(&site)?;
     offline::write(&site)?;
-    for (name, limit) in WORKERS {
-        compress_worker(&site, name, limit)?;
-    }
     say(&format!("site: serve the folder {} with any web server", site.display()));
     Ok(())
 }
 
 /// Compresses a program of the worker, and checks its size.
-fn compress_worker(site: &Path, name: &str, limit: u64) -> Result<()> {
-    page::compress([site.join(format!("{name}_bg.wasm"))])?;
-    let compressed = site.join(format!("{name}_bg.wasm.br"));
+fn compress_worker(folder: &Path, name: &str, limit: u64) -> Result<()> {
+    page::compress([folder.join(format!("{name}_bg.wasm"))])?;
+    let compressed = folder.join(format!("{name}_bg.wasm.br"));
     let bytes = fs::metadata(&compressed).with_context(|| format!("look at {name}"))?.len();
     say(&format!("site: {name} has {bytes} of {limit} bytes under brotli"));
     anyhow::ensure!(bytes <= limit, "keep {name} within {limit} bytes");
