@@ -85,8 +85,10 @@ async fn german(lab_page: &LabPage, axe: &str) -> Result<()> {
 async fn translated_by_the_browser(lab_page: &LabPage) -> Result<()> {
     lab_page.tab.value(include_str!("language/translator.js")).await?;
     replace_leader(lab_page).await?;
-    let leader = member_with(lab_page, "[data-role=leader]").await?;
-    let is_current = format!("{HEADLINE}.startsWith('{leader} leads in term')");
+    // Both are read at one moment, because the leader can change again.
+    let row = "document.querySelector('#members tr[data-role=leader]').dataset";
+    let is_current =
+        format!("{HEADLINE}.startsWith(`${{{row}.member}} leads in term ${{{row}.term}}`)");
     lab_page.tab.wait("the headline names the leader", &is_current, HEADLINE, TIMEOUT).await?;
     let headline = lab_page.tab.text(HEADLINE).await?;
     ensure!(headline.matches("leads in").count() == 1, "show one headline: {headline}");
