@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 
 use crate::command::PlainCommand;
 use crate::nextest::{self, Tier};
-use crate::{lab, page, places, test};
+use crate::{lab, page, places, test_build};
 
 /// The page of the book with the table of all long tests.
 const PAGE: &str = include_str!("../../../book/src/long-tests.md");
@@ -68,7 +68,7 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
         sizes.print();
         return sizes.within_budget();
     }
-    test::build_tests()?;
+    test_build::build_tests()?;
     let filter = filter(name);
     let is_known = !nextest::list(Tier::Long, &filter)?.is_empty();
     ensure!(is_known, "find a long test `{name}`: `cargo gate` lists all");
@@ -79,7 +79,7 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
         ("LAB_CHECK_HISTORIES", histories.unwrap_or(if full { "5000" } else { "500" }).to_owned()),
     ];
     if !WITHOUT_PROGRAMS.contains(&name) {
-        test::build_with_the_site()?;
+        test_build::build_with_the_site()?;
         let programs = std::env::var("RAFTLAB_PROGRAMS").or_else(|_| build_release())?;
         variables.push(("RAFTLAB_PROGRAMS", programs));
     }

@@ -37,6 +37,7 @@ mod places;
 mod site;
 mod slim;
 mod test;
+mod test_build;
 mod tools;
 mod verify;
 

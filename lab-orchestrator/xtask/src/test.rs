@@ -13,7 +13,8 @@ use clap::ValueEnum;
 
 use crate::command::PlainCommand;
 use crate::nextest::{self, Tier};
-use crate::{book, long, page, site, verify};
+use crate::test_build::{build_tests, build_with_the_site};
+use crate::{book, long, verify};
 
 /// A part of the test run that can be asked for by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -103,26 +104,6 @@ pub(crate) fn run(steps: &[Step]) -> Result<()> {
         nextest::run(Tier::System, &format!("({})", filters.join(") | (")), &[])?;
     }
     quick
-}
-
-/// Builds the tests of all tiers, and the programs that they start.
-pub(crate) fn build_tests() -> Result<()> {
-    nextest::builds().iter().try_for_each(PlainCommand::run)
-}
-
-/// Builds the tests, the page as it ships, the book and the site.
-pub(crate) fn build_with_the_site() -> Result<()> {
-    // Each of the two builds has long phases on a single core.
-    std::thread::scope(|scope| {
-        let wasm = scope.spawn(|| {
-            page::compile_page(page::Profile::Small).and_then(|()| site::compile_workers())
-        });
-        build_tests()?;
-        wasm.join().expect("the thread only runs commands")
-    })?;
-    page::build()?.within_budget()?;
-    book::build(true)?;
-    site::build()
 }
 
 /// Steps and long tests choose their tests by name, so a renamed test could be left out unnoticed.

@@ -1,0 +1,26 @@
+//! Builds everything that tests need, before the first of them starts.
+
+use anyhow::Result;
+
+use crate::command::PlainCommand;
+use crate::{book, nextest, page, site};
+
+/// Builds the tests of all tiers, and the programs that they start.
+pub(crate) fn build_tests() -> Result<()> {
+    nextest::builds().iter().try_for_each(PlainCommand::run)
+}
+
+/// Builds the tests, the page as it ships, the book and the site.
+pub(crate) fn build_with_the_site() -> Result<()> {
+    // Each of the two builds has long phases on a single core.
+    std::thread::scope(|scope| {
+        let wasm = scope.spawn(|| {
+            page::compile_page(page::Profile::Small).and_then(|()| site::compile_workers())
+        });
+        build_tests()?;
+        wasm.join().expect("the thread only runs commands")
+    })?;
+    page::build()?.within_budget()?;
+    book::build(true)?;
+    site::build()
+}
