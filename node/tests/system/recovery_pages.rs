@@ -43,7 +43,7 @@ async fn the_restore_works_beside_the_directory_of_a_survivor() {
     }
 }
 
-/// `cargo gate bootstrap-netns` runs this command with the token, which a joining member ignores.
+/// The test `namespaces` runs this command with the token, which a joining member ignores.
 #[test]
 fn the_command_of_a_replacement_is_that_of_the_lost_member_with_a_new_identity() {
     let command_of = |name: &str| {
