@@ -34,7 +34,9 @@ const COMMANDS: [(&str, &str); 7] = [
 const SHORT: [Row; 10] = [
     // After the first crash, the members have a lower term than their logs, and make no progress.
     ("vote-not-persisted", "crash-all", &["round 1"]),
-    ("nothing-persisted", "crash-all", &["acked_not_lost", "linearizable"]),
+    // The failed checks depend on what each member had flushed: the members may lose writes, or
+    // never converge again. The simulation tests each check, with a seed.
+    ("nothing-persisted", "crash-all", &[]),
     ("lease-not-extended", "prove kubernetes", &["leases_over_many_keys"]),
     ("lease-not-extended", "prove leases", &["none_ends_early"]),
     ("lease-early", "prove leases", &["none_ends_early"]),

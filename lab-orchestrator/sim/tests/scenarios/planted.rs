@@ -44,6 +44,8 @@ const SEARCHES: &[Search] = &[
     search(AcknowledgeAtOnce, "acked_not_lost", 1, 200),
     search(AcknowledgeAtOnce, "linearizable", 1, 20),
     search(NothingPersisted, "election_safety", 1, 20),
+    search(NothingPersisted, "acked_not_lost", 10, 200),
+    search(NothingPersisted, "linearizable", 4, 200),
     // raft-rs panics when its term decreases.
     search(VoteNotPersisted, "ended by itself", 3, 20),
     search(VoteNotPersisted, "leader_completeness", 1, 200),
