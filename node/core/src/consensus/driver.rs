@@ -21,6 +21,9 @@
 //! election at the same time get new, different timeouts. Short timeouts are more likely than long
 //! ones: see [`TIMEOUT_DRAWS`].
 
+#[cfg(test)]
+mod fixture;
+mod probe;
 mod retention;
 
 use node_protocol::telemetry::{Progress, ProgressState};
@@ -218,7 +221,11 @@ impl Driver {
             && message.term > raft.term
             && message.context.is_empty();
         self.events.extend(trace::received(&message, lease_holds));
+        let (repeats_probe, first_new) = (self.repeats_probe(&message), raft.msgs.len());
         let result = self.raw.step(message).map_err(|error| MessageError::Raft(error.to_string()));
+        if repeats_probe {
+            self.raw.raft.msgs[first_new..].iter_mut().for_each(probe::shorten);
+        }
         self.update_state();
         result
     }

@@ -132,62 +132,25 @@ impl CatchUp {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use raft::eraftpb::MessageType;
 
-    use bytes::Bytes;
-    use node_protocol::Term;
-    use raft::eraftpb::{ConfState, HardState, Message, MessageType};
-
+    use super::super::fixture::{FOLLOWER, leader_with_entries, respond};
     use super::*;
-    use crate::consensus::DriverSettings;
-    use crate::consensus::log::{SnapshotPoint, SnapshotSource};
 
-    const FOLLOWER: MemberId = MemberId(2);
     const SNAPSHOT: Index = Index(5);
     const WANTED: Index = Index(300);
     const SECOND: u64 = 1_000_000;
 
-    struct NoSnapshots;
-
-    impl SnapshotSource for NoSnapshots {
-        fn newest(&self) -> Option<SnapshotPoint> {
-            None
-        }
-    }
-
     /// Returns a leader with 300 entries of this size that began at time 0 to send a snapshot.
     fn sending_leader(entry_bytes: usize) -> Driver {
-        let conf_state = ConfState::from((vec![1], vec![FOLLOWER.0]));
-        let (base, hard_state) = ((Index(0), Term(0)), HardState::default());
-        let log = Log::new(base, vec![], hard_state, conf_state, Index(0), Arc::new(NoSnapshots));
-        let settings = DriverSettings {
-            member: MemberId(1),
-            election_ticks: 10,
-            heartbeat_ticks: 1,
-            pre_vote: false,
-            check_quorum: false,
-            message_bytes: 0,
-            seed: 0,
-        };
-        let mut driver = Driver::new(settings, log, Index(0)).unwrap();
-        driver.campaign("test");
-        let data = Bytes::from(vec![0; entry_bytes]);
-        for _ in 0..WANTED.0 {
-            assert!(driver.propose(vec![data.clone()]));
-            while let Some(ready) = driver.ready() {
-                driver.advance(ready);
-            }
-        }
+        let mut driver = leader_with_entries(WANTED.0, entry_bytes);
         driver.raw.raft.mut_prs().get_mut(FOLLOWER.0).unwrap().become_snapshot(SNAPSHOT.0);
         driver.keep_entries_after(SNAPSHOT, FOLLOWER, 0);
         driver
     }
 
     fn acknowledge(driver: &mut Driver, index: u64) {
-        let term = driver.state().term.0;
-        let mut message = Message { from: FOLLOWER.0, to: 1, term, index, ..Message::default() };
-        message.set_msg_type(MessageType::MsgAppendResponse);
-        driver.receive(message).unwrap();
+        respond(driver, MessageType::MsgAppendResponse, index);
     }
 
     #[test]
