@@ -3,46 +3,59 @@
 //! Error texts complete the sentence "failed to …".
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
-use chromiumoxide::browser::{Browser, BrowserConfig};
-use chromiumoxide::cdp::browser_protocol::emulation::{
-    MediaFeature, SetDeviceMetricsOverrideParams, SetEmulatedMediaParams,
-};
-use chromiumoxide::cdp::browser_protocol::log::{EventEntryAdded, LogEntryLevel};
-use chromiumoxide::cdp::js_protocol::runtime::{
-    ConsoleApiCalledType, EvaluateParams, EventConsoleApiCalled, EventExceptionThrown,
-};
-use chromiumoxide::element::Element;
-use chromiumoxide::error::CdpError;
-use chromiumoxide::page::{Page, ScreenshotParams};
-use futures_util::StreamExt as _;
-use serde_json::Value;
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use futures_util::future::try_join_all;
+use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::task::JoinSet;
+use testkit::{Process, TIMEOUT, eventually};
+
+use crate::devtools::DevTools;
 
 /// The polling interval for conditions.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Flags in addition to `--headless` and `--no-sandbox`: no GPU, and no network traffic except with
-/// the lab.
-const FLAGS: [&str; 7] = [
-    "disable-gpu",
-    "disable-quic",
-    "no-first-run",
-    "disable-background-networking",
-    "disable-component-update",
-    "disable-sync",
-    "disable-dev-shm-usage",
-];
+/// No window, no GPU, no network traffic except with the lab, and no slower timers in a hidden tab.
+const FLAGS: &str = "--headless --window-size=1440,900 --hide-scrollbars --lang=en-US \
+    --remote-debugging-port=0 --disable-gpu --disable-quic --no-first-run \
+    --disable-background-networking --disable-component-update --disable-sync \
+    --disable-extensions --disable-component-extensions-with-background-pages \
+    --disable-default-apps --disable-dev-shm-usage --disable-background-timer-throttling \
+    --disable-backgrounding-occluded-windows --disable-renderer-backgrounding \
+    --disable-ipc-flooding-protection --disable-hang-monitor --force-color-profile=srgb \
+    --password-store=basic --use-mock-keychain";
 
-/// Waits until the element has not moved for two frames, but not longer than 30 frames. Then sets
-/// `clickArrived` to `false`. A click on the element sets it to `true`.
-const WAIT_AND_LISTEN: &str = "async function () {
-    const place = () => JSON.stringify(this.getBoundingClientRect());
-    const frame = () => new Promise(requestAnimationFrame);
+/// Pages that Chromium loads for its own window, which nearly doubles the time of its start.
+const UNUSED_FEATURES: &str = "--disable-features=InitialWebUI,PreloadTopChromeWebUI,\
+    WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess";
+
+/// Gives the page about 15 frames a second, as on a slow device: without a GPU, 60 need a whole
+/// core. The long checks, which measure times, get all frames.
+const FEW_FRAMES: &str = "{
+    const [request, cancelled] = [requestAnimationFrame.bind(window), new Set()];
+    window.requestBrowserFrame = request;
+    window.cancelAnimationFrame = id => cancelled.add(id);
+    window.requestAnimationFrame = draw => {
+        const id = setTimeout(() => request(time => cancelled.delete(id) || draw(time)), 50);
+        return id;
+    };
+}";
+
+/// Scrolls to an element and waits until it has not moved for two frames, but not longer than 30
+/// frames. Returns its middle, and sets `clickArrived` to `false`. A click on the element sets it
+/// to `true`.
+const PREPARE_CLICK: &str = "async element => {
+    const seen = await new Promise(done => new IntersectionObserver(([entry], observer) => {
+        observer.disconnect();
+        done(entry.intersectionRatio);
+    }).observe(element));
+    if (seen < 1) element.scrollIntoView({ block: 'center', inline: 'center', behavior: 'instant' });
+    const place = () => JSON.stringify(element.getBoundingClientRect());
+    const frame = () => new Promise(window.requestBrowserFrame ?? requestAnimationFrame);
     for (let frames = 0, before = ''; frames < 30 && before !== place(); frames += 2) {
         before = place();
         await frame();
@@ -50,20 +63,18 @@ const WAIT_AND_LISTEN: &str = "async function () {
     }
     window.clickArrived = false;
     const arrived = () => { window.clickArrived = true; };
-    this.addEventListener('click', arrived, { capture: true, once: true });
+    element.addEventListener('click', arrived, { capture: true, once: true });
+    const box = [...element.getClientRects()].find(box => box.width * box.height > 1);
+    if (!box) throw new Error('the element is not visible');
+    return [box.x + box.width / 2, box.y + box.height / 2];
 }";
-
-/// How an element is found.
-#[derive(Clone, Copy)]
-enum Target<'a> {
-    Selector(&'a str),
-    XPath(&'a str),
-}
 
 /// A browser. [`Chromium::close`] closes it. If this value is dropped, the browser is killed.
 pub(crate) struct Chromium {
-    browser: Browser,
-    tasks: JoinSet<()>,
+    process: Process,
+    devtools: DevTools,
+    /// `ws://127.0.0.1:PORT/devtools`.
+    url: String,
     _profile: TempDir,
 }
 
@@ -71,116 +82,135 @@ impl Chromium {
     /// Starts the browser with an empty profile.
     pub(crate) async fn start(program: &Path) -> Result<Self> {
         let profile = tempfile::tempdir().context("make a browser profile")?;
-        let config = BrowserConfig::builder()
-            .chrome_executable(program)
-            .no_sandbox()
-            .user_data_dir(profile.path())
-            .window_size(1440, 900)
-            .viewport(None)
-            .args(FLAGS)
-            .build()
-            .map_err(|error| anyhow!("set up Chromium: {error}"))?;
-        let (browser, mut handler) =
-            Browser::launch(config).await.context("start Chromium (does it run by hand?)")?;
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move { while handler.next().await.is_some() {} });
-        Ok(Self { browser, tasks, _profile: profile })
+        let mut command = Command::new(program);
+        command.args(FLAGS.split(' ')).arg(format!("--user-data-dir={}", profile.path().display()));
+        // Chromium's sandbox refuses to run as root.
+        command.args(rustix::process::geteuid().is_root().then_some("--no-sandbox"));
+        let process = Process::start(command.args([UNUSED_FEATURES, "--no-startup-window"]));
+        let browser = eventually("Chromium's address", async || {
+            let output = process.output();
+            Some(output.split_once("DevTools listening on ")?.1.split_once('\n')?.0.to_owned())
+        })
+        .await;
+        let devtools = DevTools::connect(&browser, |_, _| {}).await?;
+        let url = browser.split("/browser/").next().unwrap_or_default().to_owned();
+        Ok(Self { process, devtools, url, _profile: profile })
     }
 
     /// Opens an empty tab and records the errors in its console.
     pub(crate) async fn tab(&mut self) -> Result<Tab> {
-        let page = self.browser.new_page("about:blank").await.context("open a tab")?;
-        page.enable_log().await.context("listen to the browser's log")?;
+        let tab =
+            self.devtools.call("Target.createTarget", json!({ "url": "about:blank" })).await?;
+        let id = tab["targetId"].as_str().context("open a tab")?;
         let console_errors = Arc::new(Mutex::new(Vec::new()));
-        let record = |console_errors: &Arc<Mutex<Vec<String>>>, text: String| {
-            console_errors.lock().expect("no panic while it is locked").push(text);
+        let errors = Arc::clone(&console_errors);
+        let record = move |event: &str, details: &Value| {
+            errors
+                .lock()
+                .expect("no panic while it is locked")
+                .extend(console_error(event, details));
         };
-
-        let mut exceptions = page.event_listener::<EventExceptionThrown>().await?;
-        let shared = Arc::clone(&console_errors);
-        self.tasks.spawn(async move {
-            while let Some(event) = exceptions.next().await {
-                let details = &event.exception_details;
-                let what = details
-                    .exception
-                    .as_ref()
-                    .and_then(|exception| exception.description.clone())
-                    .unwrap_or_else(|| details.text.clone());
-                record(&shared, format!("exception: {what}"));
-            }
-        });
-        let mut console = page.event_listener::<EventConsoleApiCalled>().await?;
-        let shared = Arc::clone(&console_errors);
-        self.tasks.spawn(async move {
-            while let Some(event) = console.next().await {
-                let error_types = [ConsoleApiCalledType::Error, ConsoleApiCalledType::Assert];
-                if error_types.contains(&event.r#type) {
-                    let words: Vec<String> = event
-                        .args
-                        .iter()
-                        .filter_map(|argument| {
-                            let value = argument.value.as_ref().map(ToString::to_string);
-                            value.or_else(|| argument.description.clone())
-                        })
-                        .collect();
-                    record(&shared, format!("console: {}", words.join(" ")));
-                }
-            }
-        });
-        let mut log = page.event_listener::<EventEntryAdded>().await?;
-        let shared = Arc::clone(&console_errors);
-        self.tasks.spawn(async move {
-            while let Some(event) = log.next().await {
-                if event.entry.level == LogEntryLevel::Error {
-                    let place = event.entry.url.clone().unwrap_or_default();
-                    record(&shared, format!("log: {} {place}", event.entry.text));
-                }
-            }
-        });
-        Ok(Tab { page, console_errors })
+        let devtools = DevTools::connect(&format!("{}/page/{id}", self.url), record).await?;
+        for events in ["Page.enable", "Runtime.enable", "Log.enable"] {
+            devtools.call(events, json!({})).await?;
+        }
+        if std::env::var_os("RAFTLAB_LONG").is_none() {
+            let script = json!({ "source": FEW_FRAMES });
+            devtools.call("Page.addScriptToEvaluateOnNewDocument", script).await?;
+        }
+        Ok(Tab { devtools, console_errors })
     }
 
     /// Closes the browser and waits until it has ended.
     pub(crate) async fn close(mut self) -> Result<()> {
-        self.browser.close().await.context("close Chromium")?;
-        self.browser.wait().await.context("wait for Chromium")?;
-        self.tasks.shutdown().await;
+        // The browser can end before it has answered.
+        self.devtools.call("Browser.close", json!({})).await.ok();
+        eventually("the end of Chromium", async || !self.process.is_running()).await;
         Ok(())
     }
+}
+
+/// Returns the text of an event if the console shows it as an error.
+fn console_error(event: &str, details: &Value) -> Option<String> {
+    match event {
+        "Runtime.exceptionThrown" => Some(exception(&details["exceptionDetails"])),
+        "Runtime.consoleAPICalled" if details["type"] == "error" || details["type"] == "assert" => {
+            Some(format!("console: {}", details["args"]))
+        }
+        "Log.entryAdded" if details["entry"]["level"] == "error" => {
+            Some(format!("log: {} {}", details["entry"]["text"], details["entry"]["url"]))
+        }
+        _ => None,
+    }
+}
+
+fn exception(details: &Value) -> String {
+    let text = details["exception"]["description"].as_str().or(details["text"].as_str());
+    format!("exception: {}", text.unwrap_or_default())
+}
+
+/// The events of pressing and releasing a key. `key` is a character or a name such as `Enter`.
+fn key_events(key: &str) -> Result<[Value; 2]> {
+    let (code, text) = match (key, key.as_bytes()) {
+        ("Tab", _) => (9, ""),
+        ("Enter", _) => (13, "\r"),
+        ("Escape", _) => (27, ""),
+        ("ArrowRight", _) => (39, ""),
+        (_, [letter]) if letter.is_ascii_alphanumeric() || *letter == b' ' => {
+            (letter.to_ascii_uppercase(), key)
+        }
+        _ if key.chars().count() == 1 => (0, key),
+        _ => bail!("find the code of the key `{key}`"),
+    };
+    let down = if text.is_empty() { "rawKeyDown" } else { "keyDown" };
+    Ok([(down, text), ("keyUp", "")].map(
+        |(kind, text)| json!({ "type": kind, "key": key, "windowsVirtualKeyCode": code, "text": text }),
+    ))
 }
 
 /// A tab.
 pub(crate) struct Tab {
-    page: Page,
+    devtools: DevTools,
     console_errors: Arc<Mutex<Vec<String>>>,
 }
 
 impl Tab {
-    /// The underlying page, for commands of the DevTools protocol.
-    pub(crate) fn page(&self) -> &Page {
-        &self.page
+    /// Sends a command of the DevTools protocol, and returns its result.
+    pub(crate) async fn call(&self, method: &str, parameters: Value) -> Result<Value> {
+        self.devtools.call(method, parameters).await
     }
 
     /// Opens an address and waits until the page is loaded.
     pub(crate) async fn open(&self, url: &str) -> Result<()> {
-        self.page.goto(url).await.with_context(|| format!("open {url}"))?;
-        Ok(())
+        self.value("window.isOldPage = true").await?;
+        let answer = self.call("Page.navigate", json!({ "url": url })).await?;
+        ensure!(answer["errorText"].is_null(), "open {url}: {}", answer["errorText"]);
+        // An address that differs only in its fragment loads nothing.
+        if answer["loaderId"].is_null() { Ok(()) } else { self.wait_for_new_page().await }
+    }
+
+    /// Loads the page again.
+    pub(crate) async fn reload(&self) -> Result<()> {
+        self.value("window.isOldPage = true").await?;
+        self.call("Page.reload", json!({})).await?;
+        self.wait_for_new_page().await
+    }
+
+    async fn wait_for_new_page(&self) -> Result<()> {
+        let is_loaded = "!window.isOldPage && document.readyState === 'complete'";
+        self.wait("the page is loaded", is_loaded, "location.href", TIMEOUT).await.map(drop)
     }
 
     /// Evaluates a JavaScript expression. If the result is a promise, waits for its value.
     pub(crate) async fn value(&self, expression: &str) -> Result<Value> {
-        let parameters = EvaluateParams::builder()
-            .expression(expression)
-            .await_promise(true)
-            .return_by_value(true)
-            .build()
-            .map_err(|error| anyhow!("ask the page: {error}"))?;
-        let answer = self
-            .page
-            .evaluate_expression(parameters)
-            .await
-            .with_context(|| format!("ask the page for `{}`", shortened(expression)))?;
-        Ok(answer.value().cloned().unwrap_or(Value::Null))
+        let asked = || format!("ask the page for `{}`", shortened(expression));
+        let question =
+            json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
+        let mut answer = self.call("Runtime.evaluate", question).await.with_context(asked)?;
+        match answer.get("exceptionDetails") {
+            Some(details) => bail!("{}: {}", asked(), exception(details)),
+            None => Ok(answer["result"]["value"].take()),
+        }
     }
 
     /// Evaluates a JavaScript expression and returns the result as text. `null` becomes an empty
@@ -230,117 +260,111 @@ impl Tab {
         }
     }
 
-    /// Clicks an element with the mouse, and returns it.
+    /// Clicks the element that a JavaScript expression finds, with the mouse.
     ///
     /// The page changes all the time: between finding an element and clicking it, the element can
     /// move or be replaced. So this function waits until the element stands still, and repeats a
     /// click that missed the element.
-    async fn click_target(&self, target: Target<'_>) -> Result<Element> {
+    async fn click_element(&self, element: &str) -> Result<()> {
         const ATTEMPTS: usize = 3;
         let mut missed = anyhow!("the click went elsewhere");
         for _ in 0..ATTEMPTS {
-            let clicked = async {
-                let element = match target {
-                    Target::Selector(selector) => self.page.find_element(selector).await?,
-                    Target::XPath(path) => self.page.find_xpath(path).await?,
-                };
-                element.scroll_into_view().await?.call_js_fn(WAIT_AND_LISTEN, true).await?;
-                element.click().await?;
-                Ok::<_, CdpError>(element)
+            let middle = match self.value(&format!("({PREPARE_CLICK})({element})")).await {
+                Ok(middle) => middle,
+                Err(error) => {
+                    missed = error;
+                    continue;
+                }
             };
-            match clicked.await {
-                // `clickArrived` does not exist if the click opened another page.
-                Ok(element) => match self.value("window.clickArrived !== false").await {
-                    Ok(Value::Bool(false)) => {}
-                    _ => return Ok(element),
-                },
-                Err(error) => missed = anyhow::Error::from(error),
+            let events =
+                [("mouseMoved", "none"), ("mousePressed", "left"), ("mouseReleased", "left")];
+            let events = events.map(|(kind, button)| {
+                json!({ "type": kind, "x": middle[0], "y": middle[1], "button": button, "clickCount": 1 })
+            });
+            self.input("Input.dispatchMouseEvent", events).await?;
+            // `clickArrived` does not exist if the click opened another page.
+            if !self.value("window.clickArrived").await.is_ok_and(|arrived| arrived == false) {
+                return Ok(());
             }
         }
         Err(missed)
     }
 
+    /// Sends events in their order, and waits until the page has handled them.
+    async fn input(&self, method: &str, events: impl IntoIterator<Item = Value>) -> Result<()> {
+        let mut answers = Vec::new();
+        for event in events {
+            answers.push(self.devtools.send(method, event).await?);
+        }
+        try_join_all(answers).await.map(drop)
+    }
+
     /// Clicks the element with this selector.
     pub(crate) async fn click(&self, selector: &str) -> Result<()> {
-        let found = self.click_target(Target::Selector(selector)).await;
-        found.map(drop).with_context(|| format!("click `{selector}`"))
+        let element = format!("document.querySelector({})", json!(selector));
+        self.click_element(&element).await.with_context(|| format!("click `{selector}`"))
     }
 
     /// Clicks the button with this text.
     pub(crate) async fn click_named(&self, name: &str) -> Result<()> {
-        let path = format!("//button[normalize-space()='{name}']");
-        let found = self.click_target(Target::XPath(&path)).await;
-        found.map(drop).with_context(|| format!("click the button `{name}`"))
+        self.click_path(&format!("//button[normalize-space()='{name}']")).await
     }
 
     /// Clicks the element that shows this text.
     pub(crate) async fn click_text(&self, text: &str) -> Result<()> {
-        let path = format!("//*[text()='{text}']");
-        let found = self.click_target(Target::XPath(&path)).await;
-        found.map(drop).with_context(|| format!("click the text `{text}`"))
+        self.click_path(&format!("//*[text()='{text}']")).await
+    }
+
+    async fn click_path(&self, path: &str) -> Result<()> {
+        let element = format!(
+            "document.evaluate({}, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue",
+            json!(path)
+        );
+        self.click_element(&element).await.with_context(|| format!("click `{path}`"))
     }
 
     /// Presses a key, wherever the focus is.
     pub(crate) async fn press_key(&self, key: &str) -> Result<()> {
-        let pressed = async {
-            self.page.find_element("html").await?.press_key(key).await?;
-            anyhow::Ok(())
-        };
-        match pressed.await {
-            // The key can open another page before it is released.
-            Err(_) if key == "Enter" => Ok(()),
-            pressed => pressed.with_context(|| format!("press `{key}`")),
-        }
+        let pressed = self.input("Input.dispatchKeyEvent", key_events(key)?).await;
+        pressed.with_context(|| format!("press `{key}`"))
     }
 
     /// Focuses an element and presses a key.
     pub(crate) async fn press(&self, selector: &str, key: &str) -> Result<()> {
-        let pressed = async {
-            self.page.find_element(selector).await?.focus().await?.press_key(key).await?;
-            anyhow::Ok(())
-        };
-        pressed.await.with_context(|| format!("press {key} on `{selector}`"))
+        self.value(&format!("document.querySelector({}).focus()", json!(selector))).await?;
+        self.press_key(key).await
     }
 
     /// Clicks a field, types a text and presses Enter.
     pub(crate) async fn enter(&self, selector: &str, text: &str) -> Result<()> {
-        let entered = async {
-            let field = self.click_target(Target::Selector(selector)).await?;
-            field.type_str(text).await?.press_key("Enter").await?;
-            anyhow::Ok(())
-        };
-        entered.await.with_context(|| format!("type into `{selector}`"))
+        self.click(selector).await?;
+        let keys = text.chars().map(|key| key_events(&key.to_string()));
+        let events = keys.collect::<Result<Vec<_>>>()?.into_iter().flatten();
+        self.input("Input.dispatchKeyEvent", events).await?;
+        self.press_key("Enter").await
     }
 
     /// Sets the window's size, the colour scheme and the preference for reduced motion.
     pub(crate) async fn set_appearance(&self, appearance: Appearance) -> Result<()> {
         let Appearance { width, height, mobile, dark, reduced_motion } = appearance;
-        let size = SetDeviceMetricsOverrideParams::new(width, height, 1.0, mobile);
-        self.page.execute(size).await.context("set the window's size")?;
-        let feature = |name: &str, value: &str| MediaFeature {
-            name: name.to_owned(),
-            value: value.to_owned(),
-        };
-        let media = SetEmulatedMediaParams::builder()
-            .features([
-                feature("prefers-color-scheme", if dark { "dark" } else { "light" }),
-                feature(
-                    "prefers-reduced-motion",
-                    if reduced_motion { "reduce" } else { "no-preference" },
-                ),
-            ])
-            .build();
-        self.page.execute(media).await.context("set the user's preferences")?;
-        Ok(())
+        let size =
+            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": mobile });
+        self.call("Emulation.setDeviceMetricsOverride", size).await?;
+        let motion = if reduced_motion { "reduce" } else { "no-preference" };
+        let features = json!([
+            { "name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" } },
+            { "name": "prefers-reduced-motion", "value": motion },
+        ]);
+        self.call("Emulation.setEmulatedMedia", json!({ "features": features })).await.map(drop)
     }
 
     /// Saves a screenshot of the window.
     pub(crate) async fn screenshot(&self, path: &Path) -> Result<()> {
-        self.page
-            .save_screenshot(ScreenshotParams::builder().build(), path)
-            .await
-            .with_context(|| format!("write {}", path.display()))?;
-        Ok(())
+        self.call("Page.bringToFront", json!({})).await?;
+        let answer =
+            self.call("Page.captureScreenshot", json!({ "optimizeForSpeed": true })).await?;
+        let picture = BASE64_STANDARD.decode(answer["data"].as_str().context("get a picture")?)?;
+        std::fs::write(path, picture).with_context(|| format!("write {}", path.display()))
     }
 
     /// All errors in the console so far.

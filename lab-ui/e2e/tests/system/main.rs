@@ -19,6 +19,7 @@
 mod accessible;
 mod browser;
 mod checks;
+mod devtools;
 mod environment;
 mod lab;
 mod lab_page;

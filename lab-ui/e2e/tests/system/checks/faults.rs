@@ -3,6 +3,7 @@
 //! Error texts complete the sentence "failed to …".
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 
 use crate::environment::Environment;
 use crate::lab_page::{LabPage, TIMEOUT};
@@ -27,8 +28,8 @@ pub(super) async fn buttons_apart(environment: &Environment) -> Result<()> {
                  window.observations += positions.length > 0; \
                  window.stacked += new Set(positions).size < positions.length; \
                  }).observe(document, { childList: true, subtree: true, attributes: true });";
-    lab_page.tab.page().evaluate_on_new_document(watch).await?;
-    lab_page.tab.page().reload().await?;
+    lab_page.tab.call("Page.addScriptToEvaluateOnNewDocument", json!({ "source": watch })).await?;
+    lab_page.tab.reload().await?;
     lab_page.wait_until_ready().await?;
     let observations = "window.observations";
     lab_page
@@ -145,7 +146,7 @@ pub(super) async fn reload(environment: &Environment) -> Result<()> {
     lab_page.act_on_member(&old, "Crash").await?;
     lab_page.wait_for_process(&old, "down").await?;
     let new = lab_page.wait_for_other_leader(&old).await?;
-    lab_page.tab.page().reload().await?;
+    lab_page.tab.reload().await?;
     let ready = "'ready' in document.documentElement.dataset";
     lab_page.tab.wait("the page runs again", ready, "document.title", TIMEOUT).await?;
     lab_page.wait_for_process(&old, "down").await?;

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use chromiumoxide::cdp::browser_protocol::performance::EnableParams;
 use lab_protocol::{Command, WorkloadSpec};
 use lab_sim::{Launch, TimedCommand};
 use serde_json::{Value, json};
@@ -72,7 +71,7 @@ pub(super) async fn frames_simulated(environment: &Environment) -> Result<()> {
 
 /// Measures until the frames are within the budget, at most [`MAX_MEASUREMENTS`] times.
 async fn measure(tab: &Tab, environment: &Environment) -> Result<()> {
-    tab.page().execute(EnableParams::default()).await.context("ask for metrics")?;
+    tab.call("Performance.enable", json!({})).await?;
     tokio::time::sleep(WARM_UP).await;
     for attempt in 1..=MAX_MEASUREMENTS {
         let measurement = Measurement::new(tab).await?;
@@ -158,10 +157,10 @@ impl Measurement {
 
 /// The total script time of this tab, in seconds.
 async fn script_seconds(tab: &Tab) -> Result<f64> {
-    let metrics = tab.page().metrics().await.context("read the tab's metrics")?;
+    let answer = tab.call("Performance.getMetrics", json!({})).await?;
+    let mut metrics = answer["metrics"].as_array().into_iter().flatten();
     metrics
-        .iter()
-        .find(|metric| metric.name == "ScriptDuration")
-        .map(|metric| metric.value)
+        .find(|metric| metric["name"] == "ScriptDuration")
+        .and_then(|metric| metric["value"].as_f64())
         .context("find ScriptDuration among the metrics")
 }

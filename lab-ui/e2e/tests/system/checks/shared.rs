@@ -5,10 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use chromiumoxide::cdp::browser_protocol::browser::{
-    SetDownloadBehaviorBehavior, SetDownloadBehaviorParams,
-};
-use chromiumoxide::cdp::browser_protocol::dom::SetFileInputFilesParams;
+use serde_json::json;
 use tempfile::TempDir;
 use testkit::eventually;
 
@@ -123,9 +120,8 @@ async fn share(tab: &Tab, folder: &Path) -> Result<Shared> {
 /// Opens the panel *Share*, and saves the run in a new folder. Returns the file.
 pub(super) async fn save_file(tab: &Tab, folder: &Path) -> Result<PathBuf> {
     std::fs::create_dir(folder).context("make a folder for the download")?;
-    let mut downloads = SetDownloadBehaviorParams::new(SetDownloadBehaviorBehavior::Allow);
-    downloads.download_path = Some(folder.display().to_string());
-    tab.page().execute(downloads).await.context("allow downloads")?;
+    let downloads = json!({ "behavior": "allow", "downloadPath": folder });
+    tab.call("Browser.setDownloadBehavior", downloads).await?;
     tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
     tab.click("#save-file").await?;
@@ -139,9 +135,10 @@ pub(super) async fn save_file(tab: &Tab, folder: &Path) -> Result<PathBuf> {
 pub(super) async fn choose_file(tab: &Tab, file: &Path) -> Result<()> {
     tab.click("#open-menu").await?;
     tab.click("#open-share").await?;
-    let mut choice = SetFileInputFilesParams::new(vec![file.display().to_string()]);
-    choice.backend_node_id = Some(tab.page().find_element("#open-file").await?.backend_node_id);
-    tab.page().execute(choice).await.map(drop).context("choose a file")
+    let field = json!({ "expression": "document.querySelector('#open-file')" });
+    let field = tab.call("Runtime.evaluate", field).await?;
+    let choice = json!({ "files": [file], "objectId": field["result"]["objectId"] });
+    tab.call("DOM.setFileInputFiles", choice).await.map(drop)
 }
 
 /// Drops a file on the page. `content` is an expression; in it, `blob` is the content of `url`.

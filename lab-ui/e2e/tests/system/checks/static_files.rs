@@ -4,7 +4,6 @@
 //! Error texts complete the sentence "failed to …".
 
 use anyhow::{Context as _, Result, ensure};
-use chromiumoxide::cdp::browser_protocol::target::SetAutoAttachParams;
 use tokio::process::Command;
 
 use super::simulated::{LEADER, Site, TEXT};
@@ -69,8 +68,6 @@ pub(super) async fn offline(environment: &Environment) -> Result<()> {
     let url = format!("http://{}/sub/", server.address);
     let mut chromium = Chromium::start(&environment.chromium).await?;
     let tab = chromium.tab().await?;
-    // With the default of chromiumoxide, a new service worker waits for a debugger for ever.
-    tab.page().execute(SetAutoAttachParams::new(false, false)).await?;
     tab.open(&format!("{url}book/")).await?;
     let is_kept = "navigator.serviceWorker.controller !== null";
     tab.wait("the browser has a copy", is_kept, "caches.keys()", TIMEOUT).await?;
