@@ -49,10 +49,12 @@ pub(crate) fn build() -> Result<()> {
     }
     let mut names = Vec::new();
     page::copy_all(&places::page(), &site, &mut names)?;
-    for (name, limit) in WORKERS {
-        // This folder stays, so an unchanged program is not compressed again.
-        let bound = page::bind(name, page::Profile::Small)?;
-        compress_worker(&bound, name, limit)?;
+    // These folders stay, so an unchanged program is not compressed again.
+    let bound = WORKERS.iter().map(|(name, _)| page::bind(name, page::Profile::Small));
+    let workers: Vec<_> = WORKERS.into_iter().zip(bound.collect::<Result<Vec<_>>>()?).collect();
+    page::compress(workers.iter().map(|((name, _), bound)| bound.join(format!("{name}_bg.wasm"))))?;
+    for ((name, limit), bound) in workers {
+        check_size(&bound, name, limit)?;
         page::copy_all(&bound, &site, &mut names)?;
     }
     for name in ["worker.js", "copies.js"] {
@@ -68,9 +70,8 @@ pub(crate) fn build() -> Result<()> {
     Ok(())
 }
 
-/// Compresses a program of the worker, and checks its size.
-fn compress_worker(folder: &Path, name: &str, limit: u64) -> Result<()> {
-    page::compress([folder.join(format!("{name}_bg.wasm"))])?;
+/// Checks the compressed size of a program of the worker.
+fn check_size(folder: &Path, name: &str, limit: u64) -> Result<()> {
     let compressed = folder.join(format!("{name}_bg.wasm.br"));
     let bytes = fs::metadata(&compressed).with_context(|| format!("look at {name}"))?.len();
     say(&format!("site: {name} has {bytes} of {limit} bytes under brotli"));

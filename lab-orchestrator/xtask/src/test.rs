@@ -14,7 +14,7 @@ use clap::ValueEnum;
 use crate::command::PlainCommand;
 use crate::nextest::{self, Tier};
 use crate::test_build::{build_tests, build_with_the_site};
-use crate::{book, long, verify};
+use crate::{book, clients, long, tools, verify};
 
 /// A part of the test run that can be asked for by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -68,12 +68,12 @@ impl Step {
             Self::Catalogue => "(binary(=scenarios) | binary(=runs)) & test(catalogue)",
             Self::Lessons => "binary(=scenarios) & test(lessons)",
             Self::Drills => "(binary(=scenarios) | binary(=runs)) & test(drills)",
-            Self::SecondClient => "test(/^second_client::/)",
-            Self::Crashes => "test(/^crashes::/)",
-            Self::Proofs => "test(/^proofs::/)",
-            Self::Breaks => "test(/^breaks::/) | package(lab-sim) & test(planted)",
+            Self::SecondClient => "binary(=runs) & test(/^second_client::/)",
+            Self::Crashes => "binary(=runs) & test(/^crashes::/)",
+            Self::Proofs => "binary(=runs) & test(/^proofs::/)",
+            Self::Breaks => "binary(=runs) & test(/^breaks::/) | package(lab-sim) & test(planted)",
             Self::Page => "package(lab-ui-e2e)",
-            Self::Namespaces => "test(/^namespaces::/)",
+            Self::Namespaces => "binary(=system) & test(/^namespaces::/)",
         })
     }
 }
@@ -82,7 +82,13 @@ impl Step {
 pub(crate) fn run(steps: &[Step]) -> Result<()> {
     let steps = if steps.is_empty() { &[Step::Build, Step::Quick, Step::System] } else { steps };
     let has = |any: &[Step]| any.iter().any(|step| steps.contains(step));
-    if has(&[Step::Build, Step::System, Step::Page]) {
+    if has(&[Step::Build]) && tools::has_protoc() {
+        // The downloads need no core. If one fails, the run of its tests repeats and reports it.
+        std::thread::scope(|scope| {
+            scope.spawn(clients::install_all);
+            build_with_the_site()
+        })?;
+    } else if has(&[Step::Build, Step::System, Step::Page]) {
         build_with_the_site()?;
     } else {
         build_tests()?;

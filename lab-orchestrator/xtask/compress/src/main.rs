@@ -3,8 +3,9 @@
 //! This is a program of its own because brotli needs most of a minute for one file unless it is
 //! optimised, and `cargo lab` should not wait for that build.
 
+use std::ffi::OsString;
 use std::io::{self, Write as _};
-use std::{env, fs};
+use std::{env, fs, thread};
 
 /// Brotli's highest quality.
 const QUALITY: u32 = 11;
@@ -13,12 +14,18 @@ const QUALITY: u32 = 11;
 const WINDOW: u32 = 22;
 
 fn main() -> io::Result<()> {
-    for mut path in env::args_os().skip(1) {
-        let compressed = compress(&fs::read(&path)?);
-        path.push(".br");
-        fs::write(path, compressed)?;
-    }
-    Ok(())
+    // A thread for each file, because the two workers of the site take 15 seconds each.
+    thread::scope(|scope| {
+        let threads: Vec<_> =
+            env::args_os().skip(1).map(|path| scope.spawn(|| compress_file(path))).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().expect("it does not panic"))
+    })
+}
+
+fn compress_file(mut path: OsString) -> io::Result<()> {
+    let compressed = compress(&fs::read(&path)?);
+    path.push(".br");
+    fs::write(path, compressed)
 }
 
 fn compress(bytes: &[u8]) -> Vec<u8> {
