@@ -89,7 +89,7 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
 /// Builds the programs as they ship, and then the member with planted bugs. Returns their folder.
 fn build_release() -> Result<String> {
     lab::build_programs()?;
-    let training = "--features raft-node/training --bin raft-node-training";
+    let training = "--features training --bin raft-node-training";
     PlainCommand::cargo(&format!("build --release {} {training}", lab::PACKAGES))
         .without_clippy()
         .run()?;
