@@ -464,7 +464,7 @@ mod tests {
         let text = format!(
             "title = \"t\"\nabout = \"a\"\n{steps}[[expect]]\nsay = \"it holds\"\n{expectation}\n"
         );
-        toml::from_str(&text).unwrap_or_else(|error| panic!("{error}"))
+        text.parse().unwrap_or_else(|error| panic!("{error}"))
     }
 
     #[track_caller]

@@ -333,7 +333,7 @@ mod tests {
         let script = script.put(1, 2, "k", "v").ok(1, 2, None).step(2);
         let script = if crashes { script.down(1) } else { script }.wait(pause_millis);
         let script = script.put(2, 2, "k", "w").ok(2, 3, None).step(3).wait(9_000).step(4);
-        let scenario = toml::from_str(LESSON).expect("a scenario");
+        let scenario = LESSON.parse().expect("a scenario");
         let mut observer = LessonObserver::of(&scenario).expect("a lesson");
         script.events.iter().for_each(|event| observer.observe(event));
         observer

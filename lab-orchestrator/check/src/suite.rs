@@ -117,7 +117,7 @@ mod tests {
     fn a_check_that_fails_on_real_etcd_gives_the_known_reason() {
         let scenario = Scenario {
             on_etcd: BTreeMap::from([("elections".to_owned(), "it has no pre-vote".to_owned())]),
-            ..toml::from_str("title = 't'\nabout = 'a'\n[[step]]\nsay = 's'").expect("a scenario")
+            .."title = 't'\nabout = 'a'\n[[step]]\nsay = 's'".parse().expect("a scenario")
         };
         let result = |check: &str, judgement| CheckResult {
             check: check.to_owned(),

@@ -105,6 +105,16 @@ pub fn check_file(path: &Path, bytes: &[u8]) -> Result<CheckedFile, FileMistakes
     }
 }
 
+/// Reads a scenario without the checks of [`check_file`]. A caller that used `toml` itself would
+/// compile the whole reader again.
+impl std::str::FromStr for Scenario {
+    type Err = toml::de::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        toml::from_str(text)
+    }
+}
+
 fn place(path: &Path, text: &str, offset: Option<usize>) -> Place {
     let path = path.to_owned();
     let Some(before) = offset.and_then(|offset| text.get(..offset)) else {

@@ -135,10 +135,10 @@ impl Past {
         let at_micros = at_micros.max(self.oldest_micros()?);
         let index = self.parts.partition_point(|part| part.from_micros <= at_micros);
         let part = self.parts.get(index.checked_sub(1)?)?;
-        let mut state = postcard::from_bytes(&part.checkpoint).ok()?;
+        let mut state = part.state()?;
         let mut rest = part.events.as_slice();
         while !rest.is_empty() {
-            let (events, after) = postcard::take_from_bytes::<Vec<Numbered>>(rest).ok()?;
+            let (events, after) = take_events(rest)?;
             for event in &events {
                 if event.at_micros > at_micros {
                     return Some((at_micros, state));
@@ -171,7 +171,7 @@ impl Past {
     /// Returns each checkpoint and the events after it, oldest first.
     pub fn parts(&self) -> impl Iterator<Item = (LabState, Vec<Numbered>)> {
         let parts = self.parts.iter();
-        parts.filter_map(|part| Some((postcard::from_bytes(&part.checkpoint).ok()?, part.decode())))
+        parts.filter_map(|part| Some((part.state()?, part.decode())))
     }
 
     /// Returns an empty past that never drops a moment. The caller limits its size.
@@ -187,7 +187,7 @@ impl Past {
         self.landmarks.retain(|landmark| landmark.at_micros <= at_micros);
         let Some(part) = self.parts.back_mut() else { return };
         let mut rest = part.events.as_slice();
-        while let Ok((mut events, after)) = postcard::take_from_bytes::<Vec<Numbered>>(rest) {
+        while let Some((mut events, after)) = take_events(rest) {
             if events.last().is_some_and(|last| last.at_micros > at_micros) {
                 events.retain(|event| event.at_micros <= at_micros);
                 let kept = part.events.len() - rest.len();
@@ -263,10 +263,22 @@ impl Past {
     }
 }
 
+/// Returns the first batch of events in the bytes of a part, and the bytes after it.
+///
+/// Generic functions decode through this and [`Part::state`]. Otherwise each package that calls
+/// them would compile the decoders of all events again.
+fn take_events(bytes: &[u8]) -> Option<(Vec<Numbered>, &[u8])> {
+    postcard::take_from_bytes(bytes).ok()
+}
+
 impl Part {
+    fn state(&self) -> Option<LabState> {
+        postcard::from_bytes(&self.checkpoint).ok()
+    }
+
     fn decode(&self) -> Vec<Numbered> {
         let (mut all, mut rest) = (Vec::new(), self.events.as_slice());
-        while let Ok((mut events, after)) = postcard::take_from_bytes::<Vec<Numbered>>(rest) {
+        while let Some((mut events, after)) = take_events(rest) {
             all.append(&mut events);
             rest = after;
         }

@@ -82,7 +82,7 @@ impl World {
         let Some(LinkCondition::Mangled { how, percent, only }) = condition else { return None };
         let start = self.bytes.first_chunk::<HEADER_BYTES>().expect("a frame has a header");
         let (FrameHeader { kind, .. }, _) = FrameHeader::decode(start).expect("our own frame");
-        debug_assert!(FrameKind::can_be_lost(kind), "members send only messages as packets");
+        assert!(FrameKind::can_be_lost(kind), "members send only messages as packets");
         (only.has(kind) && self.random.random_range(0..100) < percent).then_some(how)
     }
 

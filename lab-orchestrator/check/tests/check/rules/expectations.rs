@@ -30,7 +30,7 @@ fn expects(quantity: &str, value: u64) -> Expected {
         "title = 't'\nabout = 'a'\n[[step]]\nsay = 's'\n\
          [[expect]]\nsay = 'it is so'\nat_end = '{quantity} = {value}'\n"
     );
-    let scenario: Scenario = toml::from_str(&text).unwrap_or_else(|error| panic!("{error}"));
+    let scenario: Scenario = text.parse().unwrap_or_else(|error| panic!("{error}"));
     Expected(CheckSuite::of(&scenario))
 }
 

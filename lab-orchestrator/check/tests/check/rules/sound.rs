@@ -113,7 +113,7 @@ fn of_engine(events: &mut Vec<Numbered>, name: &str, has_traces: bool) {
 
 #[test]
 fn correct_clusters_are_never_judged_invalid() {
-    let scenario: Scenario = toml::from_str(GUARANTEES).expect("a scenario");
+    let scenario: Scenario = GUARANTEES.parse().expect("a scenario");
     let mut valid = BTreeMap::new();
     // Each history is judged by all checks, in five forms.
     let histories = histories().div_ceil(5);
