@@ -7,7 +7,7 @@ use std::{env, fs};
 
 use rustix::process::Signal;
 use tempfile::TempDir;
-use testkit::long::arguments;
+use testkit::long::{arguments, length};
 use testkit::{Process, http_get, repository, target_folder, wait_within};
 
 /// The longest allowed time from a fresh clone to a leader, on two cores.
@@ -89,11 +89,16 @@ pub(super) fn measure_a_clean_clone() {
     assert!(cold <= COLD_LIMIT, "the first start took {cold:?}");
 }
 
+/// The command that builds the packages. The short length leaves out the other processor.
+fn dist() -> &'static str {
+    length("dist --native", "dist")
+}
+
 /// Returns the folder with the files of the last `cargo dist`, and builds them if there are none.
 pub(super) fn packages() -> PathBuf {
     let folder = target_folder().join("dist");
     if !folder.join("SHA256SUMS").exists() {
-        succeed(&mut cargo("dist"));
+        succeed(&mut cargo(dist()));
     }
     folder
 }
@@ -101,8 +106,9 @@ pub(super) fn packages() -> PathBuf {
 /// Runs `cargo dist` with the test's arguments here and in a new clone, and compares the files.
 pub(super) fn compare_two_builds() {
     let (_folder, clone) = new_clone();
-    succeed(cargo("dist").args(arguments()));
-    succeed(cargo_in(&clone, "dist").args(arguments()));
+    let dist = if arguments().is_empty() { dist() } else { "dist" };
+    succeed(cargo(dist).args(arguments()));
+    succeed(cargo_in(&clone, dist).args(arguments()));
     let sums = |target: &Path| fs::read_to_string(target.join("dist/SHA256SUMS")).expect("sums");
     assert_eq!(sums(&target_folder()), sums(&clone.join("target")));
 }

@@ -77,6 +77,7 @@ pub(super) async fn shared(environment: &Environment) -> Result<()> {
 /// Causes the three situations in a paused lab, and shares each.
 async fn share_situations(tab: &Tab, folder: &Path) -> Result<[Shared; 3]> {
     wait_for_text(tab, "#pause", "Go on").await?;
+    tab.wait("a member leads", &format!("{LEADER} !== ''"), PAGE_STATE, TIMEOUT).await?;
     let old = tab.text(LEADER).await?;
     act_on(tab, &old, "Crash").await?;
     tab.click(".step summary").await?;
