@@ -77,7 +77,6 @@ pub(super) async fn shared(environment: &Environment) -> Result<()> {
 /// Causes the three situations in a paused lab, and shares each.
 async fn share_situations(tab: &Tab, folder: &Path) -> Result<[Shared; 3]> {
     wait_for_text(tab, "#pause", "Go on").await?;
-    tab.wait("a member leads", &format!("{LEADER} !== ''"), PAGE_STATE, TIMEOUT).await?;
     let old = tab.text(LEADER).await?;
     act_on(tab, &old, "Crash").await?;
     tab.click(".step summary").await?;
@@ -95,7 +94,9 @@ async fn share_situations(tab: &Tab, folder: &Path) -> Result<[Shared; 3]> {
     let split = share(tab, &folder.join("split")).await?;
 
     tab.click_named("Undo all faults").await?;
-    run_until(tab, "a member leads", &format!("{LEADER} !== ''")).await?;
+    // A restarted member has its old role until its first report.
+    let two_follow = "document.querySelectorAll('#members [data-role=follower]').length === 2";
+    run_until(tab, "a member leads", &format!("{two_follow} && {LEADER} !== ''")).await?;
     let old = tab.text(LEADER).await?;
     act_on(tab, &old, "Partition").await?;
     tab.click_named("Split").await?;
