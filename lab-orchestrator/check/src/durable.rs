@@ -14,7 +14,8 @@
 //!
 //! `members_equal` may say *invalid* if:
 //! - two members of one cluster have different keys at the same revision;
-//! - they have different hashes in one round of read-backs; or
+//! - they have different hashes in one round of read-backs;
+//! - in such a round, one has an older value of a key than the other had at that revision; or
 //! - the members belong to several clusters.
 //!
 //! It says *unknown* if a member was not read back at the revision of the others.
@@ -326,6 +327,10 @@ impl MembersEqual {
             } else if other.revision == read.revision && other.rows != read.rows {
                 let key = first_difference(other, read);
                 format!("{one} and {two} differ in {key} at revision {}", read.revision)
+            } else if *round == self.round
+                && let Some(why) = missed_write(other, read).or_else(|| missed_write(read, other))
+            {
+                why
             } else {
                 continue;
             };
@@ -333,6 +338,18 @@ impl MembersEqual {
         }
         None
     }
+}
+
+/// Describes a write that `one` holds, and that `two` lacks although it has passed its revision.
+/// This needs no hashes: members with different data can refuse different compactions, and their
+/// hashes then never become comparable.
+fn missed_write(one: &ReadBack, two: &ReadBack) -> Option<String> {
+    let written: BTreeMap<_, _> = one.rows.iter().map(|(key, _, at)| (key, *at)).collect();
+    two.rows.iter().find_map(|(key, _, older)| {
+        let at = written.get(key).filter(|at| *at > older && **at <= two.revision)?;
+        let (one, revision, two) = (one.member, two.revision, two.member);
+        Some(format!("{one} has {key} of revision {at}, but {two} at {revision} has it of {older}"))
+    })
 }
 
 fn first_difference<'a>(one: &'a ReadBack, two: &'a ReadBack) -> &'a str {
@@ -584,6 +601,10 @@ mod tests {
         check(&mut MembersEqual::default(), values, Invalid, "m1 and m2 differ in k");
         let hashes = Script::new(2).read_back(1, 3, &row).read_back(2, 3, &[("k", "two", 2)]);
         check(&mut MembersEqual::default(), hashes, Invalid, "the hash of m1");
+        let missed = Script::new(2).read_back(1, 3, &row).read_back(2, 5, &[("k", "one", 2)]);
+        check(&mut MembersEqual::default(), missed, Invalid, "m1 has k of revision 3, but m2");
+        let behind = Script::new(2).read_back(1, 3, &row).read_back(2, 2, &[("k", "one", 2)]);
+        check(&mut MembersEqual::default(), behind, Unknown, "not read back at one revision");
     }
 
     #[test]
