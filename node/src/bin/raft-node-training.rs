@@ -55,12 +55,16 @@ enum Parsed {
 fn parse_flags(arguments: &mut Peekable<impl Iterator<Item = OsString>>) -> Result<Parsed, String> {
     let mut planted = ActiveBug::default();
     let mut host = Host::default();
+    let mut power_directory: Option<PathBuf> = None;
     host.controls = host.controls.extend(control::execute_command);
     loop {
         let Some(flag) = arguments.next_if(|argument| {
             let flags = ["--break", "--power-loss", "--wal-segment-bytes", "--failpoints"];
             flags.iter().any(|flag| argument == *flag)
         }) else {
+            if let Some(directory) = power_directory {
+                host.disk = power_loss_disk(&directory, planted)?.shared();
+            }
             return Ok(Parsed::Run(planted, host));
         };
         if flag == "--failpoints" {
@@ -72,7 +76,7 @@ fn parse_flags(arguments: &mut Peekable<impl Iterator<Item = OsString>>) -> Resu
         let value = arguments.next().unwrap_or_default();
         match flag.to_str() {
             Some("--break") => planted = ActiveBug::new(Some(parse_bug(&value.to_string_lossy())?)),
-            Some("--power-loss") => host.disk = power_loss_disk(&PathBuf::from(value))?.shared(),
+            Some("--power-loss") => power_directory = Some(PathBuf::from(value)),
             _ => host.options = small_segments(&value.to_string_lossy())?,
         }
     }
@@ -91,12 +95,16 @@ fn parse_bug(name: &str) -> Result<PlantedBug, String> {
 }
 
 /// Returns a disk that can simulate a power loss. `directory` stores its unsynced changes.
-fn power_loss_disk(directory: &Path) -> Result<PowerDisk, String> {
+fn power_loss_disk(directory: &Path, planted: ActiveBug) -> Result<PowerDisk, String> {
     let disk = PowerDisk::open(directory)
         .map_err(|error| format!("--power-loss: failed to use {}: {error}", directory.display()))?;
     let shared_disk = disk.clone();
     crash::before_end(move |end| match end {
         End::Crash => shared_disk.crash(),
+        // One disk in nine keeps all unsynced writes by chance, which would hide this bug.
+        End::PowerLoss(_) if planted.has(PlantedBug::PromiseBeforeFsync) => {
+            shared_disk.cut_power(|| false)
+        }
         End::PowerLoss(seed) => shared_disk.power_loss(seed),
     });
     Ok(disk)

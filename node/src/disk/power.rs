@@ -193,7 +193,11 @@ impl PowerDisk {
     }
 
     /// Simulates a power loss. `keep` decides for each unsynced change whether it survives.
-    fn cut_power(&self, mut keep: impl FnMut() -> bool) -> io::Result<()> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file cannot be restored.
+    pub fn cut_power(&self, mut keep: impl FnMut() -> bool) -> io::Result<()> {
         std::mem::forget(self.0.power.write());
         let mut names = self.0.names.lock();
         let changes = std::mem::take(&mut names.unsynced);
