@@ -211,8 +211,11 @@ fn check_against_model(store: &Store, model: &Model) -> Result<(), TestCaseError
                 let value = write.value.clone().map_or(Bytes::new(), |(value, _)| value);
                 let before = write.revision - 1;
                 let previous = model.get(&write.key, before).filter(|_| before >= model.compacted);
-                let last = model.writes[..position].iter().rfind(|last| last.key == write.key);
-                let creates = last.is_none_or(|last| last.value.is_none());
+                // As in etcd, a put has no previous value if its key was created in this revision.
+                let deletes = |other: &Write| {
+                    other.key == write.key && other.revision > before && other.value.is_none()
+                };
+                let creates = write.value.is_some() && model.writes[..position].iter().any(deletes);
                 (write.revision, kind, write.key.clone(), value, previous.filter(|_| !creates))
             })
             .collect();
@@ -278,6 +281,13 @@ fn revisions_behind(step: &Step) -> i64 {
         Step::CompactBehind(behind) => *behind,
         _ => 0,
     }
+}
+
+#[test]
+fn puts_after_a_deletion_in_one_transaction_have_no_previous_value() -> Result<(), TestCaseError> {
+    let success = vec![delete("b", "").op(), put("b", "2").op(), put("b", "3").op()];
+    let txn = TxnRequest { success, ..TxnRequest::default() };
+    run(vec![Step::Apply(Op::Put(put("b", "1"))), Step::Apply(Op::Txn(txn))])
 }
 
 proptest! {
