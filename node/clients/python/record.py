@@ -199,6 +199,7 @@ async def watches(m1, m2):
     late = await m1.watch(b"w", start_revision=began)
     await m1.next("a watch from before the compaction", 1)
     await events(late, "a watch from before the compaction", 1)
+    await m1.next("the client cancels it", 1)
     await stream(m1, compacted)
 
 
