@@ -208,16 +208,17 @@ async fn clients_use_only_the_configured_endpoints() {
     cluster.lab.shutdown().await;
 }
 
-/// The number of established connections to a port in this process.
-fn connections(port: u16) -> usize {
+/// The established connections to these ports, each as its two addresses.
+fn connections(ports: &[u16]) -> BTreeSet<(String, String)> {
     let table = std::fs::read_to_string("/proc/self/net/tcp").expect("Linux has this file");
-    let is_open = |line: &&str| {
-        let mut words = line.split_whitespace().skip(1);
-        let at = words.next().and_then(|at| u16::from_str_radix(at.rsplit(':').next()?, 16).ok());
-        // 01: established.
-        at == Some(port) && words.nth(1) == Some("01")
+    let established = |line: &str| {
+        let [_, local, remote, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let port = u16::from_str_radix(local.rsplit(':').next()?, 16).ok()?;
+        ports.contains(&port).then(|| (local.to_owned(), remote.to_owned()))
     };
-    table.lines().filter(is_open).count()
+    table.lines().filter_map(established).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -230,11 +231,25 @@ async fn finished_watches_close_their_connections() {
         .map(|member| member.plan.client_url.rsplit(':').next().expect("a port"))
         .map(|port| port.parse().expect("a number"))
         .collect();
-    let open_connections = || ports.iter().map(|port| connections(*port)).sum::<usize>();
-    let before = open_connections();
+    // The lab opens and closes other connections meanwhile, so the total number says nothing.
+    let before = connections(&ports);
     cluster.run(Command::SetWatches { count: 3 }).await;
-    cluster.wait_until("three more connections", |_, _| open_connections() >= before + 3).await;
+    let answered_watches = |events: &[Arc<Numbered>]| {
+        let watches = events.iter().filter_map(|numbered| match numbered.event {
+            Event::WatchHeard { watch, .. } => Some(watch),
+            _ => None,
+        });
+        watches.collect::<BTreeSet<_>>().len()
+    };
+    cluster.wait_until("three watches", |events, _| answered_watches(events) >= 3).await;
+    let mut opened = BTreeSet::new();
+    eventually("three new connections", async || {
+        opened.extend(&connections(&ports) - &before);
+        opened.len() >= 3
+    })
+    .await;
     cluster.run(Command::SetWatches { count: 0 }).await;
-    cluster.wait_until("closed connections", |_, _| open_connections() <= before).await;
+    let closed = || opened.difference(&connections(&ports)).count();
+    cluster.wait_until("three closed connections", |_, _| closed() >= 3).await;
     cluster.lab.shutdown().await;
 }

@@ -82,7 +82,8 @@ pub(super) async fn cut(environment: &Environment) -> Result<()> {
     let leader = lab_page.leader().await?;
     let follower = if leader == "m1" { "m2" } else { "m1" };
     let link = format!("{leader}>{follower}");
-    let lost = "Number(document.querySelector('#ring').dataset.lost)";
+    // The canvas has this attribute only after its first frame.
+    let lost = "Number(document.querySelector('#ring').dataset.lost ?? 0)";
     let lost_before = lab_page.tab.number(lost).await?;
     lab_page.toggle_link(&link).await?;
     lab_page.wait_for_link(&link, "cut").await?;
