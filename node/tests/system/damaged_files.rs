@@ -4,6 +4,9 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use etcd_api::etcdserverpb::CompactionRequest;
+use etcd_api::etcdserverpb::kv_client::KvClient;
+
 use super::member::{Member, Urls, find_leader};
 
 /// A value that is easy to find in the files.
@@ -21,8 +24,29 @@ fn damage(path: &Path) -> usize {
     positions.len()
 }
 
-/// Prevents the member from writing copies of its keys. Reading the state for a copy would load the
-/// pages into RAM before they are damaged.
+/// The number of large values in a state: about twice as many as a member keeps in RAM. So some
+/// of them must come from the disk, whichever the cache has chosen.
+const LARGE_VALUES: usize = 130;
+
+/// Returns a value of 1 MiB that begins with [`NEEDLE`].
+fn large_value() -> Vec<u8> {
+    let mut value = NEEDLE.as_bytes().to_vec();
+    value.resize(1 << 20, 0);
+    value
+}
+
+/// Writes the large values, and waits until they are in the file of the state.
+async fn put_large_values(member: &Member) {
+    for n in 0..LARGE_VALUES {
+        member.put(&format!("large-{n}"), large_value()).await;
+    }
+    // This compaction removes nothing, but it is answered only after a flush.
+    let compaction = CompactionRequest { revision: 1, physical: true };
+    KvClient::new(member.channel().await).compact(compaction).await.expect("a compaction");
+}
+
+/// Prevents the member from writing copies of its keys. A copy reads the state, so it could find
+/// the damage before the step that is tested.
 fn without_copies(folder: &Path) {
     let member = folder.join("member");
     fs::create_dir_all(&member).expect("a directory");
@@ -79,13 +103,19 @@ async fn a_running_member_stops_when_its_state_is_damaged() {
     let folder = tempfile::tempdir().expect("a directory");
     without_copies(folder.path());
     let mut member = Member::start(folder.path());
-    member.put("key", NEEDLE.into()).await;
-    // Write more than the member caches in RAM.
-    for n in 0..130 {
-        member.put(&format!("large-{n}"), vec![n; 1 << 20]).await;
+    put_large_values(&member).await;
+    assert!(damage(&state_file(folder.path())) >= LARGE_VALUES);
+    let mut error = None;
+    for n in 0..LARGE_VALUES {
+        match member.get(&format!("large-{n}")).await {
+            Ok(value) => assert!(value == large_value(), "a damaged value is never returned"),
+            Err(status) => {
+                error = Some(status);
+                break;
+            }
+        }
     }
-    assert!(damage(&state_file(folder.path())) > 0, "it was flushed long ago");
-    let error = member.get("key").await.expect_err("the damaged value is never returned");
+    let error = error.expect("not all values fit into RAM");
     let (code, log) = member.wait_for_exit();
     assert_eq!(code, Some(1), "{error}: {log}");
     check_error(&log, &state_file(folder.path()));
@@ -105,18 +135,15 @@ async fn the_sender_of_a_damaged_snapshot_stops_and_the_others_continue() {
     let leader = find_leader(&members).await;
     let (stopped, other) = ((leader + 1) % 3, (leader + 2) % 3);
     members[stopped].crash();
-    // Write more than the leader caches in RAM.
-    for n in 0..90 {
-        members[leader].put(&format!("large-{n}"), vec![n; 1 << 20]).await;
-    }
+    put_large_values(&members[leader]).await;
     assert!(members[leader].leads().await, "it is still the leader");
-    assert!(damage(&state_file(folders[leader].path())) > 0, "it was flushed long ago");
+    assert!(damage(&state_file(folders[leader].path())) >= LARGE_VALUES);
     members[stopped] = start(stopped);
     let (code, log) = members[leader].wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     check_error(&log, &state_file(folders[leader].path()));
 
-    // The two remaining members have all writes, including the undamaged value.
+    // The two remaining members have all writes, with undamaged values.
     members[other].put("after", "x".into()).await;
-    assert_eq!(members[stopped].read("key").await, NEEDLE.as_bytes());
+    assert!(members[stopped].read("large-0").await == large_value());
 }
