@@ -28,3 +28,9 @@ jobs:
       # Installs the compiler that rust-toolchain.toml names.
       - run: rustup toolchain install
       - run: .ci/run long
+      - name: Property tests with new inputs
+        if: ${{ !cancelled() }}
+        run: cargo test
+        env:
+          PROPTEST_RNG_SEED: ${{ github.run_id }}
+          PROPTEST_CASES: 1000
