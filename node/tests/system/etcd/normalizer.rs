@@ -1,6 +1,6 @@
 //! Replaces the values in a text that can differ between two clusters after the same calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
@@ -82,10 +82,12 @@ impl Names {
         }
         let ids = &mut self.ids;
         let text = ID.replace_all(&text, |found: &Captures<'_>| {
-            let found = &found[0];
-            let id = parse_id(found).expect("it matched");
-            let next = ids.len() + 1;
-            ids.entry(id).or_insert_with(|| format!("<id {next}>")).clone()
+            let readings = readings_of(&found[0]);
+            let name = readings.iter().find_map(|id| ids.get(id)).cloned().unwrap_or_else(|| {
+                format!("<id {}>", ids.values().collect::<BTreeSet<_>>().len() + 1)
+            });
+            ids.extend(readings.into_iter().map(|id| (id, name.clone())));
+            name
         });
         let text = PADDING.replace_all(&text, " <");
         let text = LEASED.replace_all(&text, |found: &Captures<'_>| {
@@ -109,14 +111,11 @@ pub(crate) fn first_id(text: &str) -> Option<&str> {
     ID.find(text).map(|found| found.as_str())
 }
 
-/// Parses an id.
-fn parse_id(word: &str) -> Option<u64> {
-    let hexadecimal = || u64::from_str_radix(word, 16).ok();
-    // A word of 16 digits is hexadecimal; decimal ids are usually longer.
-    if word.len() <= 16 && !word.starts_with('-') {
-        return hexadecimal();
-    }
-    word.parse::<u64>().ok().or_else(|| word.parse::<i64>().ok().map(i64::cast_unsigned))
+/// Returns the ids that a word can mean. Up to 16 digits can be decimal or hexadecimal.
+fn readings_of(word: &str) -> Vec<u64> {
+    let negative = || word.parse().ok().map(i64::cast_unsigned);
+    let decimal = word.parse().ok().or_else(negative);
+    decimal.into_iter().chain(u64::from_str_radix(word, 16).ok()).collect()
 }
 
 /// Replaces all member names by one, and repeated alarms by a single one.
@@ -157,4 +156,14 @@ fn an_id_of_any_length_is_replaced() {
         assert_eq!(Names::default().replace_in(text), "Member <id 1> added\n");
     }
     assert_eq!(first_id("Member    7a8a4779ea563 added"), Some("7a8a4779ea563"));
+}
+
+/// etcd's lease ids begin with 16 bits of the member's id, so some are small.
+#[test]
+fn an_id_has_one_name_in_both_forms() {
+    for id in [0x2_a2f0_1b3c_4d05_u64, 0x1234_5678_9012_3456, 0xa2f0_1b3c_4d05, 0x694d << 48] {
+        for text in [format!("{id:x} {id} {:x}", id + 1), format!("{id} {id:x} {}", id + 1)] {
+            assert_eq!(Names::default().replace_in(&text), "<id 1> <id 1> <id 2>\n", "{text}");
+        }
+    }
 }
