@@ -38,6 +38,8 @@ pub struct ClientSettings {
     pub root: Credentials,
     /// Seed of all random choices.
     pub seed: u64,
+    /// Whether the clients that watch send progress requests.
+    pub requests_progress: bool,
     /// Channel for the events of the clients, in the order in which they happen: `Invoked`,
     /// `Returned`, `AnsweredBy`, `Reconnected`, `ReadBack`, `ChangesSeen` and the events of
     /// watches.

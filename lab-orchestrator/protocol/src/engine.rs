@@ -90,6 +90,11 @@ impl EngineKind {
         format!("{ETCD}{version}")
     }
 
+    /// The version in a name that [`Self::etcd`] has made.
+    pub fn etcd_version(name: &str) -> Option<&str> {
+        name.strip_prefix(ETCD)
+    }
+
     /// The name of a cluster that is only observed. `version` is that of its etcd API.
     pub fn observed(version: &str) -> String {
         format!("{ETCD}{version}{OBSERVED}")

@@ -21,6 +21,7 @@ mod raft_node;
 mod restored;
 mod start_settings;
 pub mod strace;
+mod version;
 
 pub use addresses::Addresses;
 pub use etcd::Etcd;
@@ -28,6 +29,7 @@ pub use lab_terminal::MemberFiles;
 pub use raft_node::RaftNode;
 pub use restored::{Restored, read_restored};
 pub use start_settings::{JoinMode, StartSettings, initial_cluster};
+pub use version::{answers_progress_requests, version_numbers};
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

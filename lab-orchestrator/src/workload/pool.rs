@@ -85,6 +85,7 @@ impl ClientPool {
             direct: parse_all(|urls| &urls.direct),
             stop_all_keys_watch: BTreeMap::new(),
             seed: settings.seed,
+            requests_progress: settings.requests_progress,
             caller: Caller {
                 events: settings.events,
                 operation_count: operation_count.clone(),
@@ -187,6 +188,7 @@ struct ClientTask {
     /// For each member, the token that ends the watch over all keys.
     stop_all_keys_watch: BTreeMap<MemberNo, CancellationToken>,
     seed: u64,
+    requests_progress: bool,
     caller: Caller,
     dialler: Dialler,
     /// Connects as root; `None` if the workload has the same credentials.
@@ -436,6 +438,7 @@ impl ClientTask {
                 client,
                 members,
                 prev_kv: index.is_multiple_of(2),
+                requests_progress: self.requests_progress,
                 keys,
                 dialler,
                 events,
@@ -468,6 +471,7 @@ impl ClientTask {
                 client: ClientNo(ClientNo::FIRST_WATCHING + number),
                 members,
                 prev_kv: number % 2 == 0,
+                requests_progress: self.requests_progress,
                 // All keys that a workload writes.
                 keys: KeyRange { key: "w/".into(), end: Some("w0".into()) },
                 dialler: self.dialler.clone(),

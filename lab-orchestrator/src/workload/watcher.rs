@@ -30,6 +30,8 @@ pub(super) struct Watcher {
     pub(super) members: Vec<(MemberNo, Uri)>,
     /// Whether it requests the previous value of each change.
     pub(super) prev_kv: bool,
+    /// Whether it sends progress requests.
+    pub(super) requests_progress: bool,
     /// Keys to watch.
     pub(super) keys: KeyRange,
     pub(super) dialler: Dialler,
@@ -110,7 +112,11 @@ impl Watcher {
     ) -> Option<String> {
         let mut progress = interval_at(Instant::now() + PROGRESS_EVERY, PROGRESS_EVERY);
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let progress_requests = stream::unfold(progress, |mut progress| async move {
+        let requests_progress = self.requests_progress;
+        let progress_requests = stream::unfold(progress, move |mut progress| async move {
+            if !requests_progress {
+                std::future::pending::<()>().await;
+            }
             progress.tick().await;
             Some((lab_core::wire::progress_request(), progress))
         });

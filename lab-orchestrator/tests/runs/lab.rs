@@ -55,19 +55,8 @@ impl LabCommand {
     /// Runs the command, which must end with 0.
     pub(crate) fn succeed(&self) {
         let output = self.output();
-        let is_excused = self.0.iter().any(|word| word == "etcd") && shows_a_bug_of_etcd(&output);
-        assert!(output.status.success() || is_excused, "raft-lab ended with {}", output.status);
+        assert!(output.status.success(), "raft-lab ended with {}", output.status);
     }
-}
-
-/// Whether the only failure that no file explains is etcd#15220. Debian 12's etcd has this bug, and
-/// any run with a watch can show it.
-fn shows_a_bug_of_etcd(output: &Output) -> bool {
-    let mut failed = checks(output);
-    failed.retain(|it| it.judgement != "valid" && !it.because.contains("known on real etcd"));
-    output.status.code() == Some(1)
-        && !failed.is_empty()
-        && failed.iter().all(|check| check.because.starts_with("watch bookmarkable"))
 }
 
 /// The result of one check or step.

@@ -289,6 +289,13 @@ fn a_run_on_etcd_is_judged() {
     let (report, code) = run_scenario(&etcd, SCENARIO);
     assert_eq!(code, Some(0), "{report:#}");
     assert_eq!(report[0]["verdict"]["judgement"], "valid", "{report:#}");
+    // Debian 12's etcd can answer a progress request too early, so the lab must send none.
+    let checks = report[0]["verdict"]["checks"].as_array().expect("checks");
+    let watches = checks.iter().find(|check| check["check"] == "watch_guarantees").expect("judged");
+    let version = Program::new(&etcd).arg("--version").output().expect("etcd runs").stdout;
+    if version.starts_with(b"etcd Version: 3.4.23") {
+        assert!(watches["because"].to_string().contains(" 0 bookmarks"), "{watches}");
+    }
 }
 
 #[test]

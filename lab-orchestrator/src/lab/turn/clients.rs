@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{CommandId, Endpoints, Event, MemberNo, MemberPlan, MixSpec, WorkloadSpec};
+use lab_protocol::{
+    CommandId, Endpoints, EngineKind, Event, MemberNo, MemberPlan, MixSpec, WorkloadSpec,
+};
 use lab_state::Standing;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -10,6 +12,7 @@ use tokio::task::JoinSet;
 use super::context::Context;
 use super::{BATCH, Parts};
 use crate::clients::{CLIENT_EVENTS_CAPACITY, ClientSettings, Clients, MemberUrls};
+use crate::engine::answers_progress_requests;
 use crate::fabric::Fabric;
 use crate::lab::pending::Await;
 use crate::security::{APP, ROOT, credentials};
@@ -41,7 +44,10 @@ impl LabClients {
             let members = parts.plans.iter().map(|plan| member_urls(&parts.fabric, plan)).collect();
             let [app, root] =
                 [APP, ROOT].map(|user| credentials(parts.certificates.as_deref(), user));
-            let settings = ClientSettings { members, app, root, seed: parts.seed, events };
+            let requests_progress = EngineKind::etcd_version(&parts.engine_version)
+                .is_none_or(answers_progress_requests);
+            let settings =
+                ClientSettings { members, app, root, seed: parts.seed, requests_progress, events };
             ClientsAndReports { clients: make(settings), reports }
         });
     }

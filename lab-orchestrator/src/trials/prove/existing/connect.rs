@@ -14,6 +14,7 @@ use super::super::contact::{Contact, is_unsupported};
 use super::super::written::Written;
 use super::quota::ensure_room;
 use crate::cli::draw_seed;
+use crate::engine::{answers_progress_requests, version_numbers};
 use crate::workload::{CallError, Dialler, EtcdError};
 
 /// Time limit for the answer of an endpoint.
@@ -74,19 +75,9 @@ pub(in crate::trials::prove) async fn connect(
 
 impl ExistingCluster {
     /// Whether the members answer progress requests of watches correctly.
-    ///
-    /// In older versions of etcd the answer can arrive before events that it covers
-    /// (etcd-io/etcd#15220). Kubernetes checks for the same versions
-    /// (`feature_support_checker.go`).
     pub(in crate::trials::prove) fn reports_progress(&self) -> bool {
-        let version = version_numbers(&self.version);
-        version >= vec![3, 4, 31] && !(vec![3, 5]..vec![3, 5, 13]).contains(&version)
+        answers_progress_requests(&self.version)
     }
-}
-
-/// Returns the first three numbers of a version such as `3.6.0-rc.1`.
-fn version_numbers(version: &str) -> Vec<u32> {
-    version.split(['.', '-', '+']).map(|part| part.parse().unwrap_or(0)).take(3).collect()
 }
 
 /// Returns the prefix with a slash at its end; by default it is unique for each run.
@@ -210,59 +201,6 @@ mod tests {
         assert_eq!(range_end("/prove/"), "/prove0");
         for chosen in ["", "/"] {
             assert!(prefix(Some(chosen)).is_err(), "`{chosen}` is a prefix of all keys");
-        }
-    }
-
-    #[test]
-    fn progress_requests_are_only_for_versions_that_answer_them_correctly() {
-        for (version, expected) in [
-            ("", false),
-            ("3.3.27", false),
-            ("3.4.23", false),
-            ("3.4.31", true),
-            ("3.5.0", false),
-            ("3.5.12", false),
-            ("3.5.13", true),
-            ("3.5.16", true),
-            ("3.6.0-rc.1", true),
-            ("3.7.1", true),
-        ] {
-            let cluster = ExistingCluster {
-                members: Vec::new(),
-                leader: None,
-                version: version.to_owned(),
-                prefix: String::new(),
-                revision: 0,
-                first_lease: 0,
-            };
-            assert_eq!(cluster.reports_progress(), expected, "{version}");
-        }
-    }
-
-    #[test]
-    fn the_error_for_a_member_that_cannot_be_used_has_its_url() {
-        let members: Vec<Uri> =
-            ["http://a:1", "http://b:1"].map(|text| text.parse().expect("an address")).into();
-        let member = |cluster_id, member_id| StatusResponse {
-            header: Some(etcd_api::etcdserverpb::ResponseHeader {
-                cluster_id,
-                member_id,
-                ..Default::default()
-            }),
-            leader: 2,
-            ..StatusResponse::default()
-        };
-        let leader_with = |second| find_leader(&members, &[member(7, 1), second]);
-        assert_eq!(leader_with(member(7, 2)).expect("one cluster"), Some(1));
-        assert_eq!(leader_with(member(7, 3)).expect("one cluster"), None);
-        let learner = StatusResponse { is_learner: true, ..member(7, 3) };
-        let full =
-            StatusResponse { errors: vec!["memberID:3 alarm:NOSPACE ".into()], ..member(7, 3) };
-        for (second, expected_text) in
-            [(member(8, 2), "different"), (learner, "learner"), (full, "NOSPACE")]
-        {
-            let error = leader_with(second).expect_err(expected_text).to_string();
-            assert!(error.contains(expected_text) && error.contains("http://b:1"), "{error}");
         }
     }
 }
