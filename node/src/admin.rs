@@ -88,6 +88,9 @@ struct HealthChecks {
 enum HealthError {
     #[error("RAFT NO LEADER")]
     NoLeader,
+    /// etcd has no such check.
+    #[error("RAFT NO COMMIT")]
+    Stalled,
     #[error("RANGE ERROR:{0}")]
     Range(&'static str),
     /// `/health`: an alarm is active.
@@ -104,6 +107,9 @@ enum HealthError {
 /// as in etcd.
 async fn try_read(api: &ApiState, serializable: bool) -> Result<(), HealthError> {
     if !serializable {
+        if api.handle.status().is_stalled() {
+            return Err(HealthError::Stalled);
+        }
         api.read_barrier().await.map_err(|error| match error {
             ClientError::Refused(Refusal::TimedOut) => {
                 HealthError::Range("context deadline exceeded")
@@ -111,13 +117,7 @@ async fn try_read(api: &ApiState, serializable: bool) -> Result<(), HealthError>
             error => HealthError::Range(error.client_error().1),
         })?;
     }
-    let request = RangeRequest {
-        key: Bytes::from_static(b"\0"),
-        range_end: Bytes::from_static(b"\0"),
-        limit: 1,
-        keys_only: true,
-        ..RangeRequest::default()
-    };
+    let request = RangeRequest { key: Bytes::from_static(b"\0"), ..RangeRequest::default() };
     api.read(|store: &Store| store.range(&request))
         .map(|_| ())
         .map_err(|error| HealthError::Range(error.client_error().1))

@@ -16,6 +16,7 @@ pub mod export;
 pub mod host;
 pub mod logging;
 pub mod offline;
+mod open_files;
 pub mod program;
 pub mod server;
 pub mod telemetry_reader;

@@ -43,7 +43,6 @@ use node_core::causes::with_causes;
 use node_core::clock::Clock;
 use node_core::handle::Handle;
 use node_core::inbox::Input;
-use node_core::links::LinkStatus;
 use node_core::member::{MemberParts, Surroundings};
 use node_core::metrics::Metrics;
 use node_core::packet::Packet;
@@ -278,17 +277,12 @@ fn assemble(
     let settings = MemberSettings { planted, ..config.member_settings() };
     let metrics = Arc::new(Metrics::new(opened.metadata.member_id, opened.metadata.cluster_id));
     let surroundings = |shared: &Arc<Shared>| {
-        let inbox = shared.inbox.clone();
-        let report = move |status: LinkStatus| {
-            // If the inbox is full, the replica learns the link's state at its next change.
-            inbox.try_send(Input::Link(status)).ok();
-        };
         let links = TcpLinks::new(
             identity(shared),
             dialer.clone(),
             tasks.clone(),
             stop.clone(),
-            Arc::new(report),
+            shared.inbox.clone(),
             shared.metrics.clone(),
         );
         let snapshots = PeerSnapshotSender {

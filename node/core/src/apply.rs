@@ -33,8 +33,8 @@ use crate::failpoint::{Failpoint, hit};
 use crate::flush::FlushItem;
 use crate::inbox::Refusal;
 use crate::kv::{
-    Actor, Admission, ApplyResult, Change, Command, CommandError, CommandId, Op, RevisionEvents,
-    RowsError, Store, TokenChange, op_cost,
+    Actor, Admission, ApplyResult, Change, Command, CommandError, CommandId, Op, Reading,
+    RevisionEvents, RowsError, STEP_BYTES, Store, TokenChange, op_cost,
 };
 use crate::metrics::ApplyDurations;
 use crate::notices::Notice;
@@ -275,10 +275,12 @@ impl Apply {
                     return Ok(());
                 }
                 let applied = self
-                    .execute(store, &op)
+                    .execute(store, &op, self.shared.pending.is_mine(id))
                     .map_err(|source| ApplyError::Read { index, source })?;
                 if applied.result.is_ok() {
-                    self.shared.status.add_growth(op_cost(&op));
+                    // A put with `ignore_value` writes more than it contains.
+                    let values = applied.revision_events.as_ref().map_or(0, |it| it.value_bytes());
+                    self.shared.status.add_growth(op_cost(&op).max(values as u64));
                 }
                 if let Some(change) = applied.lease {
                     self.shared.lessor.lock().record(change, self.shared.clock.now_micros());
@@ -300,13 +302,24 @@ impl Apply {
         Ok(())
     }
 
-    /// Applies an operation to the store and records it in the metrics.
-    fn execute(&mut self, store: &mut Store, op: &Op) -> Result<ApplyResult, RowsError> {
+    /// Applies an operation to the store and records it in the metrics. Only the member that was
+    /// asked reads keys for the response, and here only the first step of them.
+    fn execute(
+        &mut self,
+        store: &mut Store,
+        op: &Op,
+        was_asked: bool,
+    ) -> Result<ApplyResult, RowsError> {
         let Shared { clock, metrics, .. } = &*self.shared;
         let started_at = clock.real_micros();
-        let applied = store.apply(op)?;
+        let (mut applied, reads) = store.apply_without_reads(op)?;
         let took = Duration::from_micros(clock.real_micros().saturating_sub(started_at));
         self.durations.record(&metrics.operations, op, &applied, took);
+        if was_asked && let Ok(response) = applied.result {
+            let mut reading = Reading::new(response, reads);
+            reading.step(store, STEP_BYTES)?;
+            applied.result = Ok(reading.into_response());
+        }
         Ok(applied)
     }
 

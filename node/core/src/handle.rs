@@ -146,6 +146,11 @@ impl Handle {
         }
     }
 
+    /// How long a request may wait.
+    pub fn request_timeout(&self) -> Duration {
+        self.request_timeout
+    }
+
     /// State that the member's parts share: status, members, watches, counters.
     pub fn shared(&self) -> &Arc<Shared> {
         &self.shared

@@ -24,6 +24,7 @@ pub struct SharedStatus {
     flushed: AtomicU64,
     learner: AtomicBool,
     caught_up: AtomicBool,
+    stalled: AtomicBool,
     compacting: AtomicBool,
     auth_enabled: AtomicBool,
     leader_changes: AtomicU64,
@@ -48,6 +49,7 @@ impl SharedStatus {
             flushed: AtomicU64::new(applied.0),
             learner: AtomicBool::new(state.role == Role::Learner),
             caught_up: AtomicBool::new(false),
+            stalled: AtomicBool::new(false),
             compacting: AtomicBool::new(store.is_compacting()),
             auth_enabled: AtomicBool::new(store.auth().is_enabled()),
             leader_changes: AtomicU64::new(0),
@@ -95,6 +97,11 @@ impl SharedStatus {
     /// this after its first linearizable read, or after it has applied its first own command.
     pub fn has_caught_up(&self) -> bool {
         self.caught_up.load(Ordering::Acquire)
+    }
+
+    /// Whether writes have waited for seconds without a commit, although there is a leader.
+    pub fn is_stalled(&self) -> bool {
+        self.stalled.load(Ordering::Relaxed)
     }
 
     /// Whether a compaction of old revisions has more rows to remove.
@@ -154,6 +161,10 @@ impl SharedStatus {
         if !self.has_caught_up() {
             self.caught_up.store(true, Ordering::Release);
         }
+    }
+
+    pub(crate) fn set_stalled(&self, stalled: bool) {
+        self.stalled.store(stalled, Ordering::Relaxed);
     }
 
     pub(crate) fn set_flushed(&self, index: Index) {

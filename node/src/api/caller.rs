@@ -14,6 +14,7 @@ use etcd_api::etcdserverpb::{
 use futures_util::stream;
 use tonic::{Extensions, Request, Status, Streaming, metadata::MetadataMap};
 
+use super::pieces::OwnBody;
 use super::watch::WatchService;
 use node_core::handle::Refusal;
 use node_service::api::{ApiState, ClientError, Credentials, LeaseService, grpc_status};
@@ -60,7 +61,7 @@ impl Caller {
             match self.api.transact(&from, txn.clone()).await {
                 Err(ClientError::Refused(Refusal::LeaderChanged | Refusal::TimedOutLeaderLost)) => {
                 }
-                answer => return Ok(answer?),
+                answer => return Ok(answer?.into_inner()),
             }
         }
     }
@@ -78,6 +79,7 @@ impl Caller {
             .collect();
         // The service accepts only an encoded stream of requests, which tonic's client provides.
         let service = WatchServer::new(WatchService(self.api.clone()));
+        let service = tower::util::MapResponse::new(service, OwnBody::apply);
         let mut client = WatchClient::new(service).max_decoding_message_size(usize::MAX);
         Ok(Changes(client.watch(self.request(stream::iter(requests))).await?.into_inner()))
     }

@@ -13,13 +13,10 @@ use hyper_util::{
     server::conn::auto::Builder,
 };
 use rustix::net::sockopt;
-use tokio::{
-    net::TcpStream,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::{net::TcpStream, sync::OwnedSemaphorePermit, task::JoinSet, time::timeout};
+use tokio_util::io::InspectReader;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, warn};
+use tracing::debug;
 
 use super::authority::ValidAuthorityStream;
 use super::connection_limits::{ConnectionLimits, MAX_FRAME_BYTES};
@@ -46,14 +43,8 @@ const MAX_RESET_STREAMS: usize = 1_000_000;
 /// Time limit for the headers of an HTTP/1.1 request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Delay after a failed `accept`. The usual cause is too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
 /// Serves all connections until `stop` is cancelled. Open requests then have the time `drain` to
 /// finish. Returns when no connection is left.
-///
-/// The system limits the number of open files of a process, and so the number of connections. When
-/// the limit is reached, accepting pauses and clients wait in the backlog of the socket.
 pub async fn serve<S, B>(
     port: impl Into<Port>,
     service: S,
@@ -68,36 +59,29 @@ pub async fn serve<S, B>(
     B::Data: Send,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let Port { socket: listener, acceptor } = port.into();
+    let port = port.into();
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             () = stop.cancelled() => break,
-            accepted = listener.accept() => match accepted {
-                Ok((stream, from)) => {
-                    set_options(&stream);
-                    let acceptor = acceptor.clone();
-                    let (service, stop) = (service.clone(), stop.clone());
-                    connections.spawn(async move {
-                        let accepted = stop.run_until_cancelled(acceptor.accept(stream, from));
-                        let Some(Ok(stream)) = accepted.await else { return };
-                        let service = WithTlsExtensions::new(service, &stream, &acceptor);
-                        let served = serve_connection(stream, service, limits, &stop, drain);
-                        if let Err(error) = served.await {
-                            debug!(%from, %error, "client connection ended");
-                        }
-                    });
-                }
-                Err(error) => {
-                    warn!(%error, "cannot accept a connection");
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            },
+            (stream, from, slot) = port.accept() => {
+                set_options(&stream);
+                let (acceptor, service, stop) = (port.acceptor.clone(), service.clone(), stop.clone());
+                connections.spawn(async move {
+                    let accepted = stop.run_until_cancelled(acceptor.accept(stream, from));
+                    let Some(Ok(stream)) = accepted.await else { return };
+                    let service = WithTlsExtensions::new(service, &stream, &acceptor);
+                    let served = serve_connection(stream, slot, service, limits, &stop, drain);
+                    if let Err(error) = served.await {
+                        debug!(%from, %error, "client connection ended");
+                    }
+                });
+            }
             // Removes finished connections from the set.
             Some(_) = connections.join_next() => {}
         }
     }
-    drop(listener);
+    drop(port);
     while connections.join_next().await.is_some() {}
 }
 
@@ -105,6 +89,7 @@ pub async fn serve<S, B>(
 /// the time `drain` to finish.
 async fn serve_connection<S, B>(
     stream: Stream,
+    slot: OwnedSemaphorePermit,
     service: S,
     limits: ConnectionLimits,
     stop: &CancellationToken,
@@ -131,7 +116,7 @@ where
         .max_local_error_reset_streams(MAX_RESET_STREAMS)
         .keep_alive_interval(limits.ping_interval)
         .keep_alive_timeout(limits.ping_timeout);
-    let stream = TokioIo::new(ValidAuthorityStream::new(stream));
+    let stream = TokioIo::new(ValidAuthorityStream::new(with_slot(stream, slot)));
     let mut connection = pin!(builder.serve_connection_with_upgrades(stream, service));
     tokio::select! {
         ended = connection.as_mut() => return ended,
@@ -139,6 +124,14 @@ where
     }
     // After the deadline the remaining requests are aborted by dropping the connection.
     timeout(drain, connection).await.unwrap_or(Ok(()))
+}
+
+/// Ties the slot to the stream, because a websocket takes the stream along to another task.
+fn with_slot(
+    stream: Stream,
+    slot: OwnedSemaphorePermit,
+) -> InspectReader<Stream, impl FnMut(&[u8])> {
+    InspectReader::new(stream, move |_: &[u8]| _ = slot.num_permits())
 }
 
 /// Disables Nagle's algorithm and enables keep-alive, to detect clients that are gone. Errors are

@@ -25,6 +25,7 @@ mod listener;
 mod lock;
 mod maintenance;
 mod methods;
+mod pieces;
 mod queue;
 mod range_stream;
 mod services;

@@ -31,6 +31,7 @@ use super::call_metrics::{CallGuard, CallMetrics};
 use super::counted_body::{counted, grpc_code};
 use super::maintenance::MaintenanceService;
 use super::methods::{Method, MethodKind};
+use super::pieces::{KvService, OwnBody};
 use super::queue::Queues;
 use super::range_stream;
 use super::watch::WatchService;
@@ -49,7 +50,7 @@ pub(super) struct Services {
     /// Maximum size of one encoded request, in bytes.
     pub(super) max_bytes: usize,
     metrics: Arc<CallMetrics>,
-    kv: KvServer<ApiState>,
+    kv: KvServer<KvService>,
     watch: WatchServer<WatchService>,
     lease: LeaseServer<LeaseService>,
     cluster: ClusterServer<ApiState>,
@@ -72,7 +73,7 @@ impl Services {
             tasks,
             max_bytes,
             metrics: Arc::new(metrics),
-            kv: KvServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
+            kv: KvServer::new(KvService(api.clone())).max_decoding_message_size(max_bytes),
             watch: WatchServer::new(WatchService(api.clone())).max_decoding_message_size(max_bytes),
             lease: LeaseServer::new(LeaseService(api.clone())).max_decoding_message_size(max_bytes),
             cluster: ClusterServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
@@ -172,7 +173,7 @@ impl Future for ResponseFuture {
                     Ok(response) => response,
                     Err(never) => match never {},
                 };
-                let response = with_go_error_text(response);
+                let response = with_go_error_text(OwnBody::apply(response));
                 let Some(guard) = guard.take() else { return Poll::Ready(Ok(response)) };
                 Poll::Ready(Ok(count_response(response, guard)))
             }

@@ -144,6 +144,7 @@ impl TestServer {
                 watch_progress_interval: Duration::from_secs(600),
                 token_ttl: Duration::from_secs(300),
             },
+            budget: Default::default(),
             token: "token".into(),
             lease_ids: LeaseIds::new(MEMBER, 1, 0),
             stop: stop.clone(),

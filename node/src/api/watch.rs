@@ -4,18 +4,23 @@
 //! request, for a notification from the watch hub, or for the clock. While a slow client does not
 //! read, its stream is not polled. So it uses no CPU time and does not delay other clients.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::sync::Arc;
 
 use etcd_api::etcdserverpb::{WatchRequest, WatchResponse, watch_server::Watch};
 use futures_util::{StreamExt, stream};
+use prometheus::IntGauge;
+use prost::Message;
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
+use super::pieces::{InPieces, Messages, OwnBody};
 use node_core::clock::PeriodicTimer;
 use node_core::handle::Refusal;
-use node_core::kv::ReadError;
+use node_core::kv::{ReadError, STEP_BYTES};
 use node_core::watch::WatchStream;
-use node_service::api::{ApiState, Credentials, ResponseStream, grpc_status, until_error};
+use node_service::api::{
+    ApiState, ClientError, Credentials, ResponseStream, grpc_status, until_error,
+};
 
 /// Number of bytes by which a response may exceed `--max-request-bytes` before it is split, as in
 /// etcd.
@@ -52,7 +57,9 @@ impl Watch for WatchService {
             let watch = answer.is_ok().then_some(watch);
             Some((answer, watch))
         });
-        Ok(Response::new(until_error(answers.boxed(), error)))
+        let mut response = Response::new(stream::empty().boxed());
+        response.extensions_mut().insert(OwnBody::new(until_error(answers.boxed(), error)));
+        Ok(response)
     }
 }
 
@@ -69,9 +76,6 @@ struct OpenWatch {
     progress_timer: PeriodicTimer,
     /// Whether there may be events to poll.
     may_have_events: bool,
-    /// Responses that are not sent yet. New responses are added only when the queue is empty, so it
-    /// holds at most the responses of one request or one poll.
-    ready: VecDeque<WatchResponse>,
 }
 
 impl OpenWatch {
@@ -83,7 +87,6 @@ impl OpenWatch {
         let wake = watches.wake();
         let interval = api.limits.watch_progress_interval;
         let progress_timer = PeriodicTimer::new(api.shared().clock.clone(), interval);
-        let ready = VecDeque::new();
         Self {
             api,
             credentials,
@@ -93,68 +96,114 @@ impl OpenWatch {
             wake,
             progress_timer,
             may_have_events: false,
-            ready,
         }
     }
 
-    /// Returns the next response, or `None` if the connection has failed.
-    async fn next(&mut self) -> Option<Result<WatchResponse, Status>> {
+    /// Returns the responses to the next request or poll, or `None` if the connection has failed.
+    async fn next(&mut self) -> Option<Result<Messages, Status>> {
         loop {
-            if let Some(mut response) = self.ready.pop_front() {
-                let metrics = &self.api.shared().metrics;
-                metrics.pending_events.sub(count_events([&response]));
-                metrics.sent_events.inc_by(response.events.len() as u64);
-                self.api.complete_header(&mut response.header);
-                return Some(Ok(response));
+            if self.watches.unfinished_bytes().is_some() {
+                return Some(self.finish_large_response().await.map_err(Status::from));
             }
-            tokio::select! {
+            let responses = tokio::select! {
                 // Requests come first, so that a client can cancel a watch while the member sends a
                 // long history.
                 biased;
                 request = self.requests.next(), if self.can_receive_requests => match request {
                     Some(Ok(request)) => {
-                        let (from, watches) = (&self.credentials, &mut self.watches);
-                        match self.api.watch_request(from, watches, request).await {
-                            Ok(responses) => self.ready.extend(responses),
-                            Err(error) => return Some(Err(error.into())),
-                        }
                         self.may_have_events = true;
+                        self.api.watch_request(&self.credentials, &mut self.watches, request).await
                     }
                     Some(Err(_)) => return None,
                     // The client has finished sending but still receives events.
-                    None => self.can_receive_requests = false,
+                    None => {
+                        self.can_receive_requests = false;
+                        continue;
+                    }
                 },
                 () = std::future::ready(()), if self.may_have_events => {
-                    let watches = &mut self.watches;
-                    let polled =
-                        self.api.read(|store| watches.poll(store).map_err(ReadError::Rows));
-                    match polled {
-                        Ok(polled) => {
-                            let events = count_events(&polled.responses);
-                            self.api.shared().metrics.pending_events.add(events);
-                            self.ready.extend(polled.responses);
-                            self.may_have_events = polled.more;
-                        }
-                        Err(error) => return Some(Err(error.into())),
+                    let polled = self.poll();
+                    if self.may_have_events {
+                        // A long history must not keep this thread from other clients.
+                        tokio::task::yield_now().await;
                     }
+                    polled
                 }
-                () = self.wake.notified() => self.may_have_events = true,
+                () = self.wake.notified() => {
+                    self.may_have_events = true;
+                    continue;
+                }
                 () = self.progress_timer.tick() => {
                     self.watches.notify_progress();
                     self.may_have_events = true;
+                    continue;
                 }
+            };
+            if !responses.as_ref().is_ok_and(Vec::is_empty) {
+                return Some(responses.map(|all| self.messages(all)).map_err(Status::from));
             }
         }
     }
-}
 
-impl Drop for OpenWatch {
-    fn drop(&mut self) {
-        self.api.shared().metrics.pending_events.sub(count_events(&self.ready));
+    fn poll(&mut self) -> Result<Vec<WatchResponse>, ClientError> {
+        let polled = self.api.read(|store| self.watches.poll(store).map_err(ReadError::Rows))?;
+        self.may_have_events = polled.more;
+        Ok(polled.responses)
+    }
+
+    /// Completes the response of a revision that is too large for one poll.
+    async fn finish_large_response(&mut self) -> Result<Messages, ClientError> {
+        let mut collecting = None;
+        loop {
+            let bytes = self.watches.unfinished_bytes().unwrap_or_default();
+            // A watch has no time limit. It only lets other large responses go first.
+            if self.api.pause_between_steps(&mut collecting, bytes).await.is_err() {
+                collecting = None;
+                continue;
+            }
+            let responses = self.poll()?;
+            if !responses.is_empty() || self.watches.unfinished_bytes().is_none() {
+                return Ok(self.messages(responses));
+            }
+        }
+    }
+
+    fn messages(&self, mut responses: Vec<WatchResponse>) -> Messages {
+        responses.iter_mut().for_each(|response| self.api.complete_header(&mut response.header));
+        let bytes: usize = responses.iter().map(Message::encoded_len).sum();
+        let _reservation = (bytes >= STEP_BYTES).then(|| Arc::new(self.api.budget.reserve(bytes)));
+        let metrics = &self.api.shared().metrics;
+        let mut unsent = UnsentEvents { gauge: metrics.pending_events.clone(), count: 0 };
+        unsent.add(responses.iter().map(count_events).sum());
+        let sent = metrics.sent_events.clone();
+        let pieces = responses.into_iter().flat_map(move |response| {
+            unsent.add(-count_events(&response));
+            sent.inc_by(response.events.len() as u64);
+            response.framed()
+        });
+        Messages { pieces: Box::new(pieces), _reservation }
     }
 }
 
-fn count_events<'a>(responses: impl IntoIterator<Item = &'a WatchResponse>) -> i64 {
-    let events: usize = responses.into_iter().map(|response| response.events.len()).sum();
-    i64::try_from(events).expect("the length of vectors fits")
+/// The share of some responses in the metric of pending events. It ends when this is dropped.
+struct UnsentEvents {
+    gauge: IntGauge,
+    count: i64,
+}
+
+impl UnsentEvents {
+    fn add(&mut self, events: i64) {
+        self.count += events;
+        self.gauge.add(events);
+    }
+}
+
+impl Drop for UnsentEvents {
+    fn drop(&mut self) {
+        self.gauge.sub(self.count);
+    }
+}
+
+fn count_events(response: &WatchResponse) -> i64 {
+    i64::try_from(response.events.len()).expect("the length of a vector fits")
 }

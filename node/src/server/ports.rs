@@ -7,8 +7,10 @@
 use std::sync::Arc;
 
 use node_identity::urls::Url;
+use tokio::sync::Semaphore;
 
 use super::error::{ServerError, system_error};
+use crate::open_files::ConnectionSlots;
 use crate::tls::{Acceptor, Callers, Port, TlsContext};
 use crate::transport::bind::{self, BoundSocket};
 use node_service::config::Config;
@@ -35,6 +37,7 @@ pub(super) struct ClientPorts {
 /// The sockets for peers, before they listen.
 pub(super) struct PeerSockets {
     sockets: Vec<(BoundSocket, Arc<Acceptor>)>,
+    slots: Arc<Semaphore>,
     /// Whether the member asks its peers for their hashes after it has opened its data.
     compares_keys: bool,
 }
@@ -72,15 +75,19 @@ impl Ports {
         ];
         let client_tls = context(&config.tls.clients, "client", &client_urls)?;
         let peer_tls = context(&config.tls.peers, "peer", &[&config.listen_peer_urls])?;
-        let for_clients = |bound| listen(with_acceptors(bound, Callers::Clients, &client_tls));
+        let slots = ConnectionSlots::of_this_process();
+        let for_clients =
+            |bound| listen(with_acceptors(bound, Callers::Clients, &client_tls), &slots.clients);
+        let telemetry = telemetry.into_iter().map(|bound| with_hosts(bound, &slots.clients));
         let clients = ClientPorts {
             api: for_clients(clients)?,
             http: for_clients(http_clients)?,
             metrics: for_clients(metrics)?,
-            telemetry: telemetry.into_iter().map(with_hosts).collect::<Result<_, _>>()?,
+            telemetry: telemetry.collect::<Result<_, _>>()?,
         };
         let peers = PeerSockets {
             sockets: with_acceptors(peers, Callers::Peers, &peer_tls),
+            slots: slots.peers,
             compares_keys: config.initial_corrupt_check,
         };
         Ok(Self { clients, peers, client_tls, peer_tls })
@@ -97,17 +104,23 @@ impl PeerSockets {
 
     /// Returns the listening ports.
     pub(super) fn listen(self) -> Result<Vec<Port>, ServerError> {
-        listen(self.sockets)
+        listen(self.sockets, &self.slots)
     }
 }
 
 /// Returns a telemetry port with its accepted values of `Host`.
-fn with_hosts(bound: BoundAddress<'_>) -> Result<(Port, [String; 3]), ServerError> {
+fn with_hosts(
+    bound: BoundAddress<'_>,
+    slots: &Arc<Semaphore>,
+) -> Result<(Port, [String; 3]), ServerError> {
     let BoundAddress { socket, urls } = bound;
     let socket = socket.listen()?;
     let port = socket.local_addr().map_err(system_error("listen for telemetry"))?.port();
     let own = format!("{}:{}", urls[0].host(), urls[0].port());
-    Ok((socket.into(), [own, format!("127.0.0.1:{port}"), format!("localhost:{port}")]))
+    Ok((
+        Port { slots: slots.clone(), ..socket.into() },
+        [own, format!("127.0.0.1:{port}"), format!("localhost:{port}")],
+    ))
 }
 
 /// Binds each address once. An http URL and an https URL with the same address share the socket.
@@ -141,9 +154,12 @@ fn with_acceptors(
     bound.into_iter().map(with_acceptor).collect()
 }
 
-fn listen(sockets: Vec<(BoundSocket, Arc<Acceptor>)>) -> Result<Vec<Port>, ServerError> {
+fn listen(
+    sockets: Vec<(BoundSocket, Arc<Acceptor>)>,
+    slots: &Arc<Semaphore>,
+) -> Result<Vec<Port>, ServerError> {
     let into_port = |(socket, acceptor): (BoundSocket, Arc<Acceptor>)| {
-        Ok(Port { socket: socket.listen()?, acceptor })
+        Ok(Port { socket: socket.listen()?, acceptor, slots: slots.clone() })
     };
     sockets.into_iter().map(into_port).collect()
 }

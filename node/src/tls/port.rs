@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::context::{HandshakeError, TlsContext};
 use super::stream::Stream;
@@ -24,18 +25,47 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of refusals that a port logs within [`LOG_INTERVAL`].
 const MAX_LOGGED_REFUSALS: usize = 32;
 
+/// Delay after a failed `accept`.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
 /// A listening socket, and the way its connections begin.
 pub struct Port {
     /// The socket.
     pub socket: TcpListener,
     /// Begins its connections.
     pub acceptor: Arc<Acceptor>,
+    /// One permit for each connection that may be open, shared with other ports.
+    pub slots: Arc<Semaphore>,
+}
+
+impl Port {
+    /// Waits for a free slot and for a connection. The caller must keep the slot until the
+    /// connection is closed. Cancel safe.
+    pub async fn accept(&self) -> (TcpStream, SocketAddr, OwnedSemaphorePermit) {
+        if self.slots.available_permits() == 0 {
+            self.acceptor.log_once(
+                "too many open files: new connections wait until others are closed; raise the hard \
+                 limit (ulimit -Hn, or LimitNOFILE in systemd)",
+            );
+        }
+        let slot = self.slots.clone().acquire_owned().await.expect("it is never closed");
+        loop {
+            match self.socket.accept().await {
+                Ok((socket, from)) => return (socket, from, slot),
+                Err(error) => {
+                    self.acceptor.log_once(&format!("cannot accept a connection: {error}"))
+                }
+            }
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+        }
+    }
 }
 
 /// A socket alone is a port for HTTP without TLS.
 impl From<TcpListener> for Port {
     fn from(socket: TcpListener) -> Self {
-        Self { socket, acceptor: Arc::new(Acceptor::new(Callers::Clients, true, None)) }
+        let acceptor = Arc::new(Acceptor::new(Callers::Clients, true, None));
+        Self { socket, acceptor, slots: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)) }
     }
 }
 
@@ -144,6 +174,13 @@ impl Acceptor {
                 Callers::Clients => tracing::warn!(%from, why, "rejected a client's connection"),
                 Callers::Peers => tracing::warn!(%from, why, "rejected a peer's connection"),
             }
+        }
+    }
+
+    /// Logs a problem of the port itself, unless the same was logged a short time ago.
+    fn log_once(&self, problem: &str) {
+        if self.is_worth_logging(IpAddr::from([0; 4]), problem, Instant::now()) {
+            tracing::warn!("{problem}");
         }
     }
 

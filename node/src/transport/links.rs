@@ -27,6 +27,7 @@ use super::handshake::{
 };
 use super::probe::{self, PROBE_INTERVAL};
 use crate::tls::{Revocation, Stream};
+use node_core::inbox::Input;
 use node_core::links::{LinkStatus, Links};
 use node_core::metrics::Metrics;
 use node_core::packet::{self, Packet};
@@ -54,7 +55,7 @@ pub struct TcpLinks {
     runtime: Runtime,
     tasks: TaskTracker,
     stop: CancellationToken,
-    report: Arc<dyn Fn(LinkStatus) + Send + Sync>,
+    inbox: flume::Sender<Input>,
     metrics: Arc<Metrics>,
     links: BTreeMap<MemberId, (Vec<String>, Arc<Link>)>,
 }
@@ -129,18 +130,18 @@ impl Encryption {
 }
 
 impl TcpLinks {
-    /// Creates an instance without peers. `report` is called from the connections' tasks and must
-    /// not block.
+    /// Creates an instance without peers. The changes of the connections go to `inbox`. While it is
+    /// full their tasks wait, because no change is reported twice.
     pub fn new(
         identity: Identity,
         dialer: Dialer,
         tasks: TaskTracker,
         stop: CancellationToken,
-        report: Arc<dyn Fn(LinkStatus) + Send + Sync>,
+        inbox: flume::Sender<Input>,
         metrics: Arc<Metrics>,
     ) -> Self {
         let links = BTreeMap::new();
-        Self { identity, dialer, runtime: Runtime::current(), tasks, stop, report, metrics, links }
+        Self { identity, dialer, runtime: Runtime::current(), tasks, stop, inbox, metrics, links }
     }
 }
 
@@ -224,7 +225,7 @@ impl Links for TcpLinks {
                 link.clone(),
                 self.identity.clone(),
                 address,
-                self.report.clone(),
+                self.inbox.clone(),
             );
             self.tasks.spawn_on(connection, &self.runtime);
             self.links.insert(peer, (urls.clone(), link));
@@ -280,9 +281,11 @@ async fn maintain_connection(
     link: Arc<Link>,
     identity: Identity,
     address: PeerAddress,
-    report: Arc<dyn Fn(LinkStatus) + Send + Sync>,
+    inbox: flume::Sender<Input>,
 ) {
     let peer = link.peer;
+    // Sending fails only when the member stops.
+    let report = |status| link.ended.run_until_cancelled(inbox.send_async(Input::Link(status)));
     let hello = Hello { cluster: identity.cluster, purpose: Purpose::Messages };
     let header = FrameHeader::new(FrameKind::Hello, identity.member, peer);
     let mut retry_delay = FIRST_RETRY_DELAY;
@@ -296,7 +299,8 @@ async fn maintain_connection(
             None => return,
             Some(Ok(Answered { stream, route, .. })) => {
                 let (socket, revocation) = link.attach(stream);
-                report(LinkStatus { peer, connected: true, removed: false, why: String::new() });
+                report(LinkStatus { peer, connected: true, removed: false, why: String::new() })
+                    .await;
                 retry_delay = FIRST_RETRY_DELAY;
                 let sending = async {
                     tokio::select! {
@@ -326,7 +330,7 @@ async fn maintain_connection(
             } else {
                 tracing::debug!(peer = %peer, why, "peer not reachable");
             }
-            report(LinkStatus { peer, connected: false, removed, why: why.clone() });
+            report(LinkStatus { peer, connected: false, removed, why: why.clone() }).await;
             last_error = Some(why);
         }
         retry_delay = tokio::select! {

@@ -98,23 +98,14 @@ pub struct Listener<I> {
 impl<I: Inbox> Listener<I> {
     /// Accepts connections until stopped.
     pub async fn run(self, port: Port) {
-        let Port { socket, acceptor } = port;
         let this = Arc::new(self);
-        while let Some(accepted) = this.stop.run_until_cancelled(socket.accept()).await {
-            match accepted {
-                Ok((socket, from)) => {
-                    let (connection, acceptor) = (this.clone(), acceptor.clone());
-                    this.tasks.spawn(async move {
-                        let stop = connection.stop.clone();
-                        stop.run_until_cancelled(connection.serve(&acceptor, socket, from)).await;
-                    });
-                }
-                Err(error) => {
-                    // Probably too many open files. Wait until some are closed.
-                    tracing::warn!(%error, "cannot accept a peer's connection");
-                    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-                }
-            }
+        while let Some((socket, from, slot)) = this.stop.run_until_cancelled(port.accept()).await {
+            let (connection, acceptor) = (this.clone(), port.acceptor.clone());
+            this.tasks.spawn(async move {
+                let stop = connection.stop.clone();
+                stop.run_until_cancelled(connection.serve(&acceptor, socket, from)).await;
+                drop(slot);
+            });
         }
     }
 
@@ -271,7 +262,12 @@ impl<I: Inbox> Listener<I> {
         match &ended {
             Ok(()) => {}
             Err(CallError::Io(error)) if is_closed(error) => {}
-            Err(_) => failures.inc(),
+            Err(error) => {
+                failures.inc();
+                if matches!(error, CallError::Codec(_)) {
+                    tracing::warn!(peer = %from, %error, "a peer has sent an invalid message");
+                }
+            }
         }
         self.inbox.connection_changed(from, false).await;
         ended

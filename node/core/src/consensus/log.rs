@@ -11,6 +11,9 @@ use node_protocol::{Index, Term};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 
+/// Approximate RAM of an entry besides its content, in bytes.
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
+
 /// Provides the point in the log up to which a snapshot can be sent now.
 ///
 /// raft-rs calls [`newest`](Self::newest) while it processes a message, so this method must not
@@ -37,6 +40,8 @@ pub struct Log {
     /// one.
     base: (Index, Term),
     entries: VecDeque<Entry>,
+    /// A running total of the entries' sizes: one number for the base, and one for each entry.
+    totals: VecDeque<u64>,
     hard_state: HardState,
     conf_state: ConfState,
     snapshots: Arc<dyn SnapshotSource>,
@@ -58,7 +63,34 @@ impl Log {
     ) -> Self {
         let last = entries.last().map_or(base.0.0, |entry| entry.index);
         hard_state.commit = hard_state.commit.max(applied.0).max(base.0.0).min(last);
-        Self { base, entries: entries.into(), hard_state, conf_state, snapshots }
+        let totals = VecDeque::from([0]);
+        let mut log =
+            Self { base, entries: VecDeque::new(), totals, hard_state, conf_state, snapshots };
+        entries.into_iter().for_each(|entry| log.push(entry));
+        log
+    }
+
+    fn push(&mut self, entry: Entry) {
+        let bytes = ENTRY_OVERHEAD_BYTES + (entry.data.len() + entry.context.len()) as u64;
+        self.totals.push_back(self.totals.back().unwrap_or(&0) + bytes);
+        self.entries.push_back(entry);
+    }
+
+    /// The running total at `index`, or at the nearest end of the log.
+    fn total_at(&self, index: Index) -> u64 {
+        let offset = usize::try_from(index.0.saturating_sub(self.base.0.0)).unwrap_or(usize::MAX);
+        self.totals[offset.min(self.entries.len())]
+    }
+
+    /// Approximate RAM of the entries after `after`, up to and including `up_to`, in bytes.
+    pub fn bytes_between(&self, after: Index, up_to: Index) -> u64 {
+        self.total_at(up_to).saturating_sub(self.total_at(after))
+    }
+
+    /// Returns the lowest index after which the entries up to `up_to` have at most `bytes`.
+    pub fn start_within(&self, bytes: u64, up_to: Index) -> Index {
+        let lowest = self.total_at(up_to).saturating_sub(bytes);
+        Index(self.base.0.0 + self.totals.partition_point(|total| *total < lowest) as u64)
     }
 
     /// First index of the log.
@@ -131,7 +163,8 @@ impl Log {
         let overwritten =
             self.entries.get(keep).map(|entry| (Index(entry.index), Term(entry.term)));
         self.entries.truncate(keep);
-        self.entries.extend(entries.iter().cloned());
+        self.totals.truncate(keep + 1);
+        entries.iter().cloned().for_each(|entry| self.push(entry));
         overwritten
     }
 
@@ -140,12 +173,14 @@ impl Log {
         let Some(term) = self.term_at(up_to) else { return };
         let removed = usize::try_from(up_to.0 - self.base.0.0).expect("a log fits in memory");
         self.entries.drain(..removed);
+        self.totals.drain(..removed);
         self.base = (up_to, term);
     }
 
     /// Replaces the log after a snapshot: it is empty and continues after `point`.
     pub fn reset(&mut self, point: &SnapshotPoint) {
         self.entries.clear();
+        self.totals.truncate(1);
         self.base = (point.index, point.term);
         self.hard_state.commit = self.hard_state.commit.max(point.index.0);
         self.hard_state.term = self.hard_state.term.max(point.term.0);

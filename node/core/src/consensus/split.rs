@@ -8,8 +8,8 @@
 use raft::eraftpb::{Entry, Message, MessageType};
 
 /// Maximum size of the entries in one message, in bytes: half of
-/// [`MAX_FRAME_BYTES`](node_protocol::frame::MAX_FRAME_BYTES). A single entry is always much
-/// smaller than the other half.
+/// [`MAX_FRAME_BYTES`](node_protocol::frame::MAX_FRAME_BYTES). A larger entry is sent alone. The
+/// API refuses a command that would not fit into a frame.
 const APPEND_BYTES: usize = 8 << 20;
 
 /// Upper bound of an entry's size besides data and context, in bytes.

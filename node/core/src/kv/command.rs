@@ -107,7 +107,12 @@ pub enum Op {
 impl Op {
     /// Size of the operation in the log, in bytes.
     pub fn encoded_bytes(&self) -> usize {
-        encode_op(&[], self).len()
+        match self {
+            // These two are large and frequent, so they are not copied.
+            Self::Put(request) => 1 + request.encoded_len(),
+            Self::Txn(request) => 1 + request.encoded_len(),
+            _ => encode_op(&[], self).len(),
+        }
     }
 
     /// Adds the user who has sent the operation, if there is one.

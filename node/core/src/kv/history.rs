@@ -26,6 +26,11 @@ pub struct RevisionEvents {
 }
 
 impl RevisionEvents {
+    /// Size of the written values, in bytes.
+    pub fn value_bytes(&self) -> usize {
+        self.events.iter().filter_map(|event| event.kv.as_ref()).map(|kv| kv.value.len()).sum()
+    }
+
     fn bytes(&self) -> usize {
         self.events.iter().map(event_bytes).sum()
     }

@@ -69,10 +69,14 @@ pub(super) struct Version {
 impl KeyIndex {
     /// Returns the version visible at revision `at`, if the key exists there.
     fn version_at(&self, at: i64) -> Option<Version> {
-        let generation =
-            self.generations.iter().rev().find(|generation| generation.first().main <= at)?;
-        // Number of rows of this generation up to revision `at`.
-        let until_at = generation.revisions.partition_point(|row| row.main <= at);
+        self.version_before(RowKey { main: at, sub: i64::MAX })
+    }
+
+    /// Returns the version that the rows below `end` show, if the key exists there.
+    fn version_before(&self, end: RowKey) -> Option<Version> {
+        let generation = self.generations.iter().rfind(|generation| generation.first() < end)?;
+        // Number of rows of this generation below `end`.
+        let until_at = generation.revisions.partition_point(|row| *row < end);
         if generation.ended && until_at == generation.revisions.len() {
             return None;
         }
@@ -232,6 +236,17 @@ impl Index {
         self.keys
             .range::<[u8], _>(range.bounds())
             .filter_map(move |(key, entry)| Some((key, entry.version_at(at)?)))
+    }
+
+    /// Returns all keys of `range` in order, also deleted ones, so that a caller can limit its time.
+    /// Each has the version that the rows below `end` show.
+    pub(super) fn scan<'a>(
+        &'a self,
+        range: &'a KeyRange,
+        end: RowKey,
+    ) -> impl Iterator<Item = (&'a Bytes, Option<Version>)> {
+        let keys = self.keys.range::<[u8], _>(range.bounds());
+        keys.map(move |(key, entry)| (key, entry.version_before(end)))
     }
 
     /// Returns the rows of `key` from revision `from` on, oldest first.

@@ -63,6 +63,15 @@ impl KeyRange {
         }
     }
 
+    /// Returns the part of the range that begins with `key`, which must be in it.
+    pub(super) fn rest_from(&self, key: &Bytes) -> Self {
+        match self {
+            Self::Key(_) => self.clone(),
+            Self::Between(_, end) => Self::Between(key.clone(), end.clone()),
+            Self::From(_) => Self::From(key.clone()),
+        }
+    }
+
     /// Exclusive end of the range; `None` for a single key and for a range without an end.
     fn end(&self) -> Option<&Bytes> {
         match self {

@@ -54,6 +54,7 @@ pub use keys::KeyRange;
 pub use row::{ROW_KEY_BYTES, RowError, RowKey, RowKind, decode_row};
 pub use session::{Admission, MAX_RUNS, Sessions};
 pub use store::{
-    Access, ApplyResult, EventFilter, EventLimits, EventPage, Executed, HashKv, Hashing, Lease,
-    LeaseChange, Loader, MemoryRows, Response, Right, Rows, Store, changes_after_import,
+    Access, ApplyResult, EventFilter, EventLimits, EventPage, Executed, HashKv, Hashing,
+    KEY_OVERHEAD_BYTES, Lease, LeaseChange, Loader, Measuring, MemoryRows, Reading, Reads,
+    Response, Right, Rows, STEP_BYTES, Store, TxnCost, changes_after_import,
 };

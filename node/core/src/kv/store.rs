@@ -5,11 +5,13 @@
 mod access;
 mod alarm;
 mod compact;
+mod cost;
 mod events;
 mod hash;
 mod lease;
 mod load;
 mod range;
+mod reading;
 mod rows;
 mod write;
 
@@ -18,7 +20,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{
     AlarmResponse, CompactionResponse, DeleteRangeResponse, LeaseGrantResponse,
-    LeaseRevokeResponse, PutResponse, ResponseHeader, TxnResponse,
+    LeaseRevokeResponse, PutResponse, RangeResponse, ResponseHeader, TxnResponse,
 };
 use node_protocol::Revision;
 use node_protocol::telemetry::Restored;
@@ -37,10 +39,13 @@ use lease::Leases;
 use rows::RowStore;
 
 pub use access::{Access, Right};
+pub use cost::{Measuring, TxnCost};
 pub use events::{EventFilter, EventLimits, EventPage};
 pub use hash::{HashKv, Hashing};
 pub use lease::Lease;
 pub use load::Loader;
+pub use range::KEY_OVERHEAD_BYTES;
+pub use reading::{Reading, Reads, STEP_BYTES};
 pub use rows::{MemoryRows, Rows};
 
 /// Revision of an empty store.
@@ -64,6 +69,10 @@ const META_VERSION: u8 = 1;
 /// other fields.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
+    /// A response whose keys are not all read yet.
+    Unread(Box<Reading>),
+    /// Response to a range request.
+    Range(RangeResponse),
     /// Response to a put.
     Put(PutResponse),
     /// Response to a deletion.
@@ -177,9 +186,14 @@ struct Writing {
     /// Revision of this write. It is used only if the write changes a key.
     revision: i64,
     events: Vec<etcd_api::mvccpb::Event>,
+    reads: Reads,
 }
 
 impl Writing {
+    fn after(revision: i64) -> Self {
+        Self { revision: revision + 1, events: Vec::new(), reads: Reads::default() }
+    }
+
     /// The current revision as seen by reads within this write. It rises with the first changed
     /// key.
     fn visible(&self) -> i64 {
@@ -267,6 +281,15 @@ impl Store {
     /// Applies an operation without checking for duplicates. The operation must have passed
     /// [`check_op`](super::check_op).
     pub fn apply(&mut self, op: &Op) -> Result<ApplyResult, RowsError> {
+        let (mut applied, reads) = self.apply_without_reads(op)?;
+        if let Ok(response) = applied.result {
+            applied.result = Ok(Reading::new(response, reads).finish(self)?);
+        }
+        Ok(applied)
+    }
+
+    /// Like [`apply`](Self::apply), but the response has no keys yet: see [`Reading`].
+    pub fn apply_without_reads(&mut self, op: &Op) -> Result<(ApplyResult, Reads), RowsError> {
         let (actor, op) = op.split();
         if (actor.is_some() || matches!(op, Op::Auth(_)))
             && let Some(row) = self.auth.begin_checks()
@@ -274,12 +297,12 @@ impl Store {
             self.record(row);
         }
         if let Err(refused) = self.authorize(actor, op) {
-            return Ok(ApplyResult::refused(refused.into()));
+            return Ok((ApplyResult::refused(refused.into()), Reads::default()));
         }
         if let Some(refused) = self.alarms.refusal(op) {
-            return Ok(ApplyResult::refused(refused));
+            return Ok((ApplyResult::refused(refused), Reads::default()));
         }
-        let mut writing = Writing { revision: self.revision + 1, events: Vec::new() };
+        let mut writing = Writing::after(self.revision);
         let (mut lease, mut tokens) = (None, None);
         let result = match op {
             Op::Put(request) => match self.check_put(request) {
@@ -287,7 +310,7 @@ impl Store {
                 Err(refused) => Err(refused),
             },
             Op::DeleteRange(request) => {
-                Ok(Response::DeleteRange(self.delete_range(&mut writing, request)?))
+                Ok(Response::DeleteRange(self.delete_range(&mut writing, request)))
             }
             Op::Txn(request) => self.txn(&mut writing, request)?.map(Response::Txn),
             Op::Compact(request) => self
@@ -310,7 +333,9 @@ impl Store {
             }),
             Op::As(..) => unreachable!("a command has at most one sender"),
         };
-        Ok(ApplyResult { result, revision_events: self.finish(writing), lease, tokens })
+        let Writing { revision, events, reads } = writing;
+        let revision_events = self.finish(RevisionEvents { revision: Revision(revision), events });
+        Ok((ApplyResult { result, revision_events, lease, tokens }, reads))
     }
 
     fn change_auth(&mut self, change: &AuthChange) -> Result<Option<TokenChange>, AuthError> {
@@ -321,13 +346,12 @@ impl Store {
     }
 
     /// Finishes a write. If it changed any key, the store moves to its revision.
-    fn finish(&mut self, writing: Writing) -> Option<Arc<RevisionEvents>> {
-        let Writing { revision, events } = writing;
-        if events.is_empty() {
+    fn finish(&mut self, written: RevisionEvents) -> Option<Arc<RevisionEvents>> {
+        if written.events.is_empty() {
             return None;
         }
-        self.revision = revision;
-        let revision_events = Arc::new(RevisionEvents { revision: Revision(revision), events });
+        self.revision = written.revision.0;
+        let revision_events = Arc::new(written);
         self.history.push(Arc::clone(&revision_events));
         Some(revision_events)
     }

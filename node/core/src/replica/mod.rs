@@ -25,6 +25,7 @@ mod planted;
 mod publishing;
 mod slowness;
 mod snapshots;
+mod stall;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,6 +53,7 @@ use commands::check_forwarded;
 use first_election::FirstElection;
 use leases::LeaseRequests;
 use slowness::Slowness;
+use stall::Stall;
 
 /// Maximum number of inputs per step; the others wait for the next step. Limits the size of a
 /// batch.
@@ -175,6 +177,7 @@ pub struct Replica {
     last_leader: Option<(Term, MemberId)>,
     last_sync_duration: Duration,
     slowness: Slowness,
+    stall: Stall,
     /// Number of ticks since the process started.
     ticks: u64,
     /// The status that was published last.
@@ -218,6 +221,7 @@ impl Replica {
             last_leader: None,
             last_sync_duration: Duration::ZERO,
             slowness: Slowness::default(),
+            stall: Stall::default(),
             ticks: 0,
             published: None,
             published_at_micros: 0,
@@ -445,6 +449,7 @@ impl Replica {
         let now = self.shared.clock.now_micros();
         self.slowness.tick(now, leads.then_some(heartbeat_micros), &self.shared.metrics);
         self.driver.tick();
+        self.check_stall();
         if self.driver.has_lost_contact() {
             // Reconnect to find out whether this member was removed: a peer that knows it refuses
             // the connection.

@@ -30,10 +30,15 @@ impl Replica {
         self.driver.fill_status(&mut status);
         status.applied = self.shared.status.applied();
         status.tick_micros = self.settings.tick_micros;
-        {
-            let store = self.shared.store.read();
+        // A large write can hold the lock for longer than an election timeout.
+        if let Some(store) = self.shared.store.try_read() {
             status.revision = store.revision();
             status.leases = u32::try_from(store.leases().len()).unwrap_or(u32::MAX);
+        } else if let Some(published) = &self.published {
+            (status.applied, status.revision) = (published.applied, published.revision);
+            status.leases = published.leases;
+        } else {
+            return;
         }
         let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         status.waiting_proposals = to_u32(self.shared.pending.len());

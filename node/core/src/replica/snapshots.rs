@@ -10,6 +10,12 @@ use crate::packet::Packet;
 use crate::storage::ReceivedSnapshot;
 use crate::storage::wal::{Batch, CompactedPoint};
 
+/// Maximum size of the entries that a compaction keeps for slow followers, in bytes.
+const CATCHUP_BYTES: u64 = 64 << 20;
+
+/// Size of the removable entries that starts a compaction, however few they are, in bytes.
+const COMPACTION_BYTES: u64 = 32 << 20;
+
 impl Replica {
     /// Passes snapshots to `self.snapshots`, which sends each over its own connection, because they
     /// are too large for a link.
@@ -87,10 +93,15 @@ impl Replica {
     /// entries that a follower needs after its snapshot.
     pub(super) fn compact(&mut self) -> Result<(), Fatal> {
         let status = &self.shared.status;
-        let wanted = Index(status.flushed().0.saturating_sub(self.settings.catchup_entries));
+        let flushed = status.flushed();
+        let wanted = Index(flushed.0.saturating_sub(self.settings.catchup_entries))
+            .max(self.driver.log().start_within(CATCHUP_BYTES, flushed).min(flushed));
         let now_micros = self.shared.clock.real_micros();
         let up_to = self.driver.compaction_limit(wanted, status.state_bytes_in_use(), now_micros);
-        if up_to.0 < self.driver.log().first().0.saturating_add(self.settings.snapshot_count) {
+        let log = self.driver.log();
+        if up_to.0 < log.first().0.saturating_add(self.settings.snapshot_count)
+            && log.bytes_between(Index(0), up_to) < COMPACTION_BYTES
+        {
             return Ok(());
         }
         self.driver.compact(up_to);

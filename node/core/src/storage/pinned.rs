@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 
 use crate::causes::with_causes;
-use crate::kv::{RowKey, Rows, RowsError, Table};
+use crate::kv::{RowKey, Rows, RowsError, STEP_BYTES, Table};
 
 use super::{
     checksums::ChecksumVerifier,
@@ -118,7 +118,7 @@ impl Rows for PinnedState {
             let range: Range<&[u8]> = &from[..]..&to[..];
             let found = view.table(Table::Rows).range(range).map_err(self.unreadable())?;
             let mut verifier = ChecksumVerifier::new(Table::Rows);
-            let mut rows = Vec::new();
+            let (mut rows, mut bytes) = (Vec::new(), 0);
             for row in found.take(limit) {
                 let (key, stored) = row.map_err(self.unreadable())?;
                 verifier.add_row(path, key.value(), stored.value())?;
@@ -127,6 +127,10 @@ impl Rows for PinnedState {
                     .filter(|_| in_range)
                     .ok_or_else(|| damaged_row(path, Table::Rows, key.value()))?;
                 rows.push((row_key, self.row_value(key.value(), stored.value())?));
+                bytes += stored.value().len();
+                if bytes >= STEP_BYTES {
+                    break;
+                }
             }
             Ok(rows)
         };

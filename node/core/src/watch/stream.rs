@@ -17,7 +17,9 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use super::hub::{StreamId, WatchHub};
-use crate::kv::{EventFilter, EventLimits, KeyRange, KvError, ReadError, RowsError, Store};
+use crate::kv::{
+    EventFilter, EventLimits, EventPage, KeyRange, KvError, ReadError, RowsError, Store,
+};
 use crate::training::ActiveBug;
 
 /// Watch id of responses that belong to no single watch, as in etcd.
@@ -27,11 +29,11 @@ const NO_WATCH: i64 = -1;
 /// stream are read.
 const READ_LIMITS: EventLimits = EventLimits { revisions: 1000, bytes: 1 << 20 };
 
-/// Bytes of events after which a poll ends, to limit the size of unsent responses.
-const BYTES_PER_POLL: usize = 4 << 20;
+/// Bytes of examined events after which a poll ends. This limits the size of unsent responses, and
+/// the time for which other users of the store wait.
+const BYTES_PER_POLL: usize = 2 << 20;
 
-/// Number of reads after which a poll ends. Each can read a thousand old revisions from disk, and
-/// other users of the store must not wait too long.
+/// Number of reads after which a poll ends.
 const READS_PER_POLL: usize = 32;
 
 /// One watch.
@@ -82,6 +84,8 @@ pub struct WatchStream {
     next_watch: i64,
     /// Watches with events to read, each listed once.
     queue: VecDeque<i64>,
+    /// A watch and its events, while their previous versions are read over several polls.
+    unfinished: Option<(i64, EventPage)>,
     /// Progress requests that are not answered yet.
     progress_requests: usize,
     /// Whether progress notifications are due.
@@ -119,6 +123,7 @@ impl WatchStream {
             compacted: BTreeSet::new(),
             next_watch: 0,
             queue: VecDeque::new(),
+            unfinished: None,
             progress_requests: 0,
             notify_due: false,
             max_response_bytes,
@@ -173,6 +178,11 @@ impl WatchStream {
     /// interval.
     pub fn notify_progress(&mut self) {
         self.notify_due = true;
+    }
+
+    /// The size so far of a large response that needs more polls, if there is one.
+    pub fn unfinished_bytes(&self) -> Option<usize> {
+        self.unfinished.as_ref().map(|(_, page)| page.bytes)
     }
 
     /// Number of watches.
@@ -244,6 +254,7 @@ impl WatchStream {
     fn remove(&mut self, watch_id: i64) -> Option<Watch> {
         let watch = self.watches.remove(&watch_id)?;
         self.hub.remove_watch(self.id, watch_id, &watch.filter.range);
+        self.unfinished.take_if(|(of, _)| *of == watch_id);
         if watch.queued {
             self.queue.retain(|queued| *queued != watch_id);
         }
@@ -264,21 +275,27 @@ impl WatchStream {
         }
         let mut responses = Vec::new();
         let mut bytes = 0;
+        if let Some((watch_id, mut page)) = self.unfinished.take() {
+            store.add_previous(&mut page)?;
+            bytes = page.bytes;
+            self.respond(watch_id, page, store, &mut responses);
+        }
         for _ in 0..READS_PER_POLL {
-            if bytes >= BYTES_PER_POLL {
+            if bytes >= BYTES_PER_POLL || self.unfinished.is_some() {
                 break;
             }
             let Some(watch_id) = self.queue.pop_front() else { break };
             bytes += self.read_events(watch_id, store, &mut responses)?;
         }
-        if self.queue.is_empty() {
+        let more = !self.queue.is_empty() || self.unfinished.is_some();
+        if !more {
             self.send_progress(marks.published, &mut responses);
         }
-        Ok(Polled { responses, more: !self.queue.is_empty() })
+        Ok(Polled { responses, more })
     }
 
-    /// Reads events for one watch and adds them to `responses`. Returns the approximate size of the
-    /// new responses, in bytes.
+    /// Reads events for one watch and adds them to `responses`. Returns the size of the examined
+    /// events, in bytes.
     fn read_events(
         &mut self,
         watch_id: i64,
@@ -317,23 +334,34 @@ impl WatchStream {
             watch.queued = true;
             self.queue.push_back(watch_id);
         }
-        if read.events.is_empty() {
-            return Ok(0);
+        let bytes = read.bytes;
+        self.respond(watch_id, read, store, responses);
+        Ok(bytes)
+    }
+
+    /// Adds the events of a watch to `responses`, or keeps them if they are not finished.
+    fn respond(
+        &mut self,
+        watch_id: i64,
+        page: EventPage,
+        store: &Store,
+        responses: &mut Vec<WatchResponse>,
+    ) {
+        if page.unfinished.is_some() {
+            self.unfinished = Some((watch_id, page));
+            return;
         }
+        let watch = self.watches.get_mut(&watch_id);
+        let Some(watch) = watch.filter(|_| !page.events.is_empty()) else { return };
         watch.quiet = false;
-        let response = WatchResponse {
-            header: header(revision.0),
-            watch_id,
-            events: read.events,
-            ..WatchResponse::default()
-        };
-        let bytes = response.encoded_len();
-        if watch.fragment && bytes > self.max_response_bytes {
+        let header = header(store.revision().0);
+        let response =
+            WatchResponse { header, watch_id, events: page.events, ..WatchResponse::default() };
+        if watch.fragment && response.encoded_len() > self.max_response_bytes {
             split(response, self.max_response_bytes, responses);
         } else {
             responses.push(response);
         }
-        Ok(bytes)
     }
 
     /// Answers progress requests, and sends progress notifications if they are due. Must be called

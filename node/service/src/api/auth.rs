@@ -6,7 +6,7 @@ use etcd_api::etcdserverpb::{self as pb, ResponseHeader, auth_server::Auth};
 use tonic::{Request, Response, Status, async_trait};
 
 use super::caller::{Credentials, SimpleToken};
-use super::error::{ClientError, grpc_status};
+use super::error::{Bound, ClientError, grpc_status};
 use super::kv::expect_answer;
 use super::state::ApiState;
 use node_core::handle::Refusal;
@@ -14,6 +14,10 @@ use node_core::kv::{self, Access, AuthChange, AuthError, KvError, Op};
 
 /// Length of the longest password that bcrypt can hash, in bytes.
 const MAX_PASSWORD_BYTES: usize = 72;
+
+/// Maximum length of the name of a user or role, in bytes. In a snapshot the name is a key, and
+/// etcd's format has no longer ones.
+const MAX_NAME_BYTES: usize = 32_768;
 
 type Reply<T> = Result<Response<T>, Status>;
 
@@ -276,6 +280,11 @@ impl ApiState {
         from: &Credentials,
         change: AuthChange,
     ) -> Result<Option<ResponseHeader>, ClientError> {
+        if let AuthChange::AddUser { user: name, .. } | AuthChange::AddRole { role: name } = &change
+            && name.len() > MAX_NAME_BYTES
+        {
+            return Err(ClientError::Bound(Bound::Name));
+        }
         let op = Op::Auth(change);
         if op.encoded_bytes() > self.limits.max_request_bytes {
             return Err(ClientError::TooLarge);

@@ -1,8 +1,6 @@
-//! Finds the user who has sent a request, and makes reads and proposals in the name of this user.
+//! Finds the user who has sent a request, and makes reads in the name of this user.
 //!
-//! A read is checked under the same lock of the store as the read itself. A write is checked when
-//! it is applied. It is also checked before it is proposed, so that a client without rights cannot
-//! fill the log or raise an alarm.
+//! A read is checked under the same lock of the store as the first step of the read itself.
 
 use std::sync::Arc;
 
@@ -13,10 +11,7 @@ use tonic::metadata::AsciiMetadataValue;
 use super::error::ClientError;
 use super::readiness::Need;
 use super::state::ApiState;
-use node_core::handle::Refusal;
-use node_core::kv::{
-    Access, AuthError, KvError, Op, ReadError, Response, Store, TokenDigest, User,
-};
+use node_core::kv::{Access, AuthError, ReadError, Store, TokenDigest, User};
 
 /// Extension of a request: the common name in the verified certificate of its connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +37,10 @@ impl Credentials {
     /// Separates a request into its credentials and its message.
     pub fn split<T>(request: Request<T>) -> (Self, T) {
         (Self::of(&request), request.into_inner())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.token.is_none() && self.certificate.is_none()
     }
 
     /// The token. One that is not text is returned as empty, and so is invalid.
@@ -147,35 +146,6 @@ impl ApiState {
         check: impl Fn(Access<'_>) -> Result<(), AuthError>,
     ) -> Result<(), ClientError> {
         self.allowed(from, check).await.map(drop)
-    }
-
-    /// Replicates a validated operation in the name of the sender, and returns its result.
-    pub async fn propose_as(&self, from: &Credentials, op: Op) -> Result<Response, ClientError> {
-        // Without authentication a write does not need the lock of the store. If this member was
-        // behind, the command is refused when it is applied.
-        let mut user = if self.auth_enabled() {
-            self.allowed(from, |access| access.op(&op)).await?
-        } else {
-            None
-        };
-        if from.token.is_none() && from.certificate.is_none() {
-            return self.propose(op).await;
-        }
-        loop {
-            match self.propose(op.clone().by(user.clone())).await {
-                // The command had no effect. This member now has the state that refused it.
-                Err(ClientError::Refused(Refusal::Kv(KvError::Auth(
-                    error @ (AuthError::UserEmpty | AuthError::OldRevision),
-                )))) => {
-                    let now = self.allowed(from, |access| access.op(&op)).await?;
-                    if now == user {
-                        return Err(error.into());
-                    }
-                    user = now;
-                }
-                result => return result,
-            }
-        }
     }
 
     /// Returns the sender, if it passes the check now or after this member has caught up.

@@ -11,11 +11,15 @@ use node_protocol::MemberId;
 use tonic::{Request, Response, Status, async_trait};
 
 use super::caller::Credentials;
-use super::error::{ClientError, grpc_status};
+use super::error::{Bound, ClientError, grpc_status};
 use super::state::ApiState;
 use node_core::cluster::{ChangeError, Member, MemberChange, member_id};
 use node_core::handle::Refusal;
 use node_identity::urls::Url;
+
+/// Maximum length of a member's peer URLs together, in bytes. The list of all members must fit into
+/// one frame.
+const MAX_URL_BYTES: usize = 32 << 10;
 
 #[async_trait]
 impl Cluster for ApiState {
@@ -103,6 +107,9 @@ impl ApiState {
 fn sorted_valid_urls(mut urls: Vec<String>) -> Result<Vec<String>, Status> {
     if urls.is_empty() || urls.iter().any(|url| Url::parse(url).is_err()) {
         return Err(grpc_status(Refusal::Cluster(ChangeError::BadUrls)));
+    }
+    if urls.iter().map(String::len).sum::<usize>() > MAX_URL_BYTES {
+        return Err(ClientError::Bound(Bound::PeerUrls).into());
     }
     urls.sort_unstable();
     Ok(urls)

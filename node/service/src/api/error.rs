@@ -23,12 +23,51 @@ pub enum ClientError {
     /// The request exceeds `--max-request-bytes`.
     #[error("request is too large")]
     TooLarge,
+    /// The request exceeds a bound that etcd does not have.
+    #[error("{}", .0.text())]
+    Bound(Bound),
     /// A learner does not answer this request.
     #[error("rpc not supported for learner")]
     Learner,
     /// The member cannot read its own state and is about to stop.
     #[error("the member's state cannot be read")]
     UnreadableState,
+}
+
+/// The bounds of `book/src/limits.md` that have their own error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bound {
+    /// The data that the comparisons of a transaction examine.
+    Compared,
+    /// The data in the response of a transaction.
+    Returned,
+    /// The values that a transaction writes with `ignore_value`.
+    Copied,
+    /// The length of the name of a user or role.
+    Name,
+    /// The length of a member's peer URLs.
+    PeerUrls,
+}
+
+impl Bound {
+    fn text(self) -> &'static str {
+        match self {
+            Self::Compared => {
+                "raft-node: the comparisons of the transaction examine more than all data and 64 \
+                 MiB: compare each key once"
+            }
+            Self::Returned => {
+                "raft-node: the response of the transaction would be larger than all data and 64 \
+                 MiB: read each key once"
+            }
+            Self::Copied => {
+                "raft-node: the puts with ignore_value would write more than 16 MiB: use several \
+                 transactions"
+            }
+            Self::Name => "raft-node: the name has more than 32,768 bytes: choose a shorter one",
+            Self::PeerUrls => "raft-node: the peer URLs have more than 32,768 bytes: give fewer",
+        }
+    }
 }
 
 impl From<KvError> for ClientError {
@@ -49,6 +88,7 @@ impl ClientError {
         match self {
             Self::Refused(refusal) => refusal_error(refusal),
             Self::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
+            Self::Bound(bound) => (Code::InvalidArgument, bound.text()),
             Self::Learner => (Code::Unavailable, "etcdserver: rpc not supported for learner"),
             Self::UnreadableState => (Code::Unavailable, "etcdserver: server stopped"),
         }

@@ -1,11 +1,15 @@
 //! The KV service: reads and writes of keys.
 
+use std::sync::Arc;
+
 use etcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, kv_server::Kv,
 };
 use tonic::{Request, Response, Status, async_trait};
 
+use super::bounds::Collected;
+use super::budget::Reservation;
 use super::caller::Credentials;
 use super::error::ClientError;
 use super::state::ApiState;
@@ -24,6 +28,15 @@ macro_rules! expect_answer {
 }
 pub(super) use expect_answer;
 
+/// Returns a gRPC response. A large one has its reservation as an extension.
+fn respond<T>(message: T, reservation: Option<Arc<Reservation>>) -> Response<T> {
+    let mut response = Response::new(message);
+    if let Some(reservation) = reservation {
+        response.extensions_mut().insert(reservation);
+    }
+    response
+}
+
 #[async_trait]
 impl Kv for ApiState {
     async fn range(
@@ -38,21 +51,22 @@ impl Kv for ApiState {
             self.refuse_learner()?;
             self.read_barrier().await?;
         }
-        let answer = self.read_as(&from, |store, access| {
+        let read = self.read_in_steps(&from, |store, access| {
             access.keys(Right::Read, &request.key, &request.range_end)?;
-            store.range(&request)
+            Ok(store.begin_range(&request)?)
         });
-        let mut answer = answer.await?;
+        let (answer, reservation) = read.await?;
+        let mut answer = expect_answer!(answer, Range);
         self.shared().metrics.operations.count_range();
         self.complete_header(&mut answer.header);
-        Ok(Response::new(answer))
+        Ok(respond(answer, reservation))
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
         let (from, request) = Credentials::split(request);
         kv::check_put(&request).map_err(ClientError::from)?;
         self.check_size(&request)?;
-        let mut answer = expect_answer!(self.propose_as(&from, Op::Put(request)).await?, Put);
+        let mut answer = expect_answer!(self.write(&from, Op::Put(request)).await?.0, Put);
         self.complete_header(&mut answer.header);
         Ok(Response::new(answer))
     }
@@ -64,15 +78,15 @@ impl Kv for ApiState {
         let (from, request) = Credentials::split(request);
         kv::check_delete_range(&request).map_err(ClientError::from)?;
         self.check_size(&request)?;
-        let answer = self.propose_as(&from, Op::DeleteRange(request)).await?;
+        let (answer, reservation) = self.write(&from, Op::DeleteRange(request)).await?;
         let mut answer = expect_answer!(answer, DeleteRange);
         self.complete_header(&mut answer.header);
-        Ok(Response::new(answer))
+        Ok(respond(answer, reservation))
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
         let (from, request) = Credentials::split(request);
-        Ok(Response::new(self.transact(&from, request).await?))
+        Ok(self.transact(&from, request).await?)
     }
 
     async fn compact(
@@ -96,25 +110,34 @@ impl ApiState {
         &self,
         from: &Credentials,
         request: TxnRequest,
-    ) -> Result<TxnResponse, ClientError> {
+    ) -> Result<Response<TxnResponse>, ClientError> {
         kv::check_txn(&request, self.limits.max_txn_ops)?;
-        let mut answer = if kv::txn_writes(&request) {
+        let (mut answer, reservation) = if kv::txn_writes(&request) {
             self.check_size(&request)?;
-            expect_answer!(self.propose_as(from, Op::Txn(request)).await?, Txn)
+            self.check_txn_cost(from, &request).await?;
+            let (answer, reservation) = self.write(from, Op::Txn(request)).await?;
+            (expect_answer!(answer, Txn), reservation)
         } else {
             if !kv::txn_is_serializable(&request) {
                 self.read_barrier().await?;
             }
-            let answer = self.read_as(from, |store, access| {
+            self.check_txn_cost(from, &request).await?;
+            let read = self.read_in_steps(from, |store, access| {
                 access.txn(&request)?;
-                store.read_txn(&request)
+                store.begin_txn(&request)
             });
-            let answer = answer.await?;
+            let (answer, reservation) = read.await?;
+            let answer = expect_answer!(answer, Txn);
             self.shared().metrics.operations.count_txn(&request, &answer);
-            answer
+            (answer, reservation)
         };
         self.complete_header(&mut answer.header);
-        Ok(answer)
+        Ok(respond(answer, reservation))
+    }
+
+    async fn write(&self, from: &Credentials, op: Op) -> Result<Collected, ClientError> {
+        let response = self.propose_as(from, op).await?;
+        self.collect_after_write(response).await
     }
 
     /// Refuses a linearizable read on a learner. A learner can be far behind without noticing, so

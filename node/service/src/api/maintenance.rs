@@ -7,7 +7,6 @@ use etcd_api::etcdserverpb::{
     HashKvResponse, MoveLeaderRequest, MoveLeaderResponse, StatusResponse,
 };
 use node_protocol::{MemberId, Revision};
-use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::caller::Credentials;
@@ -15,7 +14,6 @@ use super::error::{ClientError, grpc_status};
 use super::kv::expect_answer;
 use super::state::ApiState;
 use node_core::causes::with_causes;
-use node_core::flush::FlushItem;
 use node_core::handle::Refusal;
 use node_core::kv::{self, Hashing, KvError, Op};
 use node_core::storage::{PinnedState, State, StateError};
@@ -138,15 +136,6 @@ impl ApiState {
         self.handle.move_leader(MemberId(request.target_id)).await.map_err(ClientError::from)?;
         // As in etcd, without a header.
         Ok(MoveLeaderResponse { header: None })
-    }
-
-    /// Waits until the state on disk contains everything that is applied now.
-    async fn sync_state(&self) -> Result<(), ClientError> {
-        let (done, synced) = oneshot::channel();
-        let flush = self.flush.upgrade().ok_or(Refusal::Stopped)?;
-        flush.send_async(FlushItem::Sync { done }).await.map_err(|_| Refusal::Stopped)?;
-        drop(flush);
-        Ok(synced.await.map_err(|_| Refusal::Stopped)?)
     }
 
     /// Waits until the rows removed by compactions are also removed from disk. Only then can a

@@ -4,6 +4,8 @@
 //! response. It has no state of its own. Only [`error`] defines which errors clients see.
 
 mod auth;
+mod bounds;
+mod budget;
 mod caller;
 mod cluster;
 pub mod error;
@@ -11,6 +13,7 @@ mod health;
 mod kv;
 mod lease;
 mod maintenance;
+mod proposal;
 mod quota;
 mod readiness;
 mod state;
@@ -18,7 +21,8 @@ mod state;
 mod tests;
 mod watch;
 
+pub use budget::{Budget, Collecting, Reservation};
 pub use caller::{CertificateName, Credentials, SimpleToken};
-pub use error::{ClientError, grpc_status};
+pub use error::{Bound, ClientError, grpc_status};
 pub use lease::{LeaseService, until_error};
 pub use state::{ApiState, LeaseIds, Limits, ResponseStream};

@@ -13,9 +13,11 @@ use etcd_api::etcdserverpb::ResponseHeader;
 use futures_util::stream::BoxStream;
 use node_protocol::MemberId;
 use prost::Message;
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, metadata::MetadataMap};
 
+use super::budget::Budget;
 use super::error::ClientError;
 use crate::config::Config;
 use crate::secrets::Secrets;
@@ -23,7 +25,7 @@ use node_core::causes::with_causes;
 use node_core::clock::sleep;
 use node_core::flush::FlushItem;
 use node_core::handle::{Handle, Refusal};
-use node_core::kv::{Op, ReadError, Response, RowsError, Store};
+use node_core::kv::{ReadError, RowsError, Store};
 use node_core::shared::Shared;
 
 /// A stream of responses.
@@ -115,6 +117,8 @@ pub struct ApiState {
     pub flush: flume::WeakSender<FlushItem>,
     /// Limits for requests of clients.
     pub limits: Limits,
+    /// Memory for large requests and responses.
+    pub budget: Budget,
     /// Cluster token, used for the ids of new members.
     pub token: String,
     /// Generates the id of a lease if the client does not choose one.
@@ -148,6 +152,7 @@ impl ApiState {
             handle,
             flush,
             limits: Limits::from(config),
+            budget: Budget::default(),
             token: config.initial_cluster_token.clone(),
             lease_ids: LeaseIds::new(
                 shared.member,
@@ -197,14 +202,13 @@ impl ApiState {
         Ok(())
     }
 
-    /// Replicates a validated operation and returns its result.
-    pub(super) async fn propose(&self, op: Op) -> Result<Response, ClientError> {
-        self.check_quota(&op).await?;
-        let mut proposal = WaitingProposal { shared: self.shared(), failed: true };
-        let result = self.handle.propose(op).await;
-        // A refusal by the state machine is a normal result.
-        proposal.failed = !matches!(result, Ok(_) | Err(Refusal::Kv(_)));
-        Ok(result?)
+    /// Waits until the state on disk contains everything that is applied now.
+    pub(super) async fn sync_state(&self) -> Result<(), ClientError> {
+        let (done, synced) = oneshot::channel();
+        let flush = self.flush.upgrade().ok_or(Refusal::Stopped)?;
+        flush.send_async(FlushItem::Sync { done }).await.map_err(|_| Refusal::Stopped)?;
+        drop(flush);
+        Ok(synced.await.map_err(|_| Refusal::Stopped)?)
     }
 
     /// Waits until a linearizable read of the local store is possible.
@@ -250,21 +254,6 @@ impl ApiState {
             pause = self.limits.election_timeout;
             let has_leader = self.handle.status().leader().is_some();
             checks_without_leader = if has_leader { 0 } else { checks_without_leader + 1 };
-        }
-    }
-}
-
-/// Counts a failed proposal when it is dropped. As in etcd, a proposal has also failed if its client
-/// stops waiting: most clients have a shorter timeout than the member.
-struct WaitingProposal<'a> {
-    shared: &'a Shared,
-    failed: bool,
-}
-
-impl Drop for WaitingProposal<'_> {
-    fn drop(&mut self) {
-        if self.failed {
-            self.shared.metrics.proposals_failed.inc();
         }
     }
 }

@@ -13,9 +13,14 @@ use super::{ConfigError, LogSettings, OwnCertificate, PortSecurity, TlsSettings}
 use node_core::cluster::{InitialCluster, InitialClusterError, Member};
 use node_core::settings::MemberSettings;
 use node_identity::urls::Url;
+use node_protocol::frame::MAX_FRAME_BYTES;
 
 /// Maximum election timeout, in milliseconds. Same as in etcd.
 const MAX_ELECTION_MILLIS: u64 = 50_000;
+
+/// Maximum size of a write, whatever `--max-request-bytes` says. With its headers it must fit into
+/// one frame between members.
+pub const MAX_COMMAND_BYTES: usize = MAX_FRAME_BYTES - 1024;
 
 /// Default of `--quota-backend-bytes`, in bytes.
 const DEFAULT_QUOTA_BYTES: u64 = 2 * 1024 * 1024 * 1024;
@@ -191,6 +196,14 @@ impl Config {
             let number = parse_count(flag, text, default)?;
             usize::try_from(number).map_err(|_| ConfigError::value(flag, text, "too large"))
         };
+        let max_request_bytes =
+            parse_usize("max-request-bytes", &flags.max_request_bytes, 1_572_864)?;
+        if max_request_bytes > MAX_COMMAND_BYTES {
+            warnings.push(format!(
+                "--max-request-bytes is {max_request_bytes}, but a write above {MAX_COMMAND_BYTES} \
+                 bytes is refused: members cannot send it to each other"
+            ));
+        }
         Ok(Self {
             wal_dir: parse_path(flags.wal_dir.as_deref())
                 .filter(|dir| !is_same_path(dir, &data_dir.join("member/wal"))),
@@ -222,11 +235,7 @@ impl Config {
             )?,
             auto_compaction: parse_retention(&flags, &mut warnings)?,
             quota_backend_bytes: parse_quota(&flags.quota_backend_bytes)?,
-            max_request_bytes: parse_usize(
-                "max-request-bytes",
-                &flags.max_request_bytes,
-                1_572_864,
-            )?,
+            max_request_bytes,
             max_txn_ops: parse_usize("max-txn-ops", &flags.max_txn_ops, 128)?,
             force_new_cluster: parse_bool("force-new-cluster", &flags.force_new_cluster)?,
             strict_reconfig_check: parse_bool(

@@ -34,7 +34,7 @@ mod tls;
 mod tls_flags;
 mod values;
 
-pub use conversion::{AuthConfig, Config, InitialState, PeerProxy, Retention};
+pub use conversion::{AuthConfig, Config, InitialState, MAX_COMMAND_BYTES, PeerProxy, Retention};
 pub use error::ConfigError;
 pub use invocation::Invocation;
 pub use logging::{LogFormat, LogLevel, LogOutput, LogSettings};

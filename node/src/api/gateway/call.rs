@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use futures_util::{
     FutureExt, StreamExt, TryFutureExt, TryStreamExt,
     stream::{self, BoxStream, PollNext, select_with_strategy},
@@ -26,12 +26,19 @@ use tonic::{
     metadata::MetadataMap,
 };
 
-use super::json;
 use super::routes::Route;
 use super::splitter::Splitter;
+use super::{json, offload};
 use crate::api::services::{ResponseFuture, Services};
 use crate::api::timeout::{GRPC_TIMEOUT, read_timeout};
-use node_service::api::{ResponseStream, until_error};
+use node_service::api::{Reservation, ResponseStream, until_error};
+
+/// Maximum size of one response as protobuf, in bytes. Its JSON is a third larger, and both are in
+/// memory together.
+const MAX_RESPONSE_BYTES: usize = 128 << 20;
+
+/// Size from which on a response counts against the memory for large responses, in bytes.
+const LARGE_BYTES: usize = 1 << 20;
 
 /// HTTP headers that the services get, with their names as gRPC metadata.
 const FORWARDED_HEADERS: [(&str, &str); 4] = [
@@ -61,7 +68,25 @@ pub(super) struct Answer {
     pub(super) code: Code,
     /// JSON without line breaks.
     pub(super) json: Vec<u8>,
+    /// The memory of a large answer. It must be kept until the answer is sent.
+    _reservation: Option<Reservation>,
 }
+
+impl Answer {
+    /// Returns the JSON as bytes that keep the reservation.
+    pub(super) fn into_bytes(self) -> Bytes {
+        Bytes::from_owner(self)
+    }
+}
+
+impl AsRef<[u8]> for Answer {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
+}
+
+/// A response as protobuf, and its kind.
+type Encoded = (Bytes, MessageDescriptor);
 
 impl Call {
     pub(super) fn new(
@@ -121,16 +146,29 @@ impl Call {
             chunks: chunks.fuse().boxed(),
             chunk: Bytes::new(),
         };
-        let responses = self.start(requests, transport).try_flatten_stream().boxed();
-        let answers = until_error(responses, interruption).enumerate();
-        answers.map(move |(number, response)| answer(response, is_stream, number == 0)).boxed()
+        let services = self.services.clone();
+        let responses = self.start(requests, transport).try_flatten_stream();
+        let answers =
+            responses.and_then(move |encoded| answer(services.clone(), encoded, is_stream));
+        let error = if is_stream { json::stream_error } else { json::error };
+        let refusal = move |status: Status| {
+            let status = match status.code() == Code::OutOfRange && is_too_large(&status) {
+                true => Status::resource_exhausted(
+                    "the response has more than 128 MiB: read it in pages with `limit`, or use gRPC",
+                ),
+                false => status,
+            };
+            Answer { code: status.code(), json: error(&status), _reservation: None }
+        };
+        let answers = until_error(answers.boxed(), interruption);
+        answers.map(move |answer| answer.unwrap_or_else(refusal)).boxed()
     }
 
     async fn start(
         self,
         mut requests: Requests,
         transport: Transport,
-    ) -> Result<ResponseStream<DynamicMessage>, Status> {
+    ) -> Result<ResponseStream<Encoded>, Status> {
         let Self { services, route, metadata, .. } = self;
         let first = requests.next().await;
         let has_one_request = !route.method.is_client_streaming();
@@ -147,7 +185,8 @@ impl Call {
         };
         let request = Request::from_parts(metadata, Extensions::new(), messages);
         let path = PathAndQuery::from_static(route.grpc_path);
-        let mut client = Grpc::new(Loopback(services)).max_decoding_message_size(usize::MAX);
+        let mut client =
+            Grpc::new(Loopback(services)).max_decoding_message_size(MAX_RESPONSE_BYTES);
         let responses =
             client.streaming(request, path, DynamicCodec(route.method.output())).await?;
         if has_one_request {
@@ -160,18 +199,29 @@ impl Call {
     }
 }
 
-fn answer(response: Result<DynamicMessage, Status>, is_stream: bool, is_first: bool) -> Answer {
-    match response {
-        Ok(message) => {
-            let (before, after) = if is_stream { (r#"{"result":"#, "}") } else { ("", "") };
-            let mut json = before.as_bytes().to_vec();
-            json::write_message(&message, &mut json);
-            json.extend_from_slice(after.as_bytes());
-            Answer { code: Code::Ok, json }
-        }
-        Err(status) if is_first => Answer { code: status.code(), json: json::error(&status) },
-        Err(status) => Answer { code: status.code(), json: json::stream_error(&status) },
-    }
+/// Converts a response to JSON.
+async fn answer(
+    services: Arc<Services>,
+    (encoded, kind): Encoded,
+    is_stream: bool,
+) -> Result<Answer, Status> {
+    let bytes = encoded.len();
+    let _reservation = (bytes >= LARGE_BYTES).then(|| services.api.budget.reserve(2 * bytes));
+    let convert = move || {
+        let message = DynamicMessage::decode(kind, encoded)?;
+        let (before, after) = if is_stream { (r#"{"result":"#, "}") } else { ("", "") };
+        let mut json = Vec::with_capacity(bytes + bytes / 2);
+        json.extend_from_slice(before.as_bytes());
+        json::write_message(&message, &mut json);
+        json.extend_from_slice(after.as_bytes());
+        Ok::<_, prost::DecodeError>(Answer { code: Code::Ok, json, _reservation })
+    };
+    offload::convert(bytes, convert).await?.map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Whether tonic has refused a response for its size. It has no other sign than this text.
+fn is_too_large(status: &Status) -> bool {
+    status.message().starts_with("Error, decoded message length too large")
 }
 
 /// The requests of a call.
@@ -187,7 +237,9 @@ impl Requests {
     async fn next(&mut self) -> Result<Option<DynamicMessage>, Status> {
         loop {
             if let Some(object) = self.splitter.take(&mut self.chunk)? {
-                return json::read_message(&self.kind, &object).map(Some);
+                let (kind, bytes) = (self.kind.clone(), object.len());
+                let read = offload::convert(bytes, move || json::read_message(&kind, &object));
+                return read.await?.map(Some);
             }
             match self.chunks.next().await {
                 Some(chunk) => self.chunk = chunk?,
@@ -238,13 +290,13 @@ impl tower::Service<http::Request<Body>> for Loopback {
     }
 }
 
-/// Encodes any message, and decodes messages of one kind.
+/// Encodes any message. Responses, which have one kind, are decoded later.
 #[derive(Clone)]
 struct DynamicCodec(MessageDescriptor);
 
 impl Codec for DynamicCodec {
     type Encode = DynamicMessage;
-    type Decode = DynamicMessage;
+    type Decode = Encoded;
     type Encoder = Self;
     type Decoder = Self;
 
@@ -267,11 +319,10 @@ impl Encoder for DynamicCodec {
 }
 
 impl Decoder for DynamicCodec {
-    type Item = DynamicMessage;
+    type Item = Encoded;
     type Error = Status;
 
-    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
-        let decoded = DynamicMessage::decode(self.0.clone(), from);
-        decoded.map(Some).map_err(|error| Status::internal(error.to_string()))
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Encoded>, Status> {
+        Ok(Some((from.copy_to_bytes(from.remaining()), self.0.clone())))
     }
 }

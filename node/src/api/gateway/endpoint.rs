@@ -14,7 +14,7 @@ use http::{
 };
 use tonic::{Code, Status};
 
-use super::call::{Answer, Call, Transport};
+use super::call::{Call, Transport};
 use super::routes::Route;
 use super::{json, websocket};
 use crate::api::services::Services;
@@ -66,12 +66,12 @@ async fn post(call: Call, body: Body) -> Response {
     };
     let code = first.code;
     if !is_stream || code != Code::Ok {
-        return respond(code, first.json.into());
+        return respond(code, first.into_bytes().into());
     }
     // Each line is one HTTP chunk, because some clients parse chunk by chunk.
-    let lines = stream::once(ready(first)).chain(answers).map(|Answer { mut json, .. }| {
-        json.push(b'\n');
-        Ok::<_, Infallible>(json)
+    let lines = stream::once(ready(first)).chain(answers).map(|mut answer| {
+        answer.json.push(b'\n');
+        Ok::<_, Infallible>(answer.into_bytes())
     });
     respond(code, Body::from_stream(lines))
 }

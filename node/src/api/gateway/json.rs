@@ -55,7 +55,7 @@ pub(super) fn error(status: &Status) -> Vec<u8> {
     format!(r#"{{"error":{text},"code":{code},"message":{text}}}"#).into_bytes()
 }
 
-/// Returns the JSON of an error after the first response of a stream. Clients of etcd 3.5 read
+/// Returns the JSON of an error in a stream. Clients of etcd 3.5 read
 /// `grpc_code`, and those of 3.6 read `code`.
 pub(super) fn stream_error(status: &Status) -> Vec<u8> {
     let (code, http) = (i32::from(status.code()), http_status(status.code()));

@@ -16,6 +16,7 @@
 mod call;
 mod endpoint;
 mod json;
+mod offload;
 mod routes;
 mod splitter;
 mod websocket;

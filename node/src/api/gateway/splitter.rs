@@ -10,6 +10,14 @@ use tonic::Status;
 /// Bytes that are ignored between objects: white space, and those of a byte order mark.
 const IGNORED: &[u8] = b" \t\r\n\xEF\xBB\xBF";
 
+/// Number of commas and opening brackets that an object may always have. The parsers need some
+/// hundred bytes for each value, so the size of the text alone does not bound their memory.
+const MIN_VALUES: usize = 100_000;
+
+/// Size of the text from which on one more value is allowed, in bytes. So a higher
+/// `--max-request-bytes` raises the limit too.
+const BYTES_PER_VALUE: usize = 48;
+
 /// Where the next byte is.
 #[derive(Clone, Copy, Debug)]
 enum Position {
@@ -25,19 +33,23 @@ pub struct Splitter {
     /// The part of the current object that has arrived.
     object: Vec<u8>,
     open_braces: usize,
+    /// Commas and opening brackets in the current object.
+    values: usize,
     position: Position,
 }
 
 impl Splitter {
     /// Creates a splitter for objects of at most `max_bytes`.
     pub fn new(max_bytes: usize) -> Self {
-        Self { max_bytes, object: Vec::new(), open_braces: 0, position: Position::OutsideString }
+        let position = Position::OutsideString;
+        Self { max_bytes, object: Vec::new(), open_braces: 0, values: 0, position }
     }
 
     /// Takes bytes from the beginning of `chunk` until an object is complete, and returns it.
     /// Returns `None` if the chunk is used up before. After an error the splitter must not be used.
     pub fn take(&mut self, chunk: &mut Bytes) -> Result<Option<Vec<u8>>, Status> {
         if self.object.is_empty() {
+            self.values = 0;
             chunk.advance(chunk.iter().take_while(|byte| IGNORED.contains(byte)).count());
             if let Some(other) = chunk.first().filter(|first| **first != b'{') {
                 return Err(Status::invalid_argument(format!(
@@ -55,6 +67,13 @@ impl Splitter {
                 self.max_bytes
             )));
         }
+        let max_values = MIN_VALUES.max(self.max_bytes / BYTES_PER_VALUE);
+        if self.values > max_values {
+            return Err(Status::resource_exhausted(format!(
+                "the request has more than {max_values} JSON values: send less, or raise \
+                 --max-request-bytes"
+            )));
+        }
         self.object.extend_from_slice(&part);
         Ok(last.map(|_| std::mem::take(&mut self.object)))
     }
@@ -68,6 +87,9 @@ impl Splitter {
     }
 
     fn ends_object(&mut self, byte: u8) -> bool {
+        let begins_value =
+            matches!((self.position, byte), (Position::OutsideString, b'{' | b'[' | b','));
+        self.values += usize::from(begins_value);
         match (self.position, byte) {
             (Position::OutsideString, b'{') => self.open_braces += 1,
             (Position::OutsideString, b'}') => self.open_braces -= 1,

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::{
-    extract::ws::{Message, WebSocket, WebSocketUpgrade},
+    extract::ws::{Message, Utf8Bytes, WebSocket, WebSocketUpgrade},
     response::Response,
 };
 use futures_util::{SinkExt, StreamExt};
@@ -70,8 +70,8 @@ async fn serve(socket: WebSocket, call: Call) {
     let mut answers = call.answers(ReceiverStream::new(received).boxed(), Transport::Websocket);
     let send = async move {
         while let Some(answer) = answers.next().await {
-            let text = String::from_utf8(answer.json).expect("JSON is UTF-8");
-            outgoing.send(Message::text(text)).await?;
+            let text = Utf8Bytes::try_from(answer.into_bytes()).expect("JSON is UTF-8");
+            outgoing.send(Message::Text(text)).await?;
         }
         outgoing.close().await
     };

@@ -103,7 +103,9 @@ fn to_outcome(response: Response, status: &Status) -> Outcome {
         Response::Txn(txn) => {
             return Outcome::Txn(Box::new(TxnAnswer { term, ..lab_core::wire::txn_answer(txn) }));
         }
-        other @ (Response::Published
+        other @ (Response::Unread(_)
+        | Response::Range(_)
+        | Response::Published
         | Response::ChangeMembers
         | Response::Alarm(_)
         | Response::Auth(_)) => {

@@ -114,6 +114,7 @@ impl Call {
                     watch_progress_interval: Duration::MAX,
                     token_ttl: Duration::from_secs(300),
                 },
+                budget: Default::default(),
                 token: String::new(),
                 secrets,
                 stop: Default::default(),

@@ -17,7 +17,6 @@ use node_protocol::{Index, MemberId};
 use raft::ProgressState;
 
 use super::Driver;
-use crate::consensus::log::Log;
 
 /// Time without progress after which a follower counts as stalled; etcd waits as long. The time of
 /// the transfer is added, because the installation of a large snapshot takes long too.
@@ -25,12 +24,6 @@ const STALL_MICROS: u64 = 30_000_000;
 
 /// Size of the entries that may be kept for a follower even if the state is smaller, in bytes.
 const MIN_KEPT_BYTES: u64 = 256 << 20;
-
-/// Approximate RAM of an entry besides its content, in bytes.
-const ENTRY_OVERHEAD_BYTES: u64 = 128;
-
-/// Interval in which the size of the kept entries is computed. This visits each of them.
-const SIZE_CHECK_INTERVAL_MICROS: u64 = 1_000_000;
 
 /// A follower that catches up from a snapshot.
 pub(super) struct CatchUp {
@@ -44,7 +37,6 @@ pub(super) struct CatchUp {
     transfer_micros: u64,
     /// Time of the follower's last new acknowledgement, or of the end of the transfer.
     progressed_at_micros: u64,
-    size_checked_at_micros: u64,
 }
 
 impl Driver {
@@ -59,7 +51,6 @@ impl Driver {
             sent_at_micros: now_micros,
             transfer_micros: 0,
             progressed_at_micros: now_micros,
-            size_checked_at_micros: now_micros,
         });
     }
 
@@ -102,7 +93,8 @@ impl CatchUp {
         }
         let why = if now_micros > self.progressed_at_micros + STALL_MICROS + self.transfer_micros {
             "it acknowledges no entries"
-        } else if self.keeps_too_much(driver.log(), wanted, state_bytes, now_micros) {
+        } else if driver.log().bytes_between(self.covered, wanted) > state_bytes.max(MIN_KEPT_BYTES)
+        {
             "the entries are larger than a new snapshot"
         } else {
             return true;
@@ -110,23 +102,6 @@ impl CatchUp {
         tracing::warn!(follower = %self.follower, why,
             "stops keeping the log for a follower, which will need another snapshot");
         false
-    }
-
-    /// Whether the entries that are kept only for this follower exceed their limit.
-    fn keeps_too_much(
-        &mut self,
-        log: &Log,
-        wanted: Index,
-        state_bytes: u64,
-        now_micros: u64,
-    ) -> bool {
-        if now_micros < self.size_checked_at_micros + SIZE_CHECK_INTERVAL_MICROS {
-            return false;
-        }
-        self.size_checked_at_micros = now_micros;
-        let kept = log.entries_after(self.covered).take_while(|entry| entry.index <= wanted.0);
-        let bytes: u64 = kept.map(|entry| ENTRY_OVERHEAD_BYTES + entry.data.len() as u64).sum();
-        bytes > state_bytes.max(MIN_KEPT_BYTES)
     }
 }
 

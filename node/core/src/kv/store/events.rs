@@ -5,6 +5,7 @@ use etcd_api::mvccpb::{Event, KeyValue, event::EventType};
 use node_protocol::Revision;
 
 use super::Store;
+use super::reading::STEP_BYTES;
 use super::rows::GapDetector;
 use crate::kv::error::{KvError, ReadError, RowsError};
 use crate::kv::history::event_bytes;
@@ -45,7 +46,7 @@ pub struct EventLimits {
     /// Maximum number of revisions to examine. If the events of a single key are read from the
     /// stored rows, revisions that did not change the key are not counted.
     pub revisions: i64,
-    /// Size of the events after which the call returns, in bytes.
+    /// Size of the examined events after which the call returns, in bytes.
     pub bytes: usize,
 }
 
@@ -57,28 +58,48 @@ pub struct EventPage {
     /// First revision not examined yet. It is the current revision plus 1 when the watch has caught
     /// up.
     pub next: Revision,
+    /// Size of the examined events, in bytes.
+    pub bytes: usize,
+    /// Position of the first event that may still lack its previous version, because its revision
+    /// is very large. [`Store::add_previous`] continues there.
+    pub unfinished: Option<usize>,
 }
 
 /// Collects events until the byte limit is reached, then stops at the end of that revision.
-struct Batch {
-    events: Vec<Event>,
-    /// Size of the events, in bytes.
-    bytes: usize,
-    /// Size after which no further revision is added, in bytes.
+struct Batch<'a> {
+    store: &'a Store,
+    filter: &'a EventFilter,
+    page: EventPage,
+    /// Size after which no further revision is examined, in bytes.
     limit: usize,
+    /// Revision of the last examined event.
+    last: i64,
 }
 
-impl Batch {
-    fn push(&mut self, event: Event) {
-        self.bytes += event_bytes(&event);
-        self.events.push(event);
+impl Batch<'_> {
+    /// Adds the event if it passes the filter.
+    fn examine(&mut self, event: &Event, main: i64) -> Result<(), RowsError> {
+        let Self { store, filter, page, limit, last } = self;
+        *last = main;
+        if !filter.matches(event) {
+            page.bytes += event_bytes(event);
+            return Ok(());
+        }
+        let mut event = event.clone();
+        if filter.prev_kv && page.bytes < limit.saturating_add(STEP_BYTES) {
+            store.read_previous(&mut event)?;
+        } else if filter.prev_kv {
+            page.unfinished.get_or_insert(page.events.len());
+        }
+        page.bytes += event_bytes(&event);
+        page.events.push(event);
+        Ok(())
     }
 
     /// Whether the batch is full, so that the next event, of revision `main`, must wait for the
     /// next call.
     fn is_full_before(&self, main: i64) -> bool {
-        let last = self.events.last().and_then(|event| event.kv.as_ref());
-        self.bytes >= self.limit && last.is_some_and(|kv| kv.mod_revision != main)
+        self.page.bytes >= self.limit.max(1) && self.last != main
     }
 }
 
@@ -96,9 +117,10 @@ impl Store {
             return Err(KvError::Compacted.into());
         }
         if from > self.revision {
-            return Ok(EventPage { events: Vec::new(), next: Revision(from) });
+            return Ok(EventPage { next: Revision(from), ..EventPage::default() });
         }
-        let mut batch = Batch { events: Vec::new(), bytes: 0, limit: limits.bytes };
+        let page = EventPage::default();
+        let mut batch = Batch { store: self, filter, page, limit: limits.bytes, last: 0 };
         let end = self.revision.min(from.saturating_add(limits.revisions.max(1) - 1));
         let next = match (&filter.range, self.history.since(from)) {
             // All these revisions are in RAM.
@@ -114,20 +136,18 @@ impl Store {
                         first_left_out = Some(main);
                         break;
                     }
-                    if filter.matches(event) {
-                        batch.push(self.with_previous(filter, event.clone())?);
-                    }
+                    batch.examine(event, main)?;
                 }
                 first_left_out.unwrap_or(end + 1)
             }
             // The index knows the rows of a single key.
             (KeyRange::Key(key), None) => {
-                self.key_events(key, filter, from, limits.revisions, &mut batch)?
+                self.key_events(key, from, limits.revisions, &mut batch)?
             }
             // For other ranges, read the rows of all keys.
-            (_, None) => self.row_events(filter, from, end, &mut batch)?,
+            (_, None) => self.row_events(from, end, &mut batch)?,
         };
-        Ok(EventPage { events: batch.events, next: Revision(next) })
+        Ok(EventPage { next: Revision(next), ..batch.page })
     }
 
     /// Collects the events of a single key. The index knows the revisions of the key, and at most
@@ -135,10 +155,9 @@ impl Store {
     fn key_events(
         &self,
         key: &[u8],
-        filter: &EventFilter,
         from: i64,
         max_revisions: i64,
-        batch: &mut Batch,
+        batch: &mut Batch<'_>,
     ) -> Result<i64, RowsError> {
         let (mut examined, mut newest) = (0, None);
         for row in self.index.rows_since(key, from) {
@@ -151,23 +170,14 @@ impl Store {
                 newest = Some(row.main);
             }
             let (kind, kv) = self.rows.get(row)?;
-            let event = event(row, kind, kv);
-            if filter.matches(&event) {
-                batch.push(self.with_previous(filter, event)?);
-            }
+            batch.examine(&event(row, kind, kv), row.main)?;
         }
         Ok(self.revision + 1)
     }
 
     /// Collects the events of a key range by reading all rows from revision `from` to `end`.
     /// Returns the first revision not examined.
-    fn row_events(
-        &self,
-        filter: &EventFilter,
-        from: i64,
-        end: i64,
-        batch: &mut Batch,
-    ) -> Result<i64, RowsError> {
+    fn row_events(&self, from: i64, end: i64, batch: &mut Batch<'_>) -> Result<i64, RowsError> {
         let (mut at, to) = (RowKey::first_of(from), RowKey::first_of(end + 1));
         let mut gap_detector = GapDetector::new(from, self.compacted);
         loop {
@@ -181,20 +191,28 @@ impl Store {
                 }
                 let (kind, kv) =
                     decode_row(&row).map_err(|source| RowsError::Damaged { key, source })?;
-                let event = event(key, kind, kv);
-                if filter.matches(&event) {
-                    batch.push(self.with_previous(filter, event)?);
-                }
+                batch.examine(&event(key, kind, kv), key.main)?;
             }
         }
         gap_detector.finish(end).map_err(|key| self.rows.missing(key))?;
         Ok(end + 1)
     }
 
-    /// Adds the previous version of the key, if it is wanted, exists and is not compacted. A
-    /// creation has none, even if the same transaction has deleted the key before.
-    fn with_previous(&self, filter: &EventFilter, mut event: Event) -> Result<Event, RowsError> {
-        if let Some(kv) = event.kv.as_ref().filter(|_| filter.prev_kv)
+    /// Takes one step to complete a page whose events lack their previous versions.
+    pub fn add_previous(&self, page: &mut EventPage) -> Result<(), RowsError> {
+        let limit = page.bytes.saturating_add(STEP_BYTES);
+        while let Some(at) = page.unfinished.filter(|_| page.bytes < limit) {
+            self.read_previous(&mut page.events[at])?;
+            page.bytes += event_bytes(&page.events[at]);
+            page.unfinished = Some(at + 1).filter(|next| *next < page.events.len());
+        }
+        Ok(())
+    }
+
+    /// Adds the previous version of the key, if it exists and is not compacted. A creation has none,
+    /// even if the same transaction has deleted the key before.
+    fn read_previous(&self, event: &mut Event) -> Result<(), RowsError> {
+        if let Some(kv) = &event.kv
             && kv.create_revision != kv.mod_revision
             && let before = kv.mod_revision - 1
             && before >= self.compacted
@@ -202,7 +220,7 @@ impl Store {
         {
             event.prev_kv = Some(self.rows.get(version.row)?.1);
         }
-        Ok(event)
+        Ok(())
     }
 }
 

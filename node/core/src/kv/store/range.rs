@@ -2,15 +2,21 @@
 
 use std::cmp::Ordering;
 
+use bytes::Bytes;
 use etcd_api::etcdserverpb::{
     RangeRequest, RangeResponse,
     range_request::{SortOrder, SortTarget},
 };
 use etcd_api::mvccpb::KeyValue;
 
-use super::{Store, header};
+use super::Store;
 use crate::kv::error::{KvError, ReadError, RowsError};
 use crate::kv::keys::KeyRange;
+use crate::kv::row::RowKey;
+
+/// Approximate RAM of a key in a response besides its name and value, in bytes. A key that is only
+/// counted takes about as long as a copy of this size.
+pub const KEY_OVERHEAD_BYTES: usize = 128;
 
 impl Store {
     /// Returns the first keys of `range` at `revision`, which must not be in the future. Stops after
@@ -36,62 +42,132 @@ impl Store {
         }
         Ok(piece)
     }
+}
 
-    /// Answers a range request from the current state.
-    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, ReadError> {
-        if request.revision > self.revision {
-            return Err(KvError::FutureRevision.into());
-        }
-        if request.revision > 0 && request.revision < self.compacted {
-            return Err(KvError::Compacted.into());
-        }
-        Ok(self.range_within(request, self.revision)?)
+/// The read of one range. It sees the rows below a fixed point, however long it takes.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct RangeRead {
+    request: RangeRequest,
+    /// The first row that is not visible.
+    end: RowKey,
+    /// The keys that are not read yet.
+    rest: KeyRange,
+    /// Number of the existing keys so far.
+    found: usize,
+    kvs: Vec<KeyValue>,
+    /// Approximate RAM of `kvs`, in bytes.
+    bytes: usize,
+    /// Whether the limit has left keys out.
+    more: bool,
+}
+
+impl RangeRead {
+    /// Begins a request whose revision is validated. `next_row` is the row that is written next.
+    pub(super) fn new(request: RangeRequest, next_row: RowKey) -> Self {
+        let end =
+            if request.revision > 0 { RowKey::first_of(request.revision + 1) } else { next_row };
+        let rest = KeyRange::new(&request.key, &request.range_end);
+        Self { request, end, rest, found: 0, kvs: Vec::new(), bytes: 0, more: false }
     }
 
-    /// Answers a range request whose revision is already validated. `visible` is the revision that
-    /// counts as current.
-    pub(super) fn range_within(
-        &self,
-        request: &RangeRequest,
-        visible: i64,
-    ) -> Result<RangeResponse, RowsError> {
-        let at = if request.revision <= 0 { visible } else { request.revision };
-        let range = KeyRange::new(&request.key, &request.range_end);
-        let mut response = RangeResponse { header: header(visible), ..RangeResponse::default() };
-        if request.count_only {
-            response.count = count(self.index.range(&range, at).count());
-            return Ok(response);
-        }
-        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
-        // With sorting or filters every key must be read before the limit applies.
-        let filtered = request.min_mod_revision != 0
-            || request.max_mod_revision != 0
-            || request.min_create_revision != 0
-            || request.max_create_revision != 0;
-        // Read one key more than the limit, to know whether to set `more`.
-        let max_read = match limit {
-            Some(limit) if request.sort_order == 0 && !filtered => limit.saturating_add(1),
-            _ => usize::MAX,
-        };
-        let mut found = 0;
-        for (_, version) in self.index.range(&range, at) {
-            found += 1;
-            if found <= max_read && passes_filters(request, version.row.main, version.created) {
-                response.kvs.push(self.rows.get(version.row)?.1);
+    /// Begins to read the keys that a write replaces. `next_row` is the first row of this write.
+    pub(super) fn previous(key: &Bytes, range_end: &Bytes, next_row: RowKey) -> Self {
+        let (key, range_end) = (key.clone(), range_end.clone());
+        Self::new(RangeRequest { key, range_end, ..RangeRequest::default() }, next_row)
+    }
+
+    /// The oldest revision that this read needs.
+    pub(super) fn oldest_revision(&self) -> i64 {
+        self.end.main - 1
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Reads keys until `work_bytes` are used up. Returns whether the read is complete; it must not
+    /// be called again then.
+    pub(super) fn step(
+        &mut self,
+        store: &Store,
+        work_bytes: &mut usize,
+    ) -> Result<bool, RowsError> {
+        let Self { request, end, rest, found, kvs, bytes, .. } = self;
+        let max_read = keys_to_read(request);
+        let drops_values = request.keys_only && request.sort_target() != SortTarget::Value;
+        let range = rest.clone();
+        for (key, version) in store.index.scan(&range, *end) {
+            if *work_bytes == 0 {
+                *rest = range.rest_from(key);
+                return Ok(false);
+            }
+            *work_bytes = work_bytes.saturating_sub(KEY_OVERHEAD_BYTES);
+            let Some(version) = version else { continue };
+            *found += 1;
+            if *found <= max_read && passes_filters(request, version.row.main, version.created) {
+                let mut kv = store.rows.get(version.row)?.1;
+                *work_bytes = work_bytes.saturating_sub(kv.key.len() + kv.value.len());
+                if drops_values {
+                    drop_value(&mut kv);
+                }
+                *bytes += ram_bytes(&kv);
+                kvs.push(kv);
             }
         }
-        response.count = count(found);
-        sort(request, &mut response.kvs);
-        if let Some(limit) = limit
-            && response.kvs.len() > limit
-        {
-            response.kvs.truncate(limit);
-            response.more = true;
+        self.arrange();
+        Ok(true)
+    }
+
+    /// Sorts the keys, and removes what the response leaves out.
+    fn arrange(&mut self) {
+        let Self { request, kvs, bytes, more, .. } = self;
+        sort(request, kvs);
+        if let Some(limit) = limit(request).filter(|limit| kvs.len() > *limit) {
+            kvs.truncate(limit);
+            kvs.shrink_to_fit();
+            *more = true;
         }
         if request.keys_only {
-            response.kvs.iter_mut().for_each(|kv| kv.value.clear());
+            kvs.iter_mut().filter(|kv| !kv.value.is_empty()).for_each(drop_value);
         }
-        Ok(response)
+        *bytes = kvs.iter().map(ram_bytes).sum();
+    }
+
+    /// Moves the result into a response that has its header.
+    pub(super) fn fill(self, response: &mut RangeResponse) {
+        (response.count, response.more, response.kvs) = (count(self.found), self.more, self.kvs);
+    }
+
+    pub(super) fn into_keys(self) -> Vec<KeyValue> {
+        self.kvs
+    }
+}
+
+/// Key and value share the memory of their row, so the key is copied.
+fn drop_value(kv: &mut KeyValue) {
+    (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), Bytes::new());
+}
+
+fn ram_bytes(kv: &KeyValue) -> usize {
+    KEY_OVERHEAD_BYTES + kv.key.len() + kv.value.len()
+}
+
+fn limit(request: &RangeRequest) -> Option<usize> {
+    usize::try_from(request.limit).ok().filter(|limit| *limit > 0)
+}
+
+/// Number of keys whose rows a request needs. The others are only counted.
+pub(super) fn keys_to_read(request: &RangeRequest) -> usize {
+    // With sorting or filters every key must be read before the limit applies.
+    let filtered = request.min_mod_revision != 0
+        || request.max_mod_revision != 0
+        || request.min_create_revision != 0
+        || request.max_create_revision != 0;
+    match limit(request) {
+        _ if request.count_only => 0,
+        // One key more than the limit shows whether to set `more`.
+        Some(limit) if request.sort_order == 0 && !filtered => limit.saturating_add(1),
+        _ => usize::MAX,
     }
 }
 

@@ -17,8 +17,8 @@ pub trait Rows: Send + Sync {
     /// Returns the stored value of a row, or `None` if it does not exist.
     fn row(&self, key: RowKey) -> Result<Option<Bytes>, RowsError>;
 
-    /// Returns up to `limit` rows in order, from `from` up to, but not including, `to`. Fewer than
-    /// `limit` rows mean that the end is reached.
+    /// Returns up to `limit` rows in order, from `from` up to, but not including, `to`. It can stop
+    /// earlier if the rows are large. No rows mean that the end is reached.
     fn rows(
         &self,
         from: RowKey,

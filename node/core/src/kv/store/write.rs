@@ -5,14 +5,16 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
-    RequestOp, ResponseOp, TxnRequest, TxnResponse,
+    RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,
     response_op::Response as OpResponse,
 };
 use etcd_api::mvccpb::{Event, KeyValue, event::EventType};
 
-use super::{Store, Writing, header};
+use super::range::RangeRead;
+use super::reading::Reading;
+use super::{Response, Store, Writing, header};
 use crate::kv::change::{Change, Table};
 use crate::kv::error::{KvError, ReadError, RowsError};
 use crate::kv::index::Version;
@@ -63,18 +65,16 @@ impl Store {
         request: &PutRequest,
     ) -> Result<PutResponse, RowsError> {
         let PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease } = request;
-        let before = match self.index.get(key, i64::MAX) {
-            Some(version) if *prev_kv || *ignore_value => Some(self.rows.get(version.row)?.1),
-            _ => None,
+        let value = match ignore_value.then(|| self.index.get(key, i64::MAX)).flatten() {
+            Some(version) => self.rows.get(version.row)?.1.value,
+            None => value.clone(),
         };
-        let value = match &before {
-            Some(before) if *ignore_value => before.value.clone(),
-            _ => value.clone(),
-        };
+        let previous = || RangeRead::previous(key, &Bytes::new(), writing.next_row());
+        let previous = prev_kv.then(previous);
+        writing.reads.push(previous);
         let lease = if *ignore_lease { self.index.lease(key) } else { *lease };
         self.put_key(writing, key, value, lease);
-        let prev_kv = before.filter(|_| *prev_kv);
-        Ok(PutResponse { header: header(writing.revision), prev_kv })
+        Ok(PutResponse { header: header(writing.revision), prev_kv: None })
     }
 
     fn put_key(&mut self, writing: &mut Writing, key: &Bytes, value: Bytes, lease: i64) {
@@ -123,22 +123,16 @@ impl Store {
         &mut self,
         writing: &mut Writing,
         request: &DeleteRangeRequest,
-    ) -> Result<DeleteRangeResponse, RowsError> {
-        let range = KeyRange::new(&request.key, &request.range_end);
-        let existing: Vec<(Bytes, Version)> = self
-            .index
-            .range(&range, i64::MAX)
-            .map(|(key, version)| (key.clone(), version))
-            .collect();
+    ) -> DeleteRangeResponse {
+        let DeleteRangeRequest { key, range_end, prev_kv } = request;
+        let previous = prev_kv.then(|| RangeRead::previous(key, range_end, writing.next_row()));
+        writing.reads.push(previous);
+        let range = KeyRange::new(key, range_end);
+        let existing: Vec<Bytes> =
+            self.index.range(&range, i64::MAX).map(|(key, _)| key.clone()).collect();
         let deleted = i64::try_from(existing.len()).expect("a vector's length fits");
-        let mut prev_kvs = Vec::new();
-        for (key, version) in existing {
-            if request.prev_kv {
-                prev_kvs.push(self.rows.get(version.row)?.1);
-            }
-            self.delete_key(writing, key);
-        }
-        Ok(DeleteRangeResponse { header: header(writing.visible()), deleted, prev_kvs })
+        existing.into_iter().for_each(|key| self.delete_key(writing, key));
+        DeleteRangeResponse { header: header(writing.visible()), deleted, prev_kvs: Vec::new() }
     }
 
     /// Runs a transaction. The inner error refuses it on every member. The outer error is a failed
@@ -157,14 +151,23 @@ impl Store {
         Ok(Ok(response))
     }
 
-    /// Runs a read-only transaction (see [`txn_writes`](crate::kv::txn_writes)) at the current
+    /// Begins a read-only transaction (see [`txn_writes`](crate::kv::txn_writes)) at the current
     /// revision. Panics if it contains a write, because writes must go through the log.
-    pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, ReadError> {
+    pub fn begin_txn(&self, request: &TxnRequest) -> Result<Reading, ReadError> {
         let path = self.choose_path(request)?;
         self.check_path(request, &path)?;
-        let mut response = self.run_reads(request, &path)?;
+        let mut nothing = Writing::after(self.revision);
+        let mut response = run_reads(&mut nothing, request, &path);
         response.header = header(self.revision);
-        Ok(response)
+        Ok(Reading::new(Response::Txn(response), nothing.reads))
+    }
+
+    /// Answers a read-only transaction in one step.
+    pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, ReadError> {
+        match self.begin_txn(request)?.finish(self)? {
+            Response::Txn(response) => Ok(response),
+            other => unreachable!("a transaction is answered by {other:?}"),
+        }
     }
 
     /// Evaluates all comparisons, also those of nested transactions in the branches taken.
@@ -238,45 +241,16 @@ impl Store {
         let mut responses = Vec::new();
         for op in path.branch(request) {
             let response = match &op.request {
-                Some(Request::RequestRange(range)) => {
-                    Some(OpResponse::ResponseRange(self.range_within(range, writing.visible())?))
-                }
+                Some(Request::RequestRange(range)) => Some(begin_range(writing, range)),
                 Some(Request::RequestPut(put)) => {
                     Some(OpResponse::ResponsePut(self.put(writing, put)?))
                 }
                 Some(Request::RequestDeleteRange(delete)) => {
-                    Some(OpResponse::ResponseDeleteRange(self.delete_range(writing, delete)?))
+                    Some(OpResponse::ResponseDeleteRange(self.delete_range(writing, delete)))
                 }
                 Some(Request::RequestTxn(nested)) => {
                     let path = nested_paths.next().expect("a path for each nested transaction");
                     Some(OpResponse::ResponseTxn(self.run(writing, nested, path)?))
-                }
-                None => None,
-            };
-            responses.push(ResponseOp { response });
-        }
-        Ok(TxnResponse { header: header(0), succeeded: path.succeeded, responses })
-    }
-
-    /// Same as [`run`](Self::run), for a transaction that only reads.
-    fn run_reads(
-        &self,
-        request: &TxnRequest,
-        path: &ExecutionPath,
-    ) -> Result<TxnResponse, RowsError> {
-        let mut nested_paths = path.nested.iter();
-        let mut responses = Vec::new();
-        for op in path.branch(request) {
-            let response = match &op.request {
-                Some(Request::RequestRange(range)) => {
-                    Some(OpResponse::ResponseRange(self.range_within(range, self.revision)?))
-                }
-                Some(Request::RequestTxn(nested)) => {
-                    let path = nested_paths.next().expect("a path for each nested transaction");
-                    Some(OpResponse::ResponseTxn(self.run_reads(nested, path)?))
-                }
-                Some(Request::RequestPut(_) | Request::RequestDeleteRange(_)) => {
-                    panic!("a transaction that writes must go through the log")
                 }
                 None => None,
             };
@@ -324,6 +298,35 @@ impl Store {
         }
         Ok(!empty || holds_for_missing_key(compare))
     }
+}
+
+/// Same as [`Store::run`], for a transaction that only reads.
+fn run_reads(writing: &mut Writing, request: &TxnRequest, path: &ExecutionPath) -> TxnResponse {
+    let mut nested_paths = path.nested.iter();
+    let mut responses = Vec::new();
+    for op in path.branch(request) {
+        let response = match &op.request {
+            Some(Request::RequestRange(range)) => Some(begin_range(writing, range)),
+            Some(Request::RequestTxn(nested)) => {
+                let path = nested_paths.next().expect("a path for each nested transaction");
+                Some(OpResponse::ResponseTxn(run_reads(writing, nested, path)))
+            }
+            Some(Request::RequestPut(_) | Request::RequestDeleteRange(_)) => {
+                panic!("a transaction that writes must go through the log")
+            }
+            None => None,
+        };
+        responses.push(ResponseOp { response });
+    }
+    TxnResponse { header: header(0), succeeded: path.succeeded, responses }
+}
+
+/// Returns the response of a range without its keys. The range sees the earlier writes of its
+/// transaction.
+fn begin_range(writing: &mut Writing, range: &RangeRequest) -> OpResponse {
+    writing.reads.push(Some(RangeRead::new(range.clone(), writing.next_row())));
+    let header = header(writing.visible());
+    OpResponse::ResponseRange(RangeResponse { header, ..RangeResponse::default() })
 }
 
 fn target(compare: &Compare) -> Option<CompareTarget> {
