@@ -164,9 +164,8 @@ impl Server {
         clients::serve(ports.clients, &config, &api, &pages, &tasks, &stop);
         let (writing_copies, copies_stop) = (copies.clone().write_periodically(), stop.clone());
         tasks.spawn(async move { copies_stop.run_until_cancelled(writing_copies).await });
-        // This text is the same as in etcd, because test harnesses wait for it.
-        tracing::info!(member = %shared.member, cluster = %shared.cluster,
-            "ready to serve client requests");
+        let (member, cluster) = (shared.member, shared.cluster);
+        tracing::info!(%member, %cluster, "listens for clients, and waits for a quorum of the members");
         let publishing = publish(handle.clone(), config.name.clone(), config.client_urls());
         let systemd = Systemd::from_environment();
         systemd.report("STATUS=waits for a quorum of the members");
@@ -174,7 +173,8 @@ impl Server {
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             publishing.await;
             // As in etcd, the member is ready when it has caught up. So a script that restarts one
-            // member after the other never loses the quorum.
+            // member after the other never loses the quorum. Scripts wait for etcd's text.
+            tracing::info!(%member, %cluster, "ready to serve client requests");
             reporter.report("READY=1\nSTATUS=has joined the cluster");
         }));
         Ok(Self {
@@ -298,13 +298,13 @@ fn assemble(
 }
 
 /// Returns the identity of this member for handshakes with peers.
-fn identity(shared: &Shared) -> Identity {
-    let Shared { member, cluster, membership, .. } = shared;
-    Identity { member: *member, cluster: *cluster, membership: membership.clone() }
+fn identity(shared: &Arc<Shared>) -> Identity {
+    let (member, cluster, membership) = (shared.member, shared.cluster, shared.membership.clone());
+    Identity { member, cluster, membership, shared: shared.clone() }
 }
 
 /// Returns an error if a running member has different keys.
-async fn compare_with_peers(shared: &Shared, dialer: &Dialer) -> Result<(), ServerError> {
+async fn compare_with_peers(shared: &Arc<Shared>, dialer: &Dialer) -> Result<(), ServerError> {
     let own = shared.store.read().hash_kv(Revision(0));
     let own = own.map_err(|error| ServerError::Unreadable(with_causes(&error)))?;
     let address = |urls: &[String]| dialer.address(urls);

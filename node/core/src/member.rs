@@ -142,6 +142,7 @@ impl MemberParts {
             status: SharedStatus::recovered(&driver, &recovered.store, applied.0),
             lessor: Mutex::new(Lessor::new(recovered.store.lease_ttls())),
             tokens: Mutex::default(),
+            peers_without_users: Mutex::default(),
             hub: WatchHub::new(recovered.store.revision()),
             store: Arc::new(RwLock::new(recovered.store)),
             state,

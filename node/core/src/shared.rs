@@ -1,5 +1,6 @@
 //! State that the parts of one member and its clients' handles share.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -37,6 +38,8 @@ pub struct Shared {
     pub lessor: Mutex<Lessor>,
     /// The simple tokens of users. They change only while the store is locked.
     pub tokens: Mutex<Tokens>,
+    /// Peers that had version 0.1.0 at their last connection. It cannot read entries about users.
+    pub peers_without_users: Mutex<BTreeSet<MemberId>>,
     /// The watches of this member's clients.
     pub hub: Arc<WatchHub>,
     /// Commands of this member's clients that wait for their answer.

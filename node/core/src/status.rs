@@ -24,6 +24,7 @@ pub struct SharedStatus {
     flushed: AtomicU64,
     learner: AtomicBool,
     caught_up: AtomicBool,
+    blank: AtomicBool,
     stalled: AtomicBool,
     compacting: AtomicBool,
     auth_enabled: AtomicBool,
@@ -49,6 +50,7 @@ impl SharedStatus {
             flushed: AtomicU64::new(applied.0),
             learner: AtomicBool::new(state.role == Role::Learner),
             caught_up: AtomicBool::new(false),
+            blank: AtomicBool::new(driver.log().is_blank()),
             stalled: AtomicBool::new(false),
             compacting: AtomicBool::new(store.is_compacting()),
             auth_enabled: AtomicBool::new(store.auth().is_enabled()),
@@ -97,6 +99,11 @@ impl SharedStatus {
     /// this after its first linearizable read, or after it has applied its first own command.
     pub fn has_caught_up(&self) -> bool {
         self.caught_up.load(Ordering::Acquire)
+    }
+
+    /// Whether this member has not stored any entry of a leader yet.
+    pub fn is_blank(&self) -> bool {
+        self.blank.load(Ordering::Acquire)
     }
 
     /// Whether writes have waited for seconds without a commit, although there is a leader.
@@ -161,6 +168,10 @@ impl SharedStatus {
         if !self.has_caught_up() {
             self.caught_up.store(true, Ordering::Release);
         }
+    }
+
+    pub(crate) fn set_blank(&self, blank: bool) {
+        self.blank.store(blank, Ordering::Release);
     }
 
     pub(crate) fn set_stalled(&self, stalled: bool) {

@@ -322,6 +322,12 @@ impl DatabaseWriter<'_> {
             result.rows += 1;
             Ok::<_, FillError>(to.pair(&pair.key, &pair.value)?)
         })?;
+        let mut meta = MetaRows::default();
+        file::visit_pairs(from, schema::META, |pair| {
+            Ok::<_, FillError>(meta.read_row(&pair.key, &pair.value)?)
+        })?;
+        // A compaction can remove the newest row, if that is a deletion.
+        result.revision = result.revision.max(meta.compacted().unwrap_or(0));
         if let Some(Bump { by }) = self.bump {
             let revision = result.revision;
             let error = || FillError::Bump { revision, by };
@@ -342,7 +348,7 @@ impl DatabaseWriter<'_> {
                 schema::MEMBERS => self.fill_members(to)?,
                 // The removed members belong to the old cluster.
                 schema::MEMBERS_REMOVED => to.bucket(&name)?,
-                schema::META => self.fill_meta(from, to, result.revision)?,
+                schema::META => self.fill_meta(&meta, to, result.revision)?,
                 _ => {
                     to.bucket(&name)?;
                     file::visit_pairs(from, &name, |pair| {
@@ -380,14 +386,10 @@ impl DatabaseWriter<'_> {
     /// instead.
     fn fill_meta(
         &self,
-        from: &mut file::DatabaseReader,
+        old: &MetaRows,
         to: &mut Image<'_>,
         revision: i64,
     ) -> Result<(), FillError> {
-        let mut old = MetaRows::default();
-        file::visit_pairs(from, schema::META, |pair| {
-            Ok::<_, FillError>(old.read_row(&pair.key, &pair.value)?)
-        })?;
         let scheduled_compact = self.bump.map(|_| revision).or(old.scheduled_compact);
         let new = MetaRows {
             consistent_index: Some(self.members.len() as u64),

@@ -5,8 +5,10 @@ use std::io::BufReader;
 use std::path::Path;
 use std::time::Duration;
 
-use node_restore::bolt::Reader;
+use node_protocol::MemberId;
+use node_restore::OtherFile;
 use node_restore::bolt::schema::{self, MetaRows};
+use node_restore::bolt::{HASH_BYTES, Reader};
 use node_restore::files::Files;
 
 /// Time between a change of the state and the update of the copy. The copy may lag by 5 s; the
@@ -22,4 +24,26 @@ pub fn last_entry_index(files: &dyn Files, path: &Path) -> Option<u64> {
         meta.read_row(&pair.key, &pair.value).ok()?;
     }
     meta.consistent_index
+}
+
+/// Whether a file is a saved snapshot, also a packed one. A member's copy has no hash at its end.
+pub fn is_backup(files: &dyn Files, path: &Path) -> bool {
+    let has_hash = || files.describe(path).is_ok_and(|file| file.bytes % 512 == HASH_BYTES);
+    match OtherFile::recognize(files, path) {
+        Ok(None) => has_hash(),
+        Ok(Some(other)) => matches!(other, OtherFile::Archive { .. }),
+        Err(_) => false,
+    }
+}
+
+/// Whether a file can be a copy that `member` has written, at the entry `applied` or before.
+pub fn is_copy_of(files: &dyn Files, path: &Path, member: MemberId, applied: u64) -> bool {
+    let lists_member = || {
+        let mut image = Reader::open(BufReader::new(files.open(path).ok()?)).ok()?;
+        let key = schema::member_key(member.0);
+        image.bucket(schema::MEMBERS).ok()??.map_while(Result::ok).find(|pair| pair.key == key)
+    };
+    !is_backup(files, path)
+        && last_entry_index(files, path).is_some_and(|index| index <= applied)
+        && lists_member().is_some()
 }

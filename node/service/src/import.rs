@@ -25,6 +25,7 @@ use node_restore::files::{Files, Readers};
 use node_restore::{FileError, OtherFile, RestoredDir, RestoredDirError};
 use prost::Message as _;
 use raft::eraftpb::ConfState;
+use sha2::{Digest as _, Sha256};
 
 use node_core::cluster::{Member, Membership};
 use node_core::kv::{self, Auth, Change, ETCD_BUCKETS, LoadError, RowKey, RowKind, Table};
@@ -194,12 +195,26 @@ pub fn import_restored_snapshot(
     let mut summary = Summary::default();
     recover::create_files_from(disk, directory, identity, &applied, options, |put| {
         put(&members.rows())?;
-        summary = copy_rows(&mut restored_dir, &database, put)?;
+        let mut hash = Sha256::new();
+        summary = copy_rows(&mut restored_dir, &database, &mut |rows| {
+            rows.iter().for_each(|row| add_to_hash(&mut hash, row));
+            put(rows)
+        })?;
+        let hash = *hash.finalize().first_chunk().expect("SHA-256 has 32 bytes");
+        put(&[kv::origin_row(u64::from_be_bytes(hash))])?;
         Ok::<_, ImportError>(())
     })?;
     let Summary { rows, leases, revision, snapshot, compacted } = summary;
     tracing::info!(rows, leases, revision, snapshot, compacted, "imported the restored snapshot");
     remove_etcd_files(files, data_dir, &moved_wal_dir)
+}
+
+fn add_to_hash(hash: &mut Sha256, row: &Change) {
+    hash.update([row.table as u8]);
+    for part in [&row.key[..], row.value.as_deref().unwrap_or_default()] {
+        hash.update((part.len() as u64).to_le_bytes());
+        hash.update(part);
+    }
 }
 
 /// Summary of an import.
@@ -266,8 +281,13 @@ fn copy_rows(
         alarms.extend(AlarmMember::decode(&*key));
         Ok::<_, ImportError>(())
     })?;
-    // A requested compaction is valid even if it was not finished.
-    summary.compacted = restored_dir.meta.scheduled_compact.max(restored_dir.meta.finished_compact);
+    summary.compacted = restored_dir.meta.compacted();
+    // A compaction can remove the newest row, if that is a deletion (etcd-io/etcd#17780).
+    let is_bumped = summary.revision > summary.snapshot;
+    summary.revision = summary.revision.max(summary.compacted.unwrap_or(0));
+    if !is_bumped {
+        summary.snapshot = summary.revision;
+    }
     batch.extend(kv::changes_after_import(
         summary.revision,
         summary.snapshot,

@@ -14,6 +14,7 @@ pub mod compactor;
 pub mod config;
 pub mod copy;
 pub mod force_new_cluster;
+pub mod greeting;
 pub mod image;
 pub mod import;
 pub mod open;

@@ -15,6 +15,11 @@ pub async fn publish(handle: Handle, name: String, client_urls: Vec<String>) {
         let is_published = handle.members().iter().any(|known| {
             known.id == member && known.name == name && known.client_urls == client_urls
         });
+        if handle.status().is_blank() {
+            // Peers take a published member with a blank log for one that has lost its disk.
+            sleep(&*handle.shared().clock, Duration::from_millis(5)).await;
+            continue;
+        }
         if is_published {
             // Do not leave this to the first client: the member may have no quorum by then.
             let status = handle.status();

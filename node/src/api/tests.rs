@@ -145,6 +145,7 @@ impl TestServer {
                 token_ttl: Duration::from_secs(300),
             },
             budget: Default::default(),
+            started_at_micros: 0,
             token: "token".into(),
             lease_ids: LeaseIds::new(MEMBER, 1, 0),
             stop: stop.clone(),

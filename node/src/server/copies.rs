@@ -25,7 +25,7 @@ use node_core::causes::with_causes;
 use node_core::kv::Table;
 use node_core::shared::Shared;
 use node_core::storage::PinnedState;
-use node_service::copy::{COPY_DELAY, last_entry_index};
+use node_service::copy::{COPY_DELAY, is_copy_of, last_entry_index};
 use node_service::image::{ImageError, StateBuckets};
 
 /// With the value `off`, this variable switches the copy off, to measure what it costs.
@@ -214,6 +214,11 @@ impl Progress {
                 return Ok(Some(rewrite_at));
             }
             None => {
+                let is_own = self.file.as_ref().is_some_and(|file| file.links_at(path).is_some())
+                    || is_copy_of(&RealFiles, path, shared.member, version.applied_index);
+                if !is_own && path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0) {
+                    file::set_aside(path)?;
+                }
                 let written = CopyFile::replace(path, &state, is_abandoned);
                 self.rewritten = Some((started_at, started_at.elapsed()));
                 written?

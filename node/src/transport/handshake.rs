@@ -21,7 +21,9 @@ use super::{keepalive, probe};
 use crate::tls::{self, HandshakeError, Stream, TlsContext};
 use node_core::cluster::Membership;
 use node_core::packet::{self, CodecError};
+use node_core::shared::Shared;
 use node_identity::urls::Url;
+use node_service::greeting::Mismatch;
 use node_service::rejection::{PeerCall, Rejection};
 
 /// Time limit for a handshake, from connecting to the response.
@@ -95,6 +97,9 @@ pub enum CallError {
     /// The peer rejected the connection; the text is the peer's.
     #[error("refused: {0}")]
     Rejected(String),
+    /// The peer has answered, but its data does not fit that of this member.
+    #[error(transparent)]
+    Mismatch(#[from] Mismatch),
     /// The peer is an etcd.
     #[error("this peer is an etcd: {NO_MIXED_CLUSTER}")]
     Etcd,
@@ -113,7 +118,7 @@ impl CallError {
     /// Whether the error lasts until an operator changes something.
     pub(super) fn needs_operator(&self) -> bool {
         match self {
-            Self::Tls(_) | Self::Rejected(_) | Self::Etcd | Self::Http => true,
+            Self::Tls(_) | Self::Rejected(_) | Self::Mismatch(_) | Self::Etcd | Self::Http => true,
             Self::Io(_) | Self::Proxy(_) | Self::TimedOut | Self::Removed | Self::Codec(_) => false,
         }
     }
@@ -140,6 +145,8 @@ pub struct Identity {
     pub cluster: ClusterId,
     /// Current and removed members.
     pub membership: Arc<RwLock<Membership>>,
+    /// The rest of the member, for its greeting.
+    pub shared: Arc<Shared>,
 }
 
 impl Identity {
@@ -221,7 +228,7 @@ enum NextHop<'a> {
 pub(super) struct Answered<'a> {
     pub(super) stream: Stream,
     /// Payload of the welcome frame.
-    welcome: Bytes,
+    pub(super) welcome: Bytes,
     pub(super) route: Route<'a>,
 }
 

@@ -31,6 +31,8 @@ use node_core::inbox::Input;
 use node_core::links::{LinkStatus, Links};
 use node_core::metrics::Metrics;
 use node_core::packet::{self, Packet};
+use node_core::shared::Shared;
+use node_service::greeting::{Greeting, Mismatch};
 
 /// Maximum size of unsent data per peer, in bytes. While there is more, new packets are dropped.
 const MAX_BACKLOG_BYTES: usize = 32 << 20;
@@ -292,7 +294,12 @@ async fn maintain_connection(
     let mut last_error = None;
     loop {
         let mut peer_calls = link.contact.calls.subscribe();
-        let call = dial(&address, header, hello, peer_calls.clone());
+        let call = async {
+            let own = Greeting::of(&identity.shared, peer);
+            let answered = dial(&address, header, hello, peer_calls.clone()).await?;
+            examine(&identity.shared, own, peer, &answered).await?;
+            Ok::<_, CallError>(answered)
+        };
         let call = link.ended.run_until_cancelled(call).await;
         let (mut removed, mut needs_operator) = (false, false);
         let why = match call {
@@ -339,6 +346,28 @@ async fn maintain_connection(
             Ok(()) = peer_calls.changed() => FIRST_RETRY_DELAY,
         };
     }
+}
+
+/// Compares the greeting of a peer with that of this member, and notes the peer's version.
+async fn examine(
+    shared: &Shared,
+    own: Greeting,
+    peer: MemberId,
+    answered: &Answered<'_>,
+) -> Result<(), Mismatch> {
+    let Answered { welcome, route, .. } = answered;
+    let mut lacks_users = false;
+    if let Some(theirs) = Greeting::decode(welcome) {
+        own.check(shared, peer, theirs)?;
+    } else if route.is_direct()
+        && let Some(stream) = route.connect_for_http().await
+    {
+        // Users and the HTTP pages of the peer port came with the same version.
+        lacks_users = Box::pin(probe::has_no_pages(stream, route.url)).await;
+    }
+    let mut old_peers = shared.peers_without_users.lock();
+    _ = if lacks_users { old_peers.insert(peer) } else { old_peers.remove(&peer) };
+    Ok(())
 }
 
 /// Makes one attempt to connect. If the peer connects to this member meanwhile, the attempt may be

@@ -28,6 +28,7 @@ use super::{caller_address, keepalive};
 use crate::tls::{self, AcceptError, Acceptor, Port, Stream};
 use node_core::metrics::Metrics;
 use node_core::packet::{self, CodecError, Packet};
+use node_service::greeting::Greeting;
 
 /// Size of the read buffer, in bytes.
 const READ_BYTES: usize = 256 * 1024;
@@ -217,7 +218,8 @@ impl<I: Inbox> Listener<I> {
             );
         }
         let welcome = match hello.purpose {
-            Purpose::Messages | Purpose::Snapshot | Purpose::Hash(_) => Vec::new(),
+            Purpose::Messages => Greeting::of(&self.identity.shared, header.from).encode(),
+            Purpose::Snapshot | Purpose::Hash(_) => Vec::new(),
             Purpose::Members => {
                 let membership = self.identity.membership.read();
                 bulk::encode_members(self.identity.cluster, &membership)

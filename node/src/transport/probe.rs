@@ -50,6 +50,16 @@ pub(super) async fn measure_round_trips(stream: Stream, url: &Url, seconds: &His
     }
 }
 
+/// Whether the peer closes the connection at once when it gets an HTTP request, as 0.1.0 does.
+pub(super) async fn has_no_pages(stream: Stream, url: &Url) -> bool {
+    let Ok((mut sender, connection)) = http1::handshake(TokioIo::new(stream)).await else {
+        return false;
+    };
+    let asking = async move { get(&mut sender, url, "/raft/probing").await };
+    let both = tokio::time::timeout(REQUEST_TIMEOUT, async { tokio::join!(asking, connection) });
+    matches!(both.await, Ok((Err(error), _)) if error.kind() != io::ErrorKind::TimedOut)
+}
+
 /// Whether `stream` leads to the peer port of an etcd. There the path `/raft` takes only `POST`.
 pub(super) async fn is_etcd(stream: Stream, url: &Url) -> bool {
     let Ok((mut sender, connection)) = http1::handshake(TokioIo::new(stream)).await else {

@@ -9,6 +9,7 @@ use node_core::cluster::Member as ClusterMember;
 use node_core::inbox::Input;
 use node_core::links::LinkStatus;
 use node_protocol::MemberId;
+use node_service::greeting::Greeting;
 use node_service::open::{PeerAnswer, Peers};
 use node_service::rejection::{PeerCall, Rejection};
 
@@ -112,6 +113,11 @@ impl World {
         if let Err(rejection) = checked {
             let why = format!("refused: {rejection}");
             return self.fail_connection(from, peer, &why, rejection == Rejection::Removed);
+        }
+        let (own, theirs) = (Greeting::of(caller.shared(), peer), Greeting::of(shared, call.from));
+        if let Err(mismatch) = own.check(caller.shared(), peer, theirs) {
+            self.wake(from);
+            return self.fail_connection(from, peer, &mismatch.to_string(), false);
         }
         if let Some(connection) = self.members[from].connections.get_mut(&peer) {
             (connection.to, connection.delay_micros) = (Some(to), 0);

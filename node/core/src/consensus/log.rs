@@ -103,6 +103,11 @@ impl Log {
         Index(self.base.0.0 + self.entries.len() as u64)
     }
 
+    /// Whether the log has never had an entry of a leader. The first leader has term 2.
+    pub fn is_blank(&self) -> bool {
+        self.entries.back().map_or(self.base.1.0, |last| last.term) <= 1
+    }
+
     /// Returns the term of an entry or of the base, or `None` for an index outside the log.
     pub fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.0 {

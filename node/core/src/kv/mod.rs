@@ -33,6 +33,7 @@ mod error;
 mod history;
 mod index;
 mod keys;
+mod origin;
 mod row;
 mod session;
 mod store;
@@ -51,10 +52,11 @@ pub use command::{Command, CommandError, CommandId, Op, brief};
 pub use error::{CodeNumber, KvError, LoadError, ReadError, RowsError};
 pub use history::RevisionEvents;
 pub use keys::KeyRange;
+pub use origin::Origin;
 pub use row::{ROW_KEY_BYTES, RowError, RowKey, RowKind, decode_row};
 pub use session::{Admission, MAX_RUNS, Sessions};
 pub use store::{
     Access, ApplyResult, EventFilter, EventLimits, EventPage, Executed, HashKv, Hashing,
     KEY_OVERHEAD_BYTES, Lease, LeaseChange, Loader, Measuring, MemoryRows, Reading, Reads,
-    Response, Right, Rows, STEP_BYTES, Store, TxnCost, changes_after_import,
+    Response, Right, Rows, STEP_BYTES, Store, TxnCost, changes_after_import, origin_row,
 };

@@ -31,6 +31,7 @@ use super::command::{Command, CommandId, Op};
 use super::error::{KvError, RowsError};
 use super::history::{History, RevisionEvents};
 use super::index::Index;
+use super::origin::Origin;
 use super::row::RowKey;
 use super::session::{Admission, Sessions};
 use alarm::Alarms;
@@ -61,6 +62,9 @@ const META_KEY: &[u8] = b"kv/state";
 /// Key of the row that says which snapshot the cluster was restored from: the snapshot's newest
 /// revision, and the revision at which the new cluster started.
 const RESTORED_KEY: &[u8] = b"kv/restored";
+
+/// Key of the row with the hash of the restored snapshot's content. Released versions ignore it.
+const ORIGIN_KEY: &[u8] = b"kv/origin";
 
 /// Version of the row [`META_KEY`]. Other versions are rejected.
 const META_VERSION: u8 = 1;
@@ -166,6 +170,8 @@ pub struct Store {
     compaction: Option<Compaction>,
     /// Snapshot that the cluster was restored from, if any.
     restored: Option<Restored>,
+    /// Hash of the content of that snapshot, if it is known.
+    origin_hash: Option<u64>,
     pub(super) history: History,
     /// Hash of all changes ever applied.
     hash: u64,
@@ -241,6 +247,11 @@ pub fn changes_after_import(
     changes
 }
 
+/// Returns the row with the hash of all imported rows: see [`Origin`].
+pub fn origin_row(hash: u64) -> Change {
+    Change::set(Table::Meta, Bytes::from_static(ORIGIN_KEY), hash.to_le_bytes().to_vec())
+}
+
 impl Store {
     /// Creates an empty store at revision 1. `rows` must be empty; to load existing tables use
     /// [`Loader`](super::Loader).
@@ -256,6 +267,7 @@ impl Store {
             compacted: NEVER_COMPACTED,
             compaction: None,
             restored: None,
+            origin_hash: None,
             history: History::default(),
             hash: 0,
             meta_changed: false,
@@ -389,6 +401,11 @@ impl Store {
     /// Snapshot that the cluster was restored from, if any.
     pub fn restored(&self) -> Option<Restored> {
         self.restored
+    }
+
+    /// The state with which the cluster began.
+    pub fn origin(&self) -> Origin {
+        self.restored.map_or(Origin::Empty, |_| Origin::Restored(self.origin_hash))
     }
 
     /// Number of keys at the current revision.

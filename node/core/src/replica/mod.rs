@@ -549,6 +549,7 @@ impl Replica {
         let (first, count) =
             (ready.persist.entries.first().map(|e| e.index), ready.persist.entries.len());
         let after_sync = self.driver.advance(ready);
+        self.shared.status.set_blank(self.driver.log().is_blank());
         // Trace a change of role first, then the truncation that follows from it: the new leader's
         // entries replace this member's own.
         self.trace_driver_events();

@@ -26,6 +26,9 @@ pub enum ClientError {
     /// The request exceeds a bound that etcd does not have.
     #[error("{}", .0.text())]
     Bound(Bound),
+    /// A member of the cluster could not read an entry about users.
+    #[error("a member is too old for users")]
+    OldMember,
     /// A learner does not answer this request.
     #[error("rpc not supported for learner")]
     Learner,
@@ -89,6 +92,11 @@ impl ClientError {
             Self::Refused(refusal) => refusal_error(refusal),
             Self::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
             Self::Bound(bound) => (Code::InvalidArgument, bound.text()),
+            Self::OldMember => (
+                Code::FailedPrecondition,
+                "raft-node: a member still has version 0.1.0, which cannot read users and roles: \
+                 upgrade all members first",
+            ),
             Self::Learner => (Code::Unavailable, "etcdserver: rpc not supported for learner"),
             Self::UnreadableState => (Code::Unavailable, "etcdserver: server stopped"),
         }

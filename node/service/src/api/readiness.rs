@@ -12,16 +12,22 @@
 //! A call with [`Need::Data`] must check the rights in a state that is at least as new as the data
 //! that it returns. Writes and linearizable reads need a quorum, and so catch up by themselves.
 
+use std::time::Duration;
+
 use super::error::ClientError;
 use super::state::ApiState;
+use node_core::clock::timeout;
 use node_core::handle::Refusal;
 use node_core::kv::Store;
+
+/// Time after its start in which a member waits for a leader. A running leader connects at once.
+const LEADER_WAIT: Duration = Duration::from_secs(1);
 
 /// The state that a call needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Need {
-    /// Data of the cluster, however old. An empty member must catch up first, because it cannot know
-    /// whether the cluster is empty too.
+    /// Like [`Self::CaughtUp`], unless the member finds no leader. Then its stored data is enough,
+    /// however old. An empty member has none: it cannot know whether the cluster is empty too.
     Data,
     /// All entries that were committed before this member started.
     CaughtUp,
@@ -30,12 +36,22 @@ pub(super) enum Need {
 impl ApiState {
     /// Returns at once if this member has the needed state. Otherwise it catches up first.
     pub(super) async fn wait_until_ready(&self, need: Need) -> Result<(), ClientError> {
-        let is_ready = self.handle.status().has_caught_up()
-            || match need {
-                Need::Data => has_data(&self.handle.store()),
-                Need::CaughtUp => false,
-            };
-        if is_ready { Ok(()) } else { self.catch_up().await }
+        let status = self.handle.status();
+        if status.has_caught_up() {
+            return Ok(());
+        }
+        if matches!(need, Need::Data) && has_data(&self.handle.store()) {
+            let clock = &*self.shared().clock;
+            let running = clock.now_micros().saturating_sub(self.started_at_micros);
+            if let Some(left) = LEADER_WAIT.checked_sub(Duration::from_micros(running)) {
+                // The status says afterwards whether this has succeeded.
+                timeout(clock, left, self.catch_up()).await.ok();
+            }
+            if status.has_caught_up() || status.leader().is_none() {
+                return Ok(());
+            }
+        }
+        self.catch_up().await
     }
 
     /// Waits until this member has applied all committed entries. Like a proposal, it continues

@@ -119,6 +119,8 @@ pub struct ApiState {
     pub limits: Limits,
     /// Memory for large requests and responses.
     pub budget: Budget,
+    /// Time of this start, by the member's clock.
+    pub started_at_micros: u64,
     /// Cluster token, used for the ids of new members.
     pub token: String,
     /// Generates the id of a lease if the client does not choose one.
@@ -153,6 +155,7 @@ impl ApiState {
             flush,
             limits: Limits::from(config),
             budget: Budget::default(),
+            started_at_micros: shared.clock.now_micros(),
             token: config.initial_cluster_token.clone(),
             lease_ids: LeaseIds::new(
                 shared.member,

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use etcd_api::etcdserverpb::{
-    RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse, kv_server::Kv as _,
+    AuthDisableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, RangeRequest,
+    WatchCreateRequest, WatchRequest, WatchResponse, auth_server::Auth as _, kv_server::Kv as _,
     watch_request::RequestUnion,
 };
 use node_cluster::Cluster;
@@ -121,14 +122,13 @@ fn a_client_without_a_user_never_gets_a_snapshot_that_has_users() {
         let mut cluster = with_stopped_member(is_empty);
         enable_auth(&mut cluster);
         cluster.restart(CALLED);
-        let stored = cluster.parts(CALLED).shared().state.applied().index;
         // A new call begins before each step, so one of them meets the installation.
         let (mut calls, mut refusals) = (Vec::new(), 0);
         for _ in 0..1_000 {
             calls.push(snapshot(&cluster));
             calls.retain_mut(|call| {
                 match call.poll() {
-                    Some(Ok(pinned)) => assert!(!is_empty && pinned.applied().index == stored),
+                    Some(Ok(pinned)) => panic!("a snapshot at {:?}", pinned.applied()),
                     Some(Err(_)) => refusals += 1,
                     None => return true,
                 }
@@ -162,9 +162,50 @@ fn a_restarted_survivor_answers_serializable_reads_and_saves_snapshots() {
     cluster.crash(0);
     cluster.crash(1);
     cluster.restart(CALLED);
-    assert!(matches!(read(&cluster).poll(), Some(Ok(1))));
+    let mut read = read(&cluster);
+    assert!(matches!(answer(&mut cluster, &mut read), Some(Ok(1))));
     let mut snapshot = snapshot(&cluster);
     assert!(matches!(answer(&mut cluster, &mut snapshot), Some(Ok(_))));
+}
+
+#[test]
+fn a_restarted_member_checks_a_read_with_the_users_that_it_has_missed() {
+    let mut cluster = with_stopped_member(false);
+    enable_auth(&mut cluster);
+    cluster.restart(CALLED);
+    let mut read = read(&cluster);
+    assert!(read.poll().is_none());
+    let refused = answer(&mut cluster, &mut read).expect("an answer").expect_err("no user");
+    assert_eq!(refused.message(), "etcdserver: user name is empty");
+}
+
+/// Version 0.1.0 stops at an entry about users, also at one that changes nothing.
+#[test]
+fn no_entry_about_users_is_written_without_need_or_beside_an_old_member() {
+    let mut cluster = with_stopped_member(false);
+    cluster.restart(CALLED);
+    cluster.converge();
+    let commit = |cluster: &Cluster| cluster.parts(0).shared().status.commit();
+    let add_role = |cluster: &mut Cluster| {
+        let request = tonic::Request::new(AuthRoleAddRequest { name: "app".into() });
+        let mut added = call(cluster, async |api| api.role_add(request).await);
+        answer(cluster, &mut added).expect("an answer").map(drop)
+    };
+    let before = commit(&cluster);
+    let mut calls = call(&cluster, async |api| {
+        let delete = tonic::Request::new(AuthRoleDeleteRequest { role: "app".into() });
+        let disable = tonic::Request::new(AuthDisableRequest {});
+        (api.auth_disable(disable).await, api.role_delete(delete).await)
+    });
+    let (disabled, deleted) = answer(&mut cluster, &mut calls).expect("answers");
+    disabled.expect("it is off");
+    assert_eq!(deleted.expect_err("no such role").message(), "etcdserver: role name not found");
+    let (old, shared) = (cluster.parts(0).shared().member, cluster.parts(CALLED).shared().clone());
+    shared.peers_without_users.lock().insert(old);
+    assert!(add_role(&mut cluster).expect_err("it is old").message().contains("upgrade all"));
+    assert_eq!(commit(&cluster), before);
+    shared.peers_without_users.lock().clear();
+    add_role(&mut cluster).expect("all members are new");
 }
 
 #[test]

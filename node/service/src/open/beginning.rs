@@ -51,7 +51,7 @@ async fn join(config: &Config, peers: &impl Peers) -> Result<(Identity, Beginnin
     let own_urls = cluster.urls(&config.name)?;
     let urls: Vec<String> = own_urls.iter().map(Url::to_string).collect();
     let listed = members(&cluster, config);
-    let (cluster_id, members) = fetch_members(peers, &listed, &urls).await?;
+    let (peer, (cluster_id, members)) = fetch_members(peers, &listed, &urls).await?;
 
     // `member add` prints no name for a member that has not started. Several such members look like
     // one member with several URLs, so equal numbers of URLs are also accepted.
@@ -67,8 +67,12 @@ async fn join(config: &Config, peers: &impl Peers) -> Result<(Identity, Beginnin
         let parse = |member: &&Member| Url::parse_valid(&member.peer_urls);
         position = peers.find_same_urls(own_urls, running.iter().map(parse).collect()).await;
     }
-    let member_id = running[position.ok_or(OpenError::NotAdded { urls })?].id;
-    Ok((Identity { cluster_id, member_id }, Beginning::Join { members }))
+    let own = running[position.ok_or(OpenError::NotAdded { urls })?];
+    // A member publishes its client URLs at its first start.
+    if !own.client_urls.is_empty() {
+        return Err(OpenError::AlreadyBootstrapped { id: own.id, peer: Box::new(peer) });
+    }
+    Ok((Identity { cluster_id, member_id: own.id }, Beginning::Join { members }))
 }
 
 fn members(cluster: &InitialCluster, config: &Config) -> Vec<Member> {
@@ -76,26 +80,27 @@ fn members(cluster: &InitialCluster, config: &Config) -> Vec<Member> {
 }
 
 /// Fetches the member list of a running cluster from one of its members. Prefers a list that
-/// contains this member, which has the peer URLs `own_urls`.
+/// contains this member, which has the peer URLs `own_urls`. Also returns the member that has
+/// answered.
 async fn fetch_members(
     peers: &impl Peers,
     listed: &[Member],
     own_urls: &[String],
-) -> Result<(ClusterId, Membership), OpenError> {
+) -> Result<(Member, (ClusterId, Membership)), OpenError> {
     let mut errors = Vec::new();
-    let mut longest: Option<(ClusterId, Membership)> = None;
+    let mut longest: Option<(Member, (ClusterId, Membership))> = None;
     for member in listed.iter().filter(|member| member.peer_urls != own_urls) {
         let mut answers = peers.fetch_members(vec![member.clone()], None).await;
         let Some((_, answer)) = answers.pop() else { continue };
         match answer {
             Ok((cluster_id, members)) if members.members().any(|m| m.peer_urls == own_urls) => {
-                return Ok((cluster_id, members));
+                return Ok((member.clone(), (cluster_id, members)));
             }
             // The member that answered may not have applied the addition yet. Ask the others.
             Ok(answer) => {
                 let count = |(_, members): &(ClusterId, Membership)| members.members().count();
-                if longest.as_ref().is_none_or(|longest| count(longest) < count(&answer)) {
-                    longest = Some(answer);
+                if longest.as_ref().is_none_or(|(_, longest)| count(longest) < count(&answer)) {
+                    longest = Some((member.clone(), answer));
                 }
             }
             Err(error) => errors.push(format!("{}: {error}", member.peer_urls.join(","))),

@@ -1,8 +1,11 @@
 //! Errors that prevent a member from opening its data directory.
 
+use std::path::PathBuf;
+
 use node_protocol::MemberId;
 
 use crate::force_new_cluster::ForceNewClusterError;
+use crate::greeting::lost_disk_cure;
 use crate::import::ImportError;
 use node_core::cluster::{InitialClusterError, Member};
 use node_core::recover::RecoverError;
@@ -32,6 +35,14 @@ pub enum OpenError {
         /// Its URL.
         url: String,
     },
+    /// A backup was put in the place of the member's copy of the keys.
+    #[error(
+        "{} is a backup, but this member has its own data and would overwrite the file. Move it \
+         elsewhere. To restore it, run `raft-ctl snapshot restore FILE --data-dir NEW` and start \
+         the member on NEW",
+        .0.display()
+    )]
+    BackupInPlaceOfCopy(PathBuf),
     /// The list of initial members is invalid.
     #[error(transparent)]
     InitialCluster(#[from] InitialClusterError),
@@ -56,10 +67,9 @@ pub enum OpenError {
     /// The member has run before, but its data directory is empty.
     #[error(
         "member {id} has already been bootstrapped: {} of this cluster knows it, and the data \
-         directory is empty. Its votes and log entries are lost with its disk, so it cannot \
-         continue as the same member: remove it with `etcdctl member remove {id}`, add it again \
-         with `etcdctl member add`, and start it with --initial-cluster-state existing",
-        peer.name
+         directory is empty. {}",
+        peer.name,
+        lost_disk_cure(*id)
     )]
     AlreadyBootstrapped {
         /// The member.

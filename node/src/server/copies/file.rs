@@ -90,10 +90,13 @@ impl CopyFile {
     /// another program has removed, replaced or linked the file.
     pub(super) fn can_append(&self, path: &Path, state: &StateBuckets) -> bool {
         let copied_revision = self.last_row.map_or(0, |row| row.main).max(self.compacted);
-        let expected = (self.inode, self.image.bytes(), 1);
-        state.compact_revision() <= copied_revision
-            && fs::metadata(path)
-                .is_ok_and(|file| (file.ino(), file.len(), file.nlink()) == expected)
+        state.compact_revision() <= copied_revision && self.links_at(path) == Some(1)
+    }
+
+    /// Returns the number of its names, if the file at `path` is still this one.
+    pub(super) fn links_at(&self, path: &Path) -> Option<u64> {
+        let file = fs::metadata(path).ok()?;
+        ((file.ino(), file.len()) == (self.inode, self.image.bytes())).then_some(file.nlink())
     }
 
     /// Whether the file has rows that a compaction has removed, or more unused pages than used
@@ -144,6 +147,17 @@ impl CopyFile {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Gives the file at `path` another name, so that the next copy does not replace it.
+pub(super) fn set_aside(path: &Path) -> Result<(), CopyError> {
+    let mut names = (1_u64..).map(|number| path.with_extension(format!("kept-{number}")));
+    let kept = names.find(|name| !name.exists()).expect("some number is free");
+    fs::rename(path, &kept).map_err(FileError::of("rename", path))?;
+    tracing::warn!(file = %path.display(), kept_as = %kept.display(),
+        "this file is not the member's copy of the keys, so it is renamed. A member never loads it: \
+         use `raft-ctl snapshot restore` for a backup");
+    Ok(())
 }
 
 /// A file that syncs after every [`SYNC_BYTES`], and fails there if the write was abandoned.

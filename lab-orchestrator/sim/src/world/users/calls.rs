@@ -115,6 +115,7 @@ impl Call {
                     token_ttl: Duration::from_secs(300),
                 },
                 budget: Default::default(),
+                started_at_micros: 0,
                 token: String::new(),
                 secrets,
                 stop: Default::default(),

@@ -9,7 +9,7 @@ use node_protocol::telemetry::Restored;
 use super::alarm::ALARM_PREFIX;
 use super::compact::Compaction;
 use super::rows::{RowStore, Rows};
-use super::{META_KEY, META_VERSION, RESTORED_KEY, Store};
+use super::{META_KEY, META_VERSION, ORIGIN_KEY, RESTORED_KEY, Store};
 use crate::kv::change::Table;
 use crate::kv::error::LoadError;
 use crate::kv::row::{RowKey, RowKind, decode_head};
@@ -69,6 +69,11 @@ impl Loader {
             let revision = |bytes: &[u8; 8]| Revision(i64::from_le_bytes(*bytes));
             self.store.restored =
                 Some(Restored { snapshot: revision(snapshot), began_at: revision(began_at) });
+            return Ok(());
+        }
+        if key == ORIGIN_KEY {
+            let hash = value.try_into().map_err(|_| "its length is impossible")?;
+            self.store.origin_hash = Some(u64::from_le_bytes(hash));
             return Ok(());
         }
         if key != META_KEY {

@@ -37,6 +37,11 @@ pub enum MetaError {
 }
 
 impl MetaRows {
+    /// The revision of the last compaction. A requested one is valid even if it was not finished.
+    pub fn compacted(&self) -> Option<i64> {
+        self.scheduled_compact.max(self.finished_compact)
+    }
+
     /// Returns the rows that exist, ascending by key.
     pub fn rows(&self) -> impl Iterator<Item = (&'static [u8], Vec<u8>)> {
         let Self { consistent_index, term, scheduled_compact, finished_compact } = *self;

@@ -1,0 +1,127 @@
+//! What a member says about its data when a peer connects, and what the caller concludes from it.
+//!
+//! Raft assumes that all members began with the same state, and that none forgets its log. It checks
+//! neither. So the caller uses a connection only after it has compared the greeting with its own.
+//!
+//! The greeting is the payload of the welcome frame. Released versions send none and ignore it.
+
+use node_core::kv::Origin;
+use node_core::shared::Shared;
+use node_protocol::MemberId;
+
+/// The cure for a member that has lost its disk, after its id.
+pub(crate) fn lost_disk_cure(id: MemberId) -> String {
+    format!(
+        "Its votes and log entries are lost with its disk, so it cannot continue as the same \
+         member: remove it with `etcdctl member remove {id}`, add it again with `etcdctl member \
+         add`, and start it on an empty data directory with --initial-cluster-state existing"
+    )
+}
+
+/// What a member knows about itself and about one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Greeting {
+    /// `None` for a joining member that has no state yet.
+    origin: Option<Origin>,
+    /// Whether the member's log has no entry of a leader.
+    is_blank: bool,
+    /// Whether the peer has published its client URLs. It does so only after it has stored an entry
+    /// of a leader.
+    peer_has_run: bool,
+}
+
+/// Why the caller does not use a connection.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Mismatch {
+    /// The two members began with different states.
+    #[error(
+        "the members began with different data: this one {own}, the peer {theirs}. They would give \
+         different answers, so they do not connect. Restore all members from the same file, with \
+         the same flags. To replace one member of a running cluster, do not restore it: use `etcdctl \
+         member remove` and `etcdctl member add`"
+    )]
+    Origin {
+        /// Origin of the caller.
+        own: Origin,
+        /// Origin of the called member.
+        theirs: Origin,
+    },
+    /// One of the two members has run before, and has lost its log.
+    #[error(
+        "member {0} has already been bootstrapped, but its log is new: its data directory was \
+         emptied or restored. {cure}", cure = lost_disk_cure(*.0)
+    )]
+    LostDisk(MemberId),
+}
+
+impl Greeting {
+    /// Returns the greeting of this member for a peer.
+    pub fn of(shared: &Shared, peer: MemberId) -> Self {
+        let members = shared.membership.read();
+        let peer_has_run = members.get(peer).is_some_and(|peer| !peer.client_urls.is_empty());
+        drop(members);
+        let has_state = shared.status.applied().0 > 0;
+        let origin = has_state.then(|| shared.store.read().origin());
+        Self { origin, is_blank: shared.status.is_blank(), peer_has_run }
+    }
+
+    /// Compares the greeting of `peer` with this one, which the caller has taken before its call.
+    /// Stops the caller if it has lost its own disk.
+    pub fn check(self, shared: &Shared, peer: MemberId, theirs: Self) -> Result<(), Mismatch> {
+        if let (Some(own), Some(theirs)) = (self.origin, theirs.origin)
+            && own.differs_from(theirs)
+        {
+            return Err(Mismatch::Origin { own, theirs });
+        }
+        // In both comparisons the log is examined last. So a member that has its first entry and
+        // publishes meanwhile is not suspected.
+        if theirs.peer_has_run && shared.status.is_blank() {
+            let lost = Mismatch::LostDisk(shared.member);
+            shared.fail(lost.to_string());
+            return Err(lost);
+        }
+        if self.peer_has_run && theirs.is_blank {
+            return Err(Mismatch::LostDisk(peer));
+        }
+        Ok(())
+    }
+
+    /// Encodes the greeting. A later version may append to it.
+    pub fn encode(self) -> Vec<u8> {
+        let (kind, hash) = match self.origin {
+            None => (0, 0),
+            Some(Origin::Empty) => (1, 0),
+            Some(Origin::Restored(None)) => (2, 0),
+            Some(Origin::Restored(Some(hash))) => (3, hash),
+        };
+        let flags = [u8::from(self.is_blank), u8::from(self.peer_has_run), kind];
+        [&flags[..], &hash.to_le_bytes()].concat()
+    }
+
+    /// Returns `None` for the empty payload of a released version.
+    pub fn decode(payload: &[u8]) -> Option<Self> {
+        let ([is_blank, peer_has_run, kind], rest) = payload.split_first_chunk()?;
+        let origin = match kind {
+            1 => Some(Origin::Empty),
+            2 => Some(Origin::Restored(None)),
+            3 => Some(Origin::Restored(Some(u64::from_le_bytes(*rest.first_chunk()?)))),
+            _ => None,
+        };
+        Some(Self { origin, is_blank: *is_blank == 1, peer_has_run: *peer_has_run == 1 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_greeting_is_decoded_also_with_more_bytes() {
+        let origins = [Origin::Empty, Origin::Restored(None), Origin::Restored(Some(7 << 40))];
+        for (n, origin) in origins.map(Some).into_iter().chain([None]).enumerate() {
+            let greeting = Greeting { origin, is_blank: n % 2 == 0, peer_has_run: n > 1 };
+            assert_eq!(Greeting::decode(&[greeting.encode(), vec![9]].concat()), Some(greeting));
+        }
+        assert_eq!(Greeting::decode(&[]), None);
+    }
+}
