@@ -52,7 +52,7 @@ enum Node {
 
 /// Reads a configuration file. `warnings` are added to those of the configuration.
 pub fn read(path: &Path, warnings: Vec<String>) -> Result<Config, ConfigFileError> {
-    let bytes = std::fs::read(path)?;
+    let bytes = std::fs::read(if path == "-" { Path::new("/dev/stdin") } else { path })?;
     // A comment in another encoding must not prevent the start.
     let text = String::from_utf8_lossy(&bytes);
     let mut entries = Vec::new();

@@ -33,6 +33,7 @@ use crate::corruption::{self, KeyHasher, LeaderChecks};
 use crate::disk::wal_dir::prepare_wal_dir;
 use crate::host::Host;
 use crate::threads;
+use crate::tls::{ExpiryReport, TlsContext};
 use crate::transport::bulk::{Hasher, SnapshotReceiver};
 use crate::transport::handshake::{Dialer, Identity};
 use crate::transport::links::TcpLinks;
@@ -44,7 +45,7 @@ use node_core::clock::Clock;
 use node_core::handle::Handle;
 use node_core::inbox::Input;
 use node_core::member::{MemberParts, Surroundings};
-use node_core::metrics::Metrics;
+use node_core::metrics::{MetricFactory, Metrics};
 use node_core::packet::Packet;
 use node_core::recover::OpenedFiles;
 use node_core::replica::Fatal;
@@ -117,9 +118,9 @@ impl Server {
         let (threads, replica_runtime) = start_threads(member, &config, result_sender, controls)?;
         let api = Arc::new(ApiState::new(handle.clone(), flush, &config, secrets, stop.clone()));
         let pages = crate::admin::pages(api.clone());
-        for tls in [ports.client_tls, ports.peer_tls] {
-            tasks.spawn(stop.clone().run_until_cancelled_owned(tls.watch_files()));
-        }
+        let expiry = ExpiryReport::new(&MetricFactory(shared.metrics.registry()));
+        let watching = TlsContext::watch_files([ports.client_tls, ports.peer_tls], expiry);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
 
         // Peers.
         let receiver: Arc<dyn SnapshotReceiver> = Arc::new(PeerSnapshotReceiver(shared.clone()));

@@ -27,7 +27,7 @@ const BROWSER: &str = "package(lab-ui-e2e)";
 
 const ETCD: &str = "test(etcd::) - test(/every_transcript|normalizer::|without_a_network/) \
                     | package(raft-lab) & binary(=system) & test(etcd) | package(node-clients) \
-                    | test(/^long::(migration|bench|first_put|back_sooner)/)";
+                    | test(/^long::(migration|bench|first_put|back_sooner|worst_requests|random_calls)/)";
 
 const ROOT: &str = "test(/^namespaces::|netns::|^long::(packages|vanish)/)";
 

@@ -2,6 +2,8 @@
 
 use std::any::Any;
 use std::fmt::Debug;
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +19,12 @@ use tonic::Status;
 pub trait Machine: Debug + Send + Sync {
     /// The file system.
     fn files(&self) -> &dyn Files;
+
+    /// Copies a pipe to a temporary file, which exists until the result is dropped. `-` is the
+    /// standard input. The default is for a machine without pipes.
+    fn spool(&self, _pipe: &Path) -> io::Result<Box<dyn AsRef<Path>>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Monotonic time since an arbitrary fixed moment.
     fn now(&self) -> Duration;

@@ -3,6 +3,8 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -73,6 +75,15 @@ pub(crate) fn tls_options(global: &Global) -> TlsOptions {
 impl Machine for RealMachine {
     fn files(&self) -> &dyn Files {
         &RealFiles
+    }
+
+    fn spool(&self, pipe: &Path) -> io::Result<Box<dyn AsRef<Path>>> {
+        let mut copy = tempfile::NamedTempFile::new()?;
+        match pipe == "-" {
+            true => io::copy(&mut io::stdin().lock(), &mut copy)?,
+            false => io::copy(&mut std::fs::File::open(pipe)?, &mut copy)?,
+        };
+        Ok(Box::new(copy))
     }
 
     fn now(&self) -> Duration {

@@ -35,7 +35,8 @@ pub fn find_same_urls(
     if candidates.is_empty() {
         return None;
     }
-    let hosts: BTreeSet<&str> = urls.iter().chain(candidates).map(Url::host).collect();
+    let with_hosts = urls.iter().chain(candidates).filter(|url| url.socket_path().is_none());
+    let hosts: BTreeSet<&str> = with_hosts.map(Url::host).collect();
     loop {
         let (mut addresses, mut failures) = (Addresses::new(), Vec::new());
         for &host in &hosts {
@@ -72,7 +73,9 @@ fn can_pair(left: &[Url], right: &[Url], matches: impl Fn(&Url, &Url) -> bool) -
 }
 
 fn has_same_service(one: &Url, other: &Url) -> bool {
-    one.port() == other.port() && one.is_https() == other.is_https()
+    one.port() == other.port()
+        && one.is_https() == other.is_https()
+        && one.socket_path() == other.socket_path()
 }
 
 #[cfg(test)]

@@ -1,19 +1,21 @@
-//! URLs in the form that etcd accepts: scheme, host and port, without a path.
+//! URLs in the form that etcd accepts: scheme, host and port, or the path of a Unix socket.
 //!
-//! Ids are hashes of the URLs' text, so a URL is kept as typed and never normalised.
+//! Ids are hashes of the URLs' text, so a URL is kept as typed. As in Go, only the scheme is
+//! changed to lower case.
 //!
 //! Source: etcd-io/etcd `client/pkg/types/urls.go`.
 
 use std::fmt;
+use std::net::IpAddr;
 
-/// `http://host:port` or `https://host:port`, as typed.
+/// `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Url {
     text: String,
-    /// Offset of the host in `text`.
-    host_at: usize,
-    /// Offset of the colon before the port in `text`.
-    colon_at: usize,
+    /// Offsets of the start and the end of the host in `text`.
+    host: (usize, usize),
+    /// Offset of the end of the port or path in `text`.
+    end: usize,
     port: u16,
 }
 
@@ -23,16 +25,13 @@ pub enum UrlError {
     /// Unknown scheme.
     #[error("URL scheme must be http, https, unix, or unixs: {0}")]
     Scheme(String),
-    /// A scheme that etcd supports and this version does not.
-    #[error("URL scheme is not served by this version, use http or https: {0}")]
-    NotServed(String),
     /// Missing host or port.
     #[error("URL address does not have the form \"host:port\": {0}")]
     Address(String),
     /// The port is not a number below 65536.
     #[error("URL port must be a number from 0 to 65535: {0}")]
     Port(String),
-    /// There is a path or a query after the port.
+    /// There is a path after the port.
     #[error("URL must not contain a path: {0}")]
     Path(String),
 }
@@ -43,27 +42,43 @@ impl Url {
         let text = text.trim();
         let owned = || text.to_owned();
         let (scheme, rest) = text.split_once("://").ok_or_else(|| UrlError::Scheme(owned()))?;
-        match scheme {
+        let (scheme, host_at) = (scheme.to_ascii_lowercase(), scheme.len() + 3);
+        // Go accepts a query, a fragment and a user, and etcd ignores them.
+        let place = rest.split(['?', '#']).next().unwrap_or_default();
+        let url = |host, port| Self {
+            text: format!("{scheme}://{rest}"),
+            host,
+            end: host_at + place.len(),
+            port,
+        };
+        match &*scheme {
             "http" | "https" => {}
-            "unix" | "unixs" => return Err(UrlError::NotServed(owned())),
+            "unix" | "unixs" if place.is_empty() => return Err(UrlError::Address(owned())),
+            "unix" | "unixs" => {
+                // The name of the file, up to a colon, is the host of a certificate.
+                let name_at = place.rfind('/').map_or(0, |slash| slash + 1);
+                let name_end = place[name_at..].find(':').map_or(place.len(), |at| name_at + at);
+                return Ok(url((host_at + name_at, host_at + name_end), 0));
+            }
             _ => return Err(UrlError::Scheme(owned())),
         }
-        let address = rest.split(['/', '?', '#']).next().unwrap_or_default();
-        let (host, port) = address.rsplit_once(':').ok_or_else(|| UrlError::Address(owned()))?;
+        let address = place.split('/').next().unwrap_or_default();
+        let user_bytes = address.rfind('@').map_or(0, |at| at + 1);
+        let host_and_port = address[user_bytes..].rsplit_once(':');
+        let (host, port) = host_and_port.ok_or_else(|| UrlError::Address(owned()))?;
         let bracketed = host.starts_with('[') && host.ends_with(']') && host.len() > 2;
-        let plain = !host.contains([':', '[', ']', '@', ' ']);
+        let plain = !host.contains([':', '[', ']', ' ']);
         if port.is_empty() || !(bracketed || plain) {
             return Err(UrlError::Address(owned()));
         }
-        if address.len() != rest.len() {
+        if address.len() != place.len() {
             return Err(UrlError::Path(owned()));
         }
         // `parse` alone would also accept a plus sign.
         let has_only_digits = port.bytes().all(|byte| byte.is_ascii_digit());
         let port: u16 =
             port.parse().ok().filter(|_| has_only_digits).ok_or_else(|| UrlError::Port(owned()))?;
-        let host_at = scheme.len() + 3;
-        Ok(Self { text: text.to_owned(), host_at, colon_at: host_at + host.len(), port })
+        Ok(url((host_at + user_bytes, host_at + user_bytes + host.len()), port))
     }
 
     /// Parses a comma-separated list and keeps its order.
@@ -83,12 +98,18 @@ impl Url {
 
     /// Returns the host without brackets; an empty host means all addresses.
     pub fn host(&self) -> &str {
-        self.text[self.host_at..self.colon_at].trim_start_matches('[').trim_end_matches(']')
+        self.text[self.host.0..self.host.1].trim_start_matches('[').trim_end_matches(']')
     }
 
     /// Returns `host:port`, as typed.
     pub fn authority(&self) -> &str {
-        &self.text[self.host_at..]
+        &self.text[self.host.0..self.end]
+    }
+
+    /// Returns the path of the file, if this is the URL of a Unix socket.
+    pub fn socket_path(&self) -> Option<&str> {
+        let (scheme, path) = self.text[..self.end].split_once("://")?;
+        scheme.starts_with("unix").then_some(path)
     }
 
     /// Returns the port.
@@ -96,28 +117,32 @@ impl Url {
         self.port
     }
 
-    /// Whether the scheme is `https`.
+    /// Whether the scheme is `https` or `unixs`.
     pub fn is_https(&self) -> bool {
-        self.text.starts_with("https:")
+        self.text.starts_with("https:") || self.text.starts_with("unixs:")
     }
 
     /// Whether both URLs have the same host and port. Their schemes can differ, and all wildcards
     /// are the same host.
     pub fn has_address_of(&self, other: &Self) -> bool {
+        if self.socket_path().is_some() || other.socket_path().is_some() {
+            return self.socket_path() == other.socket_path();
+        }
         let are_wildcards = self.is_wildcard() && other.is_wildcard();
         (are_wildcards || self.host() == other.host()) && self.port == other.port
     }
 
     /// Whether the host means all addresses of the machine: `0.0.0.0`, `[::]`, or no host.
     pub fn is_wildcard(&self) -> bool {
-        self.host().is_empty()
-            || self.host().parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
+        let is_unspecified = self.host().parse().is_ok_and(|it: IpAddr| it.is_unspecified());
+        self.socket_path().is_none() && (self.host().is_empty() || is_unspecified)
     }
 
-    /// Whether the host is a loopback address, which only this machine can reach.
+    /// Whether only this machine can reach it: a loopback address, or a Unix socket.
     pub fn is_loopback(&self) -> bool {
         self.host() == "localhost"
-            || self.host().parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+            || self.socket_path().is_some()
+            || self.host().parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
 }
 
@@ -145,11 +170,23 @@ mod tests {
             ("http://10.0.0.5:2380", "10.0.0.5", 2380, false),
             ("https://m1.test:2380", "m1.test", 2380, false),
             ("http://:2379", "", 2379, false),
+            ("http://me:pw@m1.test:2380?a=/b#c", "m1.test", 2380, false),
+            ("unix://member.sock:0", "member.sock", 0, true),
+            ("unixs:///run/m1", "m1", 0, true),
         ] {
             let url = Url::parse(text).expect(text);
             let seen = (url.as_str(), url.host(), url.port(), url.is_loopback());
             assert_eq!(seen, (text, host, port, loopback));
         }
+    }
+
+    #[test]
+    fn the_scheme_is_read_as_in_go() {
+        let parse = |text| Url::parse(text).expect(text);
+        assert_eq!(parse("HTTPS://M1:2380"), parse("https://M1:2380"));
+        assert_eq!(parse("UNIX://member.sock:0").socket_path(), Some("member.sock:0"));
+        assert_eq!(parse("unixs:///run/m1").socket_path(), Some("/run/m1"));
+        assert_eq!(parse("http://unix:1").socket_path(), None);
     }
 
     #[test]
@@ -159,7 +196,7 @@ mod tests {
             ("", UrlError::Scheme),
             ("localhost:2379", UrlError::Scheme),
             ("ftp://h:1", UrlError::Scheme),
-            ("unix://h:1", UrlError::NotServed),
+            ("unix://", UrlError::Address),
             ("http://h", UrlError::Address),
             ("http://h:", UrlError::Address),
             ("http://::1:80", UrlError::Address),

@@ -8,8 +8,8 @@ use node_protocol::{ClusterId, MemberId};
 pub enum Rejection {
     /// The caller belongs to another cluster: its initial members or its token are different.
     #[error(
-        "cluster ID mismatch: the caller is of cluster {theirs}, this member of cluster {ours}; \
-         a member can join only with the cluster's own --initial-cluster and \
+        "request cluster ID mismatch: the caller is of cluster {theirs}, this member of cluster \
+         {ours}; a member can join only with the cluster's own --initial-cluster and \
          --initial-cluster-token: start it again with these, on an empty data directory"
     )]
     Cluster {

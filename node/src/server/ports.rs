@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::error::{ServerError, system_error};
 use crate::open_files::ConnectionSlots;
-use crate::tls::{Acceptor, Callers, Port, TlsContext};
+use crate::tls::{Acceptor, Callers, Listening, Port, TlsContext};
 use crate::transport::bind::{self, BoundSocket};
 use node_service::config::Config;
 
@@ -115,10 +115,16 @@ fn with_hosts(
 ) -> Result<(Port, [String; 3]), ServerError> {
     let BoundAddress { socket, urls } = bound;
     let socket = socket.listen()?;
-    let port = socket.local_addr().map_err(system_error("listen for telemetry"))?.port();
+    let port = match &socket {
+        Listening::Tcp(socket) => {
+            socket.local_addr().map_err(system_error("listen for telemetry"))?.port()
+        }
+        Listening::Unix(..) => 0,
+    };
+    let acceptor = Arc::new(Acceptor::new(Callers::Clients, true, None));
     let own = format!("{}:{}", urls[0].host(), urls[0].port());
     Ok((
-        Port { slots: slots.clone(), ..socket.into() },
+        Port { socket, acceptor, slots: slots.clone() },
         [own, format!("127.0.0.1:{port}"), format!("localhost:{port}")],
     ))
 }

@@ -5,22 +5,22 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use node_tls::CertificateFileError;
+use node_tls::{Authorities, CertificateFacts, CertificateFileError, RevokedSerials};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::NoServerSessionStorage;
-use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use super::certificate::{CertificateFacts, RevokedSerials};
-use super::files::{self, Authorities, Pair};
+use super::expiry::ExpiryReport;
+use super::files;
 use super::reload::Reloaded;
 use super::stream::{SecuredStream, Stream};
 use super::verifier::Verifier;
@@ -50,9 +50,9 @@ pub struct TlsContext {
     security: Arc<PortSecurity>,
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
-    own: Option<Reloaded<Pair>>,
+    own: Option<Reloaded<CertifiedKey>>,
     /// Certificate for outgoing connections, if it is not `own`.
-    caller: Option<Reloaded<Pair>>,
+    caller: Option<Reloaded<CertifiedKey>>,
     authorities: Option<Reloaded<Authorities>>,
     /// Read at their first use, if there is no CA file.
     system_authorities: OnceLock<Arc<Authorities>>,
@@ -115,17 +115,28 @@ impl TlsContext {
 
     /// Checks the files in intervals. So a bad file is reported, and a revoked connection is
     /// closed, even if no new connection arrives. Returns at once if there are no files.
-    pub async fn watch_files(self: Arc<Self>) {
-        while self.own.is_some() || self.authorities.is_some() {
+    pub async fn watch_files(contexts: [Arc<Self>; 2], mut expiry: ExpiryReport) {
+        while contexts.iter().any(|it| it.own.is_some() || it.authorities.is_some()) {
+            let certificates: Vec<_> = contexts.iter().flat_map(|it| it.certificates()).collect();
+            expiry.update(&certificates, UnixTime::now());
+            contexts.iter().for_each(|context| drop(context.current_revoked()));
             tokio::time::sleep(CHECK_INTERVAL).await;
-            for pair in [&self.own, &self.caller].into_iter().flatten() {
-                pair.current();
-            }
-            if let Some(authorities) = &self.authorities {
-                authorities.current();
-            }
-            self.current_revoked();
         }
+    }
+
+    /// Returns the current certificates of all files, each after its file.
+    fn certificates(&self) -> Vec<(&Path, CertificateFacts)> {
+        let mut all = Vec::new();
+        let mut add = |path, der: &CertificateDer<'_>| {
+            all.extend(CertificateFacts::parse(der).ok().map(|facts| (path, facts)));
+        };
+        for pair in [&self.own, &self.caller].into_iter().flatten() {
+            pair.current().cert.iter().for_each(|der| add(pair.path(), der));
+        }
+        if let Some(file) = &self.authorities {
+            file.current().certificates().iter().for_each(|(_, der)| add(file.path(), der));
+        }
+        all
     }
 
     /// Performs the handshake of an incoming connection. `protocols` are offered through ALPN.
@@ -144,7 +155,7 @@ impl TlsContext {
             None => builder.with_no_client_auth(),
         };
         let mut config =
-            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own.current().key.clone())));
+            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own.current())));
         config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -174,9 +185,9 @@ impl TlsContext {
             .dangerous()
             .with_custom_certificate_verifier(verifier.clone());
         let mut config = match self.caller.as_ref().or(self.own.as_ref()) {
-            Some(pair) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
-                pair.current().key.clone(),
-            ))),
+            Some(pair) => {
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pair.current())))
+            }
             None => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::disabled();
@@ -188,12 +199,15 @@ impl TlsContext {
 
     /// Returns the verifier for one handshake. Without `uses_cas` it accepts every certificate.
     fn verifier(&self, uses_cas: bool) -> Arc<Verifier> {
-        let system = || Arc::new(files::system_authorities());
+        let system = || Arc::new(Authorities::of_the_system());
         let authorities = uses_cas.then(|| match &self.authorities {
             Some(file) => file.current(),
             None => self.system_authorities.get_or_init(system).clone(),
         });
+        let of_file = authorities.iter().filter(|_| self.authorities.is_some());
+        let subjects = of_file.flat_map(|authorities| authorities.certificates());
         Arc::new(Verifier {
+            hints: subjects.map(|(subject, _)| subject.clone().into()).collect(),
             provider: self.provider.clone(),
             security: self.security.clone(),
             authorities,

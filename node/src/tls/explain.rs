@@ -8,10 +8,12 @@ use tokio_rustls::rustls::{AlertDescription, Error, InvalidMessage, PeerIncompat
 pub fn explain(error: &io::Error) -> Option<String> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     let text = match error {
-        Error::NoCertificatesPresented => "the caller has presented no certificate",
+        Error::NoCertificatesPresented => {
+            "tls: client didn't provide a certificate: the caller has presented no certificate"
+        }
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "the other side does not speak TLS at this address: its URL must begin with http://, \
-             or it must listen on an https URL"
+            "tls: first record does not look like a TLS handshake: the other side does not speak TLS \
+             at this address: its URL must begin with http://, or it must listen on an https URL"
         }
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
             "both sides have no cipher suite in common that fits the key: see --cipher-suites"
@@ -52,5 +54,8 @@ fn explain_alert(alert: AlertDescription) -> String {
         }
         other => return format!("the other side has ended the TLS handshake ({other:?})"),
     };
-    format!("the other side has refused the certificate of this member: {why}")
+    format!(
+        "remote error: tls: bad certificate: the other side has refused the certificate of this \
+         member: {why}"
+    )
 }

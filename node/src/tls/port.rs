@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::context::{HandshakeError, TlsContext};
+use super::socket::Listening;
 use super::stream::Stream;
 
 /// First byte of every TLS connection: the type of a handshake record (RFC 8446 §5.1).
@@ -31,7 +32,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// A listening socket, and the way its connections begin.
 pub struct Port {
     /// The socket.
-    pub socket: TcpListener,
+    pub socket: Listening,
     /// Begins its connections.
     pub acceptor: Arc<Acceptor>,
     /// One permit for each connection that may be open, shared with other ports.
@@ -65,7 +66,11 @@ impl Port {
 impl From<TcpListener> for Port {
     fn from(socket: TcpListener) -> Self {
         let acceptor = Arc::new(Acceptor::new(Callers::Clients, true, None));
-        Self { socket, acceptor, slots: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)) }
+        Self {
+            socket: Listening::Tcp(socket),
+            acceptor,
+            slots: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
+        }
     }
 }
 
@@ -126,8 +131,8 @@ impl Acceptor {
             (true, Some(tls)) => return self.handshake(tls, socket, from).await,
             (false, _) if self.accepts_plaintext => return Ok(Stream::Plain(socket)),
             (false, _) => {
-                "this port requires TLS, but the caller speaks plaintext: its URL for \
-                           this member must begin with https://"
+                "tls: first record does not look like a TLS handshake: this port requires TLS, but \
+                 the caller speaks plaintext: its URL for this member must begin with https://"
             }
             (true, None) => {
                 "this port has no TLS, but the caller speaks TLS: its URL for this \
@@ -171,8 +176,12 @@ impl Acceptor {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         if self.is_worth_logging(from.ip(), why, Instant::now()) {
             match self.callers {
-                Callers::Clients => tracing::warn!(%from, why, "rejected a client's connection"),
-                Callers::Peers => tracing::warn!(%from, why, "rejected a peer's connection"),
+                Callers::Clients => {
+                    tracing::warn!(%from, why, "rejected connection on client endpoint")
+                }
+                Callers::Peers => {
+                    tracing::warn!(%from, why, "rejected connection on peer endpoint")
+                }
             }
         }
     }

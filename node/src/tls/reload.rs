@@ -44,6 +44,11 @@ impl<T> Reloaded<T> {
         Ok(Self { paths, read: Box::new(read), state: Mutex::new(state) })
     }
 
+    /// The first of the files.
+    pub(super) fn path(&self) -> &Path {
+        &self.paths[0]
+    }
+
     /// Returns the contents of the files, or their last good contents if they are not usable now.
     /// Costs one `stat` for each file while nothing changes.
     pub(super) fn current(&self) -> Arc<T> {

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::Duration;
 
-use node_tls::CertificateFileError;
+use node_tls::{CertificateFacts, CertificateFileError};
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use tokio_rustls::rustls::pki_types::UnixTime;
 
@@ -29,7 +29,8 @@ pub(super) fn ensure(
     let files =
         PairFiles { certificate: directory.join("cert.pem"), key: directory.join("key.pem") };
     let now = UnixTime::now();
-    if read_pair(&files).is_ok_and(|pair| !pair.facts.is_expired_at(now)) {
+    let facts = read_pair(&files).ok().and_then(|pair| CertificateFacts::parse(&pair.cert[0]).ok());
+    if facts.is_some_and(|facts| facts.not_after.timestamp() >= now.as_secs().cast_signed()) {
         return Ok(files);
     }
     let create = || {

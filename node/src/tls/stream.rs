@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_rustls::rustls::Connection;
 
-use super::certificate::CertificateFacts;
+use node_tls::CertificateFacts;
 
 /// Extension of each request that has arrived over TLS.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +27,7 @@ pub enum Stream {
     Tls(Box<SecuredStream>),
 }
 
-/// A TLS connection. Reading fails as soon as the certificate of the other side is revoked.
+/// A TLS connection. Reading and writing fail as soon as the certificate of the other side is revoked.
 pub struct SecuredStream {
     io: TlsStream<TcpStream>,
     certificate: Option<CertificateFacts>,
@@ -60,16 +60,16 @@ impl SecuredStream {
         }
     }
 
-    fn poll_read(
+    /// Returns the connection, unless the certificate of the other side is revoked.
+    fn unless_revoked(
         &mut self,
         context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
+    ) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
         self.revocation.take_if(|revocation| revocation.as_mut().poll(context).is_ready());
-        if self.revocation.is_none() {
-            return Poll::Ready(Err(io::Error::other("the other side's certificate is revoked")));
+        match self.revocation {
+            Some(_) => Ok(Pin::new(&mut self.io)),
+            None => Err(io::Error::other("the other side's certificate is revoked")),
         }
-        Pin::new(&mut self.io).poll_read(context, buffer)
     }
 }
 
@@ -113,7 +113,7 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(socket) => Pin::new(socket).poll_read(context, buffer),
-            Self::Tls(stream) => stream.poll_read(context, buffer),
+            Self::Tls(stream) => stream.unless_revoked(context)?.poll_read(context, buffer),
         }
     }
 }
@@ -126,7 +126,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(socket) => Pin::new(socket).poll_write(context, bytes),
-            Self::Tls(stream) => Pin::new(&mut stream.io).poll_write(context, bytes),
+            Self::Tls(stream) => stream.unless_revoked(context)?.poll_write(context, bytes),
         }
     }
 
@@ -137,7 +137,9 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(socket) => Pin::new(socket).poll_write_vectored(context, slices),
-            Self::Tls(stream) => Pin::new(&mut stream.io).poll_write_vectored(context, slices),
+            Self::Tls(stream) => {
+                stream.unless_revoked(context)?.poll_write_vectored(context, slices)
+            }
         }
     }
 
@@ -148,7 +150,7 @@ impl AsyncWrite for Stream {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(socket) => Pin::new(socket).poll_flush(context),
-            Self::Tls(stream) => Pin::new(&mut stream.io).poll_flush(context),
+            Self::Tls(stream) => stream.unless_revoked(context)?.poll_flush(context),
         }
     }
 

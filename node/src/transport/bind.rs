@@ -4,11 +4,16 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileTypeExt;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rustix::net::sockopt;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpSocket, UnixSocket};
 
+use crate::tls::Listening;
 use node_identity::urls::Url;
 use node_service::config::Config;
 
@@ -39,6 +44,8 @@ fn advice(error: &io::Error) -> &'static str {
         io::ErrorKind::PermissionDenied => {
             "not permitted: ports below 1024 need privileges, choose a higher one"
         }
+        io::ErrorKind::AlreadyExists => "a file has this path: move it, or choose another path",
+        io::ErrorKind::NotFound => "the directory of the socket does not exist: create it",
         _ => "the address cannot be used",
     }
 }
@@ -46,9 +53,15 @@ fn advice(error: &io::Error) -> &'static str {
 /// A socket that has its address. It refuses connections until it listens.
 #[derive(Debug)]
 pub struct BoundSocket {
-    socket: TcpSocket,
+    socket: Socket,
     url: Url,
     flag: &'static str,
+}
+
+#[derive(Debug)]
+enum Socket {
+    Tcp(TcpSocket),
+    Unix(UnixSocket, PathBuf),
 }
 
 impl BoundSocket {
@@ -58,7 +71,9 @@ impl BoundSocket {
         let has_own_ipv6_socket = |other: &&Url| {
             other.port() == url.port() && other.host().contains(':') && !other.is_wildcard()
         };
-        let socket = if !url.is_wildcard() {
+        let socket = if let Some(path) = url.socket_path() {
+            bind_unix(Path::new(path))
+        } else if !url.is_wildcard() {
             host_address(url).and_then(|host| bind(host, url.port()))
         } else if url.host().contains(':') {
             bind(Ipv6Addr::UNSPECIFIED.into(), url.port())
@@ -78,17 +93,27 @@ impl BoundSocket {
     /// Lets callers connect and wait, although their connections are not accepted yet.
     pub fn queue_connections(&self) {
         // If this fails, `listen` fails too, and reports it.
-        rustix::net::listen(&self.socket, BACKLOG.into()).ok();
+        let socket = match &self.socket {
+            Socket::Tcp(socket) => socket.as_fd(),
+            Socket::Unix(socket, _) => socket.as_fd(),
+        };
+        rustix::net::listen(socket, BACKLOG.into()).ok();
     }
 
     /// Returns the listening socket.
-    pub fn listen(self) -> Result<TcpListener, ListenError> {
+    pub fn listen(self) -> Result<Listening, ListenError> {
         let Self { socket, url, flag } = self;
-        socket.listen(BACKLOG.into()).map_err(|source| ListenError { url, flag, source })
+        let listening = match socket {
+            Socket::Tcp(socket) => socket.listen(BACKLOG.into()).map(Listening::Tcp),
+            Socket::Unix(socket, path) => {
+                socket.listen(BACKLOG.into()).map(|socket| Listening::Unix(socket, path))
+            }
+        };
+        listening.map_err(|source| ListenError { url, flag, source })
     }
 }
 
-fn bind(host: IpAddr, port: u16) -> io::Result<TcpSocket> {
+fn bind(host: IpAddr, port: u16) -> io::Result<Socket> {
     let socket = if host.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     if host.is_ipv6() {
         // The default depends on the system.
@@ -96,7 +121,22 @@ fn bind(host: IpAddr, port: u16) -> io::Result<TcpSocket> {
     }
     socket.set_reuseaddr(true)?;
     socket.bind(SocketAddr::new(host, port))?;
-    Ok(socket)
+    Ok(Socket::Tcp(socket))
+}
+
+/// Binds a file. It replaces only a socket on which no program listens.
+fn bind_unix(path: &Path) -> io::Result<Socket> {
+    let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    match path.symlink_metadata() {
+        Ok(file) if !file.file_type().is_socket() => {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        Ok(_) if UnixStream::connect(path).is_err_and(is_refused) => std::fs::remove_file(path)?,
+        Ok(_) | Err(_) => {}
+    }
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(path)?;
+    Ok(Socket::Unix(socket, path.to_owned()))
 }
 
 /// Resolves the host of a listen URL. IPv4 is preferred, as in Go.
@@ -120,7 +160,8 @@ pub fn listen_urls(config: &Config) -> Vec<&Url> {
 /// Waits until the machine has the addresses of all listen URLs. After a power cut, a member can
 /// start before its network. Cancel safe.
 pub async fn wait_for_addresses(config: &Config) {
-    for url in listen_urls(config).into_iter().filter(|url| !url.is_wildcard()) {
+    let has_address = |url: &&Url| !url.is_wildcard() && url.socket_path().is_none();
+    for url in listen_urls(config).into_iter().filter(has_address) {
         let is_missing = || {
             let bound = host_address(url).and_then(|host| bind(host, 0));
             bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)

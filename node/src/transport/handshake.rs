@@ -220,6 +220,8 @@ pub(super) struct Route<'a> {
 enum NextHop<'a> {
     /// One of the addresses of the URL's host.
     Peer(SocketAddr),
+    /// The path of a Unix socket.
+    Unix(&'a str),
     /// `host:port` of a proxy.
     Proxy(&'a str),
 }
@@ -236,7 +238,7 @@ impl<'a> Route<'a> {
     /// Whether the route has no proxy. The lab's proxy counts connections and holds them for any
     /// time, so a route through a proxy gets no probes and no limit for unacknowledged data.
     pub(super) fn is_direct(&self) -> bool {
-        matches!(self.next_hop, NextHop::Peer(_))
+        matches!(self.next_hop, NextHop::Peer(_) | NextHop::Unix(_))
     }
 
     /// Opens a connection for HTTP requests.
@@ -247,15 +249,18 @@ impl<'a> Route<'a> {
     async fn connect(&self, purpose: Option<Purpose>) -> Result<Stream, CallError> {
         let socket = match self.next_hop {
             NextHop::Peer(address) => TcpStream::connect(address).await?,
+            NextHop::Unix(path) => tls::connect_unix(path.as_ref()).await?,
             NextHop::Proxy(proxy) => {
                 let to = (self.url.host().to_owned(), self.url.port());
                 tokio_socks::tcp::Socks5Stream::connect(proxy, to).await?.into_inner()
             }
         };
-        socket.set_nodelay(true)?;
-        keepalive::probe_when_quiet(&socket)?;
+        if !matches!(self.next_hop, NextHop::Unix(_)) {
+            socket.set_nodelay(true)?;
+            keepalive::probe_when_quiet(&socket)?;
+        }
         // A slow disk at the receiver must not end a snapshot: see `PeerAddress::while_linked`.
-        if self.is_direct() && purpose != Some(Purpose::Snapshot) {
+        if matches!(self.next_hop, NextHop::Peer(_)) && purpose != Some(Purpose::Snapshot) {
             keepalive::limit_unacknowledged_time(&socket)?;
         }
         if !self.url.is_https() {
@@ -360,9 +365,10 @@ impl PeerAddress {
         header: FrameHeader,
         hello: Hello,
     ) -> Result<Answered<'a>, CallError> {
-        let next_hops: Vec<NextHop<'a>> = match &self.dialer.proxy {
-            Some(proxy) => vec![NextHop::Proxy(proxy)],
-            None => {
+        let next_hops: Vec<NextHop<'a>> = match (url.socket_path(), &self.dialer.proxy) {
+            (Some(path), _) => vec![NextHop::Unix(path)],
+            (None, Some(proxy)) => vec![NextHop::Proxy(proxy)],
+            (None, None) => {
                 let lookup = timeout(LOOKUP_TIMEOUT, lookup_host((url.host(), url.port())));
                 lookup.await.map_err(io::Error::from)??.map(NextHop::Peer).collect()
             }

@@ -143,8 +143,9 @@ impl<I: Inbox> Listener<I> {
     ) -> Option<(Stream, Protocol)> {
         let (mut stream, verdict) = match acceptor.accept(socket, from).await {
             Ok(stream) => {
-                let is_checked =
-                    acceptor.tls().is_some_and(|it| it.security().checks_caller_address);
+                // A caller on a Unix socket has no port, and no address of its own.
+                let is_checked = from.port() != 0
+                    && acceptor.tls().is_some_and(|it| it.security().checks_caller_address);
                 let membership = &self.identity.membership;
                 let verdict = match stream.certificate().filter(|_| is_checked) {
                     Some(it) => caller_address::check(it, from.ip(), membership).await,

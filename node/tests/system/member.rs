@@ -113,6 +113,11 @@ impl Member {
         Urls::of(1).start(0, data_dir)
     }
 
+    /// Takes a process that serves clients at this URL.
+    pub(crate) fn of(process: Process, client_url: String) -> Self {
+        Self { process, client_url }
+    }
+
     /// Kills the process.
     pub(crate) fn crash(&mut self) {
         self.process.crash();

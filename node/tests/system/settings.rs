@@ -7,6 +7,7 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_api::etcdserverpb::StatusRequest;
@@ -15,9 +16,12 @@ use node::config_file;
 use node_service::config::{Config, LogOutput};
 use node_tls::TlsOptions;
 use serde_json::Value;
-use testkit::{Certificates, Process, eventually};
+use testkit::{Certificates, Process, eventually, in_time};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 
-use super::secured::{connect, put, wait_for_text};
+use super::secured::{client, connect, put, run, shell, wait_for_text};
 
 const READY: &str = "ready to serve client requests";
 
@@ -212,5 +216,48 @@ fn a_wrong_configuration_file_is_refused_with_the_cause() {
     ] {
         let error = read_file(text).map(drop).expect_err(text);
         assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn the_file_can_name_the_allowed_common_names_of_clients() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("member.yaml");
+    fs::write(
+        &file,
+        "client-transport-security:\n  trusted-ca-file: ca.crt\n  allowed-cn: [app, m1]\n",
+    )
+    .unwrap();
+    let config = config_file::read(&file, Vec::new()).unwrap();
+    assert_eq!(config.tls.clients.allowed_common_names, ["app", "m1"]);
+}
+
+/// HTTP/1.1 stops reading if a byte follows the request, so only a write can notice the revocation.
+#[tokio::test]
+async fn a_revoked_client_loses_a_watch_whose_request_has_a_spare_line_break() {
+    let folder = tempfile::tempdir().unwrap();
+    let (dir, pki) = (folder.path(), folder.path().join("pki"));
+    run(shell(dir, "raft-ctl certs pki --member m1 --user root,shop")).await;
+    let member = Started::new(dir, "https", |command| {
+        command.args(["--cert-file=pki/m1.crt", "--key-file=pki/m1.key", "--client-cert-auth"]);
+        command.args(["--trusted-ca-file=pki/ca.crt", "--client-crl-file=pki/revoked.crl"])
+    });
+    let [root, shop] = ["root", "shop"].map(|name| client(&pki, "ca.crt", Some(name)));
+    eventually("a write", async || put(&member.url, &shop, "k").await).await;
+    let socket = TcpStream::connect(member.url.trim_start_matches("https://")).await.unwrap();
+    let connector = TlsConnector::from(Arc::new(shop.client_config().unwrap()));
+    let watch = connector.connect("127.0.0.1".try_into().unwrap(), socket).await.unwrap();
+    let (mut watch, body) = (BufReader::new(watch), r#"{"create_request":{"key":"aw=="}}"#);
+    let head =
+        format!("POST /v3/watch HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {}", body.len());
+    watch.write_all(format!("{head}\r\n\r\n{body}\r\n").as_bytes()).await.unwrap();
+    let mut lines = watch.lines();
+    while !lines.next_line().await.unwrap().unwrap().contains("created") {}
+
+    run(shell(dir, "raft-ctl certs pki --revoke shop")).await;
+    wait_for_text(&dir.join("stderr"), "closed a TLS connection").await;
+    put(&member.url, &root, "k").await.unwrap();
+    while let Ok(Some(line)) = in_time("the end of the watch", lines.next_line()).await {
+        assert!(!line.contains("events"), "{line}");
     }
 }

@@ -120,9 +120,9 @@ async fn peers_with_the_wrong_scheme_both_name_the_cause() {
     };
     let (without_tls, with_tls) = (start(0, &listen_0), start(1, &listen_1));
     without_tls.wait_for_log("this port has no TLS, but the caller speaks TLS").await;
-    without_tls.wait_for_log("refused: this port requires TLS").await;
+    without_tls.wait_for_log("a TLS handshake: this port requires TLS").await;
     with_tls.wait_for_log("this port requires TLS, but the caller speaks plaintext").await;
-    with_tls.wait_for_log("TLS: the other side does not speak TLS at this address").await;
+    with_tls.wait_for_log("the other side does not speak TLS at this address").await;
 }
 
 #[tokio::test]

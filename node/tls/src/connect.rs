@@ -5,6 +5,7 @@
 //! the first bytes of the member have arrived ([`FirstBytes`]); until then no call is sent.
 
 use std::io;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -12,13 +13,14 @@ use std::task::{Context, Poll, ready};
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 use tonic::transport::{Channel, Endpoint};
 
+use crate::chain::ChainError;
 use crate::files::CertificateFileError;
 use crate::options::TlsOptions;
 
@@ -48,24 +50,25 @@ pub async fn channel_with(
     options: &TlsOptions,
     configure: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Channel, ConnectError> {
-    let url = options.url(endpoint);
+    let (url, socket) = split_unix_url(options.url(endpoint));
     // With one of its TLS features, tonic would start its own TLS for `https://`.
     let plain = Endpoint::from_shared(url.replacen("https://", "http://", 1));
     let endpoint = configure(plain.map_err(|error| unreachable(&error))?);
     if !url.starts_with("http://") && !url.starts_with("https://") {
-        // tonic also knows Unix sockets.
-        return endpoint.connect().await.map_err(|error| unreachable(&error));
+        let why = "the scheme must be http, https, unix or unixs";
+        return Err(ConnectError::Unreachable(why.to_owned()));
     }
     let url: Uri = url.parse().map_err(|error| unreachable(&error))?;
     let endpoint = endpoint.origin(url.clone());
-    let (stream, first_bytes) = open(&url, options).await?;
+    let (stream, first_bytes) = open(&url, socket.as_deref(), options).await?;
     let (mut first, options) = (Some(stream), options.clone());
     let connector = tower::service_fn(move |_: Uri| {
         let (first, url, options) = (first.take(), url.clone(), options.clone());
+        let socket = socket.clone();
         Box::pin(async move {
             Ok::<_, ConnectError>(TokioIo::new(match first {
                 Some(stream) => stream,
-                None => open(&url, &options).await?.0,
+                None => open(&url, socket.as_deref(), &options).await?.0,
             }))
         })
     });
@@ -96,19 +99,39 @@ pub async fn start_tls(
     }
 }
 
+/// Returns the URL for HTTP/2, and the path of the socket if the endpoint is a Unix socket. As in
+/// etcdctl, the name of the socket's file is the host of the certificate.
+fn split_unix_url(url: String) -> (String, Option<PathBuf>) {
+    let (scheme, path) = match url.split_once("://") {
+        Some(("unix", path)) => ("http", path),
+        Some(("unixs", path)) => ("https", path),
+        _ => return (url, None),
+    };
+    let name = path.rsplit('/').next().unwrap_or_default().split(':').next().unwrap_or_default();
+    let host = if ServerName::try_from(name).is_ok() { name } else { "localhost" };
+    (format!("{scheme}://{host}"), Some(path.into()))
+}
+
 async fn open(
     url: &Uri,
+    socket: Option<&Path>,
     options: &TlsOptions,
 ) -> Result<(ObservedStream, FirstBytes), ConnectError> {
     let is_tls = url.scheme_str() == Some("https");
-    let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-    let stream =
-        TcpStream::connect((host(url), port)).await.map_err(|error| unreachable(&error))?;
-    stream.set_nodelay(true).map_err(|error| unreachable(&error))?;
+    let connect = async {
+        if let Some(path) = socket {
+            return Ok(Box::new(UnixStream::connect(path).await?) as Box<dyn ByteStream>);
+        }
+        let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
+        let stream = TcpStream::connect((host(url), port)).await?;
+        stream.set_nodelay(true)?;
+        Ok::<_, io::Error>(Box::new(stream))
+    };
+    let stream = connect.await.map_err(|error| unreachable(&error))?;
     if is_tls {
         Box::pin(start_tls(stream, url, options)).await
     } else {
-        Ok(ObservedStream::new(Box::new(stream), Transport::Plaintext))
+        Ok(ObservedStream::new(stream, Transport::Plaintext))
     }
 }
 
@@ -189,27 +212,26 @@ fn explain(error: &io::Error, transport: Transport) -> ConnectError {
 }
 
 fn explain_member_certificate(error: &CertificateError) -> String {
-    use CertificateError::{
-        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext,
-        NotValidYet, NotValidYetContext, UnknownIssuer,
+    let refusal = match error {
+        CertificateError::Other(other) => other.0.downcast_ref::<ChainError>(),
+        _ => None,
     };
-    match error {
-        UnknownIssuer | BadSignature => "the member's certificate is signed by an unknown \
-                                         authority; give the certificate of its CA with --cacert"
-            .into(),
-        Expired | ExpiredContext { .. } => {
-            "the member's certificate has expired; replace it, or correct this machine's clock"
-                .into()
+    let Some(ChainError { kind, text }) = refusal else {
+        return format!("the member's certificate is invalid: {error}; check it and --cacert");
+    };
+    let (state, advice) = match kind {
+        CertificateError::UnknownIssuer => {
+            ("is signed by an unknown authority", "give the certificate of its CA with --cacert")
         }
-        NotValidYet | NotValidYetContext { .. } => {
-            "the member's certificate is not valid yet; check this machine's clock".into()
-        }
-        NotValidForName | NotValidForNameContext { .. } => format!(
-            "the member's certificate is for another host ({error}); use one of its hosts in the \
-             endpoint, or issue a certificate with this host"
+        CertificateError::Expired => ("has expired", "replace it, or correct this machine's clock"),
+        CertificateError::NotValidYet => ("is not valid yet", "check this machine's clock"),
+        CertificateError::NotValidForName => (
+            "is for another host",
+            "use one of its hosts in the endpoint, or issue a certificate with this host",
         ),
-        _ => format!("the member's certificate is invalid: {error}; check it and --cacert"),
-    }
+        _ => ("is invalid", "check it and --cacert"),
+    };
+    format!("the member's certificate {state}; {advice} ({text})")
 }
 
 /// The moment at which the member has accepted a new connection.

@@ -3,11 +3,12 @@
 //! A file may have a byte order mark, CRLF, indented lines, text between its sections, and both
 //! certificates and a key. If a file cannot be used, the error says what the file contains instead.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
@@ -15,6 +16,8 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use x509_parser::parse_x509_certificate;
+
+use crate::signatures::ALGORITHMS;
 
 /// A file with certificates or a key cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +38,8 @@ impl CertificateFileError {
 /// Returns the cryptography that all TLS connections use.
 #[expect(deprecated, reason = "ring has no post-quantum key exchange, but builds much faster")]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    let signature_verification_algorithms = *ALGORITHMS;
+    Arc::new(CryptoProvider { signature_verification_algorithms, ..ring::default_provider() })
 }
 
 /// Reads all certificates of a file, in order. There is at least one.
@@ -127,8 +131,19 @@ pub fn parse_private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, String>
 /// The parser's own errors are not shown, because they can quote a line of a key.
 const DAMAGED: &str = "a PEM section is incomplete or damaged; copy the file again";
 
+/// Reads a file. The content of a pipe is kept, because it can be read only once.
 fn read(path: &Path) -> Result<Vec<u8>, CertificateFileError> {
-    fs::read(path).map_err(|error| CertificateFileError::new(path, error.to_string()))
+    static PIPES: Mutex<BTreeMap<PathBuf, Vec<u8>>> = Mutex::new(BTreeMap::new());
+    let read =
+        || fs::read(path).map_err(|error| CertificateFileError::new(path, error.to_string()));
+    if path.is_file() {
+        return read();
+    }
+    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    if !pipes.contains_key(path) {
+        pipes.insert(path.to_owned(), read()?);
+    }
+    Ok(pipes[path].clone())
 }
 
 /// Returns the text without byte order marks and without blanks around lines. Dropping the zero

@@ -1,6 +1,7 @@
 //! Certificate files, a development CA, and client connections with TLS and a user.
 //!
 //! - `files` reads certificates and keys, for members and clients.
+//! - `certificate` reads names and dates; `chain` verifies a certificate as Go does.
 //! - `authority` issues and revokes certificates, for `raft-ctl certs`, the lab and tests.
 //! - `options` turns etcdctl's certificate flags into a configuration of rustls.
 //! - `connect` opens connections with these options, and explains why a handshake failed.
@@ -10,11 +11,15 @@
 //! The server side of TLS is in the package `node`.
 
 mod authority;
+mod certificate;
+mod chain;
 mod connect;
+mod constraints;
 mod files;
 mod login;
 mod options;
 mod password;
+mod signatures;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +27,8 @@ pub use authority::{
     AuthorityError, CertificateAuthority, CertificateSpec, CertificateUsage, IssuedCertificate,
     Validity,
 };
+pub use certificate::{CertificateFacts, DerError, RevokedSerials};
+pub use chain::{Authorities, ChainError, Usage};
 pub use connect::{ConnectError, FirstBytes, ObservedStream, channel, channel_with, start_tls};
 pub use files::{
     CertificateFileError, crypto_provider, parse_certificates, parse_private_key,
@@ -30,4 +37,5 @@ pub use files::{
 pub use login::{Credentials, UserConnection, is_token_error};
 pub use options::TlsOptions;
 pub use password::{UserPassword, read_hidden_line};
+pub use signatures::{verify_tls12_signature, verify_tls13_signature};
 pub use tokio_rustls::rustls;

@@ -419,6 +419,7 @@ pub(crate) enum Snapshot {
 const SAVE_HELP: &str = "\
 Examples:
   raft-ctl --endpoints=127.0.0.1:2379 snapshot save backup.db
+  raft-ctl --endpoints=127.0.0.1:2379 snapshot save - | gzip > backup.db.gz
   raft-ctl snapshot save --data-dir m1.etcd rescued.db";
 
 #[derive(Debug, Args)]

@@ -19,12 +19,16 @@ use crate::failure::{Failure, is_terminal, print_error};
 use crate::quote::human_bytes;
 use crate::show::SnapshotStatusOutput;
 
-/// Prints the status of a snapshot file.
-pub(crate) fn status(context: &Context, args: &SnapshotFile) -> Result<(), Failure> {
+/// Prints the status of a snapshot file. `copy` replaces a pipe.
+pub(crate) fn status(
+    context: &Context,
+    args: &SnapshotFile,
+    copy: Option<&Path>,
+) -> Result<(), Failure> {
     let [path] = args.words.as_slice() else {
         return Err(Failure::bad_args("snapshot status requires exactly one argument"));
     };
-    let status = Status::read(context.client.machine.files(), Path::new(path));
+    let status = Status::read(context.client.machine.files(), copy.unwrap_or(path.as_ref()));
     let path = path.display();
     let status = status.map_err(|error| match error {
         StatusError::Io(error) => Failure::error(format!("stat {path}: {}", go_text(&error))),
@@ -43,8 +47,12 @@ pub(crate) fn status(context: &Context, args: &SnapshotFile) -> Result<(), Failu
     Ok(())
 }
 
-/// Creates a data directory from a snapshot.
-pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
+/// Creates a data directory from a snapshot. `copy` replaces a pipe.
+pub(crate) fn restore(
+    context: &Context,
+    args: &RestoreArgs,
+    copy: Option<&Path>,
+) -> Result<(), Failure> {
     let [snapshot] = args.words.as_slice() else {
         return Err(Failure::bad_args("snapshot restore requires exactly one argument"));
     };
@@ -62,7 +70,7 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
         false => PathBuf::from(&args.data_dir),
     };
     let mut restore = Restore {
-        snapshot: PathBuf::from(snapshot),
+        snapshot: copy.unwrap_or(snapshot.as_ref()).to_owned(),
         data_dir,
         wal_dir: Some(&args.wal_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
         name: args.name.clone(),

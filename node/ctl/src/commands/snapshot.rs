@@ -3,7 +3,9 @@
 
 #[cfg(feature = "program")]
 mod export;
+mod streams;
 
+use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use super::{Context, restore};
 use crate::args::{Save, Snapshot};
 use crate::client::{Client, Timeout};
 use crate::duration;
-use crate::failure::{Failure, code, error_text, print};
+use crate::failure::{Failure, code, error_text, is_terminal, print, print_error};
 
 /// Length of the SHA-256 hash at the end of the file, in bytes.
 const HASH_BYTES: usize = 32;
@@ -28,9 +30,31 @@ const PAGE_UNIT_BYTES: u64 = 512;
 pub(crate) async fn run(context: &Context, args: &Snapshot) -> Result<(), Failure> {
     match args {
         Snapshot::Save(args) => save_checked(context, args).await,
-        Snapshot::Status(args) => restore::status(context, args),
-        Snapshot::Restore(args) => restore::restore(context, args),
+        Snapshot::Status(args) => {
+            with_file(context, &args.words, |file| restore::status(context, args, file))
+        }
+        Snapshot::Restore(args) => {
+            with_file(context, &args.words, |file| restore::restore(context, args, file))
+        }
     }
+}
+
+/// Runs a command that reads its file several times. A pipe is copied first, and `run` gets the copy.
+fn with_file(
+    context: &Context,
+    words: &[OsString],
+    run: impl FnOnce(Option<&Path>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let machine = &context.client.machine;
+    let pipe = match words {
+        [path] if streams::is_stream(machine.files(), path.as_ref()) => Path::new(path),
+        _ => return run(None),
+    };
+    let copy = machine.spool(pipe).map_err(|error| {
+        let pipe = pipe.display();
+        Failure::error(format!("cannot copy {pipe} to a temporary file ($TMPDIR): {error}"))
+    })?;
+    run(Some((*copy).as_ref()))
 }
 
 async fn save_checked(context: &Context, args: &Save) -> Result<(), Failure> {
@@ -43,15 +67,22 @@ async fn save_checked(context: &Context, args: &Save) -> Result<(), Failure> {
             "snapshot must be requested to one selected node, not multiple [{all}]"
         )));
     }
+    if path == "-" && is_terminal(&io::stdout()) {
+        return Err(failed("a snapshot is binary: redirect the output, or name a file"));
+    }
+    let files = context.client.machine.files();
+    let is_stream = streams::is_stream(files, path.as_ref());
     let mut part = path.clone();
-    part.push(".part");
+    part.push(if is_stream { "" } else { ".part" });
     let (path, part) = (Path::new(path), Path::new(&part));
     let saved = match &args.data_dir {
         #[cfg(feature = "program")]
         Some(data_dir) => export::export_snapshot(Path::new(data_dir), part),
         _ => with_command_timeout(context, download_snapshot(&context.client, part, None)).await,
     };
-    let files = context.client.machine.files();
+    if is_stream {
+        return saved.map(|()| print_error(&format!("Snapshot written to {}", path.display())));
+    }
     let saved = saved.and_then(|()| rename_and_sync(files, part, path));
     if saved.is_err() {
         // The file may not exist.
@@ -115,7 +146,11 @@ struct PartFile<'a> {
 
 impl<'a> PartFile<'a> {
     fn create(files: &dyn Files, path: &'a Path) -> Result<Self, Failure> {
-        let file = files.create(path, Readers::Owner).map_err(|error| {
+        let file = match streams::is_stream(files, path) {
+            true => streams::create(files, path),
+            false => files.create(path, Readers::Owner),
+        };
+        let file = file.map_err(|error| {
             failed(format!(
                 "could not open {} ({})",
                 path.display(),

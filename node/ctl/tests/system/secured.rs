@@ -274,9 +274,9 @@ mod with_etcd {
         assert_eq!(member.as_root("get a --stream"), "a\nworks\n");
     }
 
-    /// etcd makes a key with the curve P-521, whose signatures `raft-ctl` cannot verify.
+    /// etcd makes a key with the curve P-521, which ring cannot verify.
     #[test]
-    fn a_member_with_auto_tls_is_reached_only_without_verification() {
+    fn a_member_with_auto_tls_is_reached_also_with_its_p521_certificate_as_the_ca() {
         let programs = Programs::find();
         let (folder, ports) = (Folder::new(), free_ports(2));
         let client = format!("https://127.0.0.1:{}", ports[0]);
@@ -290,7 +290,8 @@ mod with_etcd {
         let get = |flag| folder.run(raft_ctl(), &format!("get a --endpoints={client} {flag}"));
         folder.wait_until("etcd.log", |_| get("--insecure-skip-tls-verify").code == Some(0));
         let printed = get("--cacert=default.etcd/fixtures/client/cert.pem");
-        assert!(printed.code == Some(1) && printed.errors.contains("P-521"), "{printed:?}");
+        assert_eq!(printed.code, Some(0), "{printed:?}");
+        assert_eq!(get("").code, Some(1), "without a CA the member is not trusted");
     }
 
     #[test]

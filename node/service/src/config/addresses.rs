@@ -106,7 +106,7 @@ fn parse_urls(flag: &str, given: Option<&str>, default: &str) -> Result<Vec<Url>
 /// empty for all addresses.
 fn listen_urls(flag: &str, given: Option<&str>, default: &str) -> Result<Vec<Url>, ConfigError> {
     let urls = parse_urls(flag, given, default)?;
-    for url in &urls {
+    for url in urls.iter().filter(|url| url.socket_path().is_none()) {
         let host = url.host();
         if !host.is_empty() && host != "localhost" && host.parse::<std::net::IpAddr>().is_err() {
             return Err(ConfigError::invalid(format_args!(
@@ -136,7 +136,7 @@ fn advertised_urls(
 /// Parses `--listen-telemetry-urls`. Only loopback addresses are allowed.
 fn telemetry_urls(given: Option<&str>) -> Result<Vec<Url>, ConfigError> {
     let urls = listen_urls("listen-telemetry-urls", given, "")?;
-    if urls.iter().all(|url| url.is_loopback() && !url.is_https()) {
+    if urls.iter().all(|url| url.is_loopback() && url.as_str().starts_with("http:")) {
         return Ok(urls);
     }
     Err(ConfigError::invalid(format_args!(

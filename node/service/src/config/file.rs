@@ -23,7 +23,8 @@ const TLS_KEYS: [&str; 7] = [
 ];
 
 /// Other keys that differ from their flags.
-const OTHER_KEYS: [(&str, &str); 8] = [
+const OTHER_KEYS: [(&str, &str); 9] = [
+    ("client-transport-security.allowed-cn", "client-cert-allowed-cn"),
     ("client-transport-security.allowed-hostname", "client-cert-allowed-hostname"),
     ("discovery-config.token", "discovery-token"),
     ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),

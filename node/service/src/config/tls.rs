@@ -186,7 +186,7 @@ fn client_security(
         trusted_ca_file: parse_path(flags.trusted_ca_file.as_deref()),
         client_cert_auth: is_on("client-cert-auth", flags.client_cert_auth.as_deref())?,
         crl_file: parse_path(flags.client_crl_file.as_deref()),
-        allowed_common_names: Vec::new(),
+        allowed_common_names: parse_list(flags.client_cert_allowed_cn.as_deref()),
         allowed_hosts: parse_list(flags.client_cert_allowed_hostname.as_deref()),
         checks_caller_address: false,
     };

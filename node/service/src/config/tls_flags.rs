@@ -25,6 +25,10 @@ pub(super) struct TlsFlags {
     /// List of revoked client certificates (CRL), in PEM or DER.
     #[arg(long, value_name = "FILE", help_heading = "TLS for clients")]
     pub(super) client_crl_file: Option<OsString>,
+    /// Accept only client certificates with one of these common names. etcd has this setting only in
+    /// its configuration file.
+    #[arg(long, value_name = "NAME,...", help_heading = "TLS for clients")]
+    pub(super) client_cert_allowed_cn: Option<String>,
     /// Accept only client certificates that are valid for one of these host names or addresses.
     #[arg(long, value_name = "HOST,...", help_heading = "TLS for clients")]
     pub(super) client_cert_allowed_hostname: Option<String>,

@@ -8,6 +8,7 @@
 //!
 //! `raw`, `raw_rules` and `matrix` compare calls by gRPC. `migration` moves a cluster with users by snapshot.
 
+mod certificates_of_openssl;
 mod grpc;
 mod matrix;
 pub(crate) mod migration;

@@ -110,6 +110,12 @@ impl Reply {
         serde_json::from_str(&line).unwrap_or_else(|_| panic!("not JSON: {line}"))
     }
 
+    /// Discards the rest of the body, and returns its length.
+    pub(crate) async fn bytes(&mut self) -> usize {
+        let lengths = self.body.by_ref().map(|chunk| chunk.unwrap().len());
+        in_time("the body", lengths.fold(0, async |sum, length| sum + length)).await
+    }
+
     /// Returns the rest of the body.
     pub(crate) async fn text(&mut self) -> String {
         let mut text = String::new();

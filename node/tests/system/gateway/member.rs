@@ -14,7 +14,7 @@ use crate::gateway::http::{Call, Reply};
 pub(crate) struct Member {
     /// Host and port for clients.
     pub(crate) address: String,
-    _process: Process,
+    pub(crate) process: Process,
     _folder: tempfile::TempDir,
 }
 
@@ -44,8 +44,8 @@ impl Member {
                 .args(["--heartbeat-interval", "20", "--election-timeout", election_millis])
                 .args(["--bcrypt-cost", "4"])
                 .args(flags);
-            let _process = Process::start(&mut command);
-            Self { address: format!("127.0.0.1:{}", pair[0]), _process, _folder: folder }
+            let process = Process::start(&mut command);
+            Self { address: format!("127.0.0.1:{}", pair[0]), process, _folder: folder }
         };
         let members: Vec<_> = pairs().map(start).collect();
         for member in &members {

@@ -4,7 +4,7 @@ mod access;
 mod http;
 mod limits;
 mod locks;
-mod member;
+pub(crate) mod member;
 mod range_stream;
 mod same_as_etcd;
 mod streams;

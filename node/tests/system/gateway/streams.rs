@@ -44,6 +44,15 @@ async fn a_watch_takes_requests_while_it_answers() {
     until_watchers(&member, 0).await;
 }
 
+/// Clients read the error of a stream from an object, also if it is the first answer.
+#[tokio::test]
+async fn the_first_error_of_a_stream_is_an_object() {
+    let member = Member::alone(&[]).await;
+    member.enable_users().await;
+    let mut reply = member.post("lease/keepalive", r#"{"ID":1}"#).await;
+    assert_eq!(reply.json().await["error"]["message"], "etcdserver: user name is empty");
+}
+
 #[tokio::test]
 async fn a_snapshot_arrives_completely() {
     let member = Member::alone(&[]).await;

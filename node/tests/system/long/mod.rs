@@ -3,6 +3,7 @@
 //! A variable replaces the short size and the full one.
 
 mod alerts;
+mod limits;
 mod upgrade;
 
 use std::str::FromStr;
@@ -53,4 +54,16 @@ async fn replace() {
 #[tokio::test(flavor = "multi_thread")]
 async fn alerts() {
     alerts::check(testkit::long::arguments()).await;
+}
+
+/// The worst requests end no member with 1 GiB, and delay a second client no longer than on etcd.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn worst_requests() {
+    limits::worst_requests().await;
+}
+
+/// 10,000 puts of 100 kB to ten keys, with compactions: each member stays below 400 MiB.
+#[tokio::test]
+async fn large_puts() {
+    limits::large_puts().await;
 }

@@ -6,6 +6,7 @@ mod checks;
 mod hashes;
 mod model;
 mod rules;
+mod steps;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

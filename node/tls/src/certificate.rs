@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use tokio_rustls::rustls::pki_types::CertificateRevocationListDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateRevocationListDer, UnixTime};
-use x509_parser::prelude::{
-    ASN1Time, AttributeTypeAndValue, GeneralName, X509Certificate, X509Version,
-};
+use x509_parser::prelude::{ASN1Time, AttributeTypeAndValue, GeneralName, X509Certificate};
 
 /// Maximum number of characters of a name in a message, because the other side chooses the name.
 const MAX_SHOWN_CHARS: usize = 64;
@@ -27,17 +25,11 @@ pub struct CertificateFacts {
     /// Addresses among the subject alternative names.
     pub addresses: Vec<IpAddr>,
     /// Serial number, big endian.
-    pub(super) serial: Vec<u8>,
-    pub(super) not_before: ASN1Time,
-    pub(super) not_after: ASN1Time,
-    /// Whether it is an X.509 version 1 certificate, which has no extensions.
-    pub(super) is_version_1: bool,
-    /// Whether it may sign other certificates.
-    pub(super) can_issue: bool,
-    /// Whether its extended key usage allows a TLS server to use it.
-    pub(super) is_for_servers: bool,
-    /// Whether its extended key usage allows a TLS client to use it.
-    pub(super) is_for_clients: bool,
+    serial: Vec<u8>,
+    /// Start of the validity.
+    pub not_before: ASN1Time,
+    /// End of the validity.
+    pub not_after: ASN1Time,
 }
 
 impl CertificateFacts {
@@ -57,8 +49,6 @@ impl CertificateFacts {
                 _ => {}
             }
         }
-        let usage = certificate.extended_key_usage().map_err(invalid)?.map(|usage| usage.value);
-        let is_version_1 = certificate.version() == X509Version::V1;
         Ok(Self {
             common_name,
             dns_names,
@@ -66,10 +56,6 @@ impl CertificateFacts {
             serial: certificate.serial.to_bytes_be(),
             not_before: certificate.validity().not_before,
             not_after: certificate.validity().not_after,
-            is_version_1,
-            can_issue: is_version_1 || certificate.is_ca(),
-            is_for_servers: usage.is_none_or(|usage| usage.any || usage.server_auth),
-            is_for_clients: usage.is_none_or(|usage| usage.any || usage.client_auth),
         })
     }
 
@@ -87,6 +73,18 @@ impl CertificateFacts {
         })
     }
 
+    /// Like [`Self::is_valid_for_host`]. The error has Go's words.
+    pub fn check_host(&self, host: &str) -> Result<(), String> {
+        if self.is_valid_for_host(host) {
+            return Ok(());
+        }
+        Err(format!(
+            "x509: certificate is valid for {}, not {host} ({})",
+            self.hosts(),
+            self.title()
+        ))
+    }
+
     /// Returns the subject alternative names, for a message.
     pub fn hosts(&self) -> String {
         let names = self.dns_names.iter().map(|name| shortened(name));
@@ -101,14 +99,6 @@ impl CertificateFacts {
     /// Returns the words that name this certificate in a message.
     pub fn title(&self) -> String {
         format!("the certificate '{}'", shortened(&self.common_name))
-    }
-
-    pub(super) fn is_expired_at(&self, now: UnixTime) -> bool {
-        i128::from(now.as_secs()) > i128::from(self.not_after.timestamp())
-    }
-
-    pub(super) fn is_premature_at(&self, now: UnixTime) -> bool {
-        i128::from(now.as_secs()) < i128::from(self.not_before.timestamp())
     }
 }
 
@@ -139,12 +129,19 @@ impl RevokedSerials {
         Ok(Self(serials))
     }
 
-    pub(super) fn contains(&self, certificate: &CertificateFacts) -> bool {
+    /// Whether the list has the serial number of this certificate.
+    pub fn contains(&self, certificate: &CertificateFacts) -> bool {
         self.0.contains(&certificate.serial)
     }
 }
 
-pub(super) fn parse_x509(der: &[u8]) -> Result<X509Certificate<'_>, DerError> {
+/// Returns the words that name a certificate in a message.
+pub(crate) fn title(certificate: &X509Certificate<'_>) -> String {
+    let name = certificate.subject().iter_common_name().last().and_then(|it| text_of(it).ok());
+    format!("the certificate '{}'", shortened(&name.unwrap_or_default()))
+}
+
+pub(crate) fn parse_x509(der: &[u8]) -> Result<X509Certificate<'_>, DerError> {
     match x509_parser::parse_x509_certificate(der).map_err(invalid)? {
         ([], certificate) => Ok(certificate),
         _ => Err(invalid("data follows its end")),

@@ -1,0 +1,71 @@
+//! Responses that are filled in steps, and the cost of transactions.
+
+use super::*;
+
+/// Returns a store with the keys `a`, `b` and `c`, each with a value of 1,000 bytes.
+fn three_keys() -> (Store, Disk) {
+    let (mut store, disk) = new_store();
+    for key in ["a", "b", "c"] {
+        apply_ok(&mut store, Op::Put(put(key, &key.repeat(1000))));
+    }
+    (store, disk)
+}
+
+#[test]
+fn a_response_is_the_same_if_writes_come_between_its_steps() {
+    let with_previous = PutRequest { prev_kv: true, ..put("b", "new") };
+    let nested = txn_of(vec![everything().op(), delete("c", "").op()]);
+    let ops = vec![
+        everything().op(),
+        with_previous.op(),
+        put("d", "").op(),
+        nested.op(),
+        everything().op(),
+    ];
+    let op = Op::Txn(txn_of(ops));
+    let at_once = apply_ok(&mut three_keys().0, op.clone());
+
+    let (mut store, mut disk) = three_keys();
+    let (applied, reads) = store.apply_without_reads(&op).unwrap();
+    let mut reading = Reading::new(applied.result.unwrap(), reads);
+    let mut steps = 0;
+    while !reading.is_complete() {
+        apply_ok(&mut store, Op::DeleteRange(delete("a", "c")));
+        apply_ok(&mut store, Op::Put(put("c", "later")));
+        disk.flush(&mut store);
+        reading.resume(&store, 1).unwrap();
+        steps += 1;
+    }
+    assert!(steps > 10, "{steps}");
+    assert_eq!(reading.into_response(), at_once);
+}
+
+#[test]
+fn a_compaction_ends_a_read_only_if_it_passes_its_revision() {
+    let (mut store, _disk) = three_keys();
+    let mut reading = store.begin_range(&everything()).unwrap();
+    apply_ok(&mut store, Op::Put(put("c", "later")));
+    apply_ok(&mut store, compact(4));
+    reading.resume(&store, 1).unwrap();
+    apply_ok(&mut store, compact(5));
+    assert!(matches!(reading.resume(&store, 1), Err(ReadError::Refused(KvError::Compacted))));
+}
+
+#[test]
+fn the_cost_of_a_transaction_counts_each_use_of_a_key() {
+    let (store, _disk) = three_keys();
+    let (name, whole) = (KEY_OVERHEAD_BYTES + 1, KEY_OVERHEAD_BYTES + 1001);
+    let names = RangeRequest { keys_only: true, ..everything() };
+    let copy = PutRequest { ignore_value: true, ..put("a", "") };
+    let by_value = compare("a", CompareTarget::Value, CompareResult::Equal, 0);
+    let request = TxnRequest {
+        compare: vec![Compare { range_end: bytes("c"), ..by_value }],
+        success: vec![everything().op(), txn_of(vec![names.op(), delete("b", "").op()]).op()],
+        failure: vec![everything().op(), copy.op()],
+    };
+    let mut measuring = Measuring::new(&request);
+    assert_eq!(measuring.at_most(1, 10), TxnCost { compared: 10, returned: 21, copied: 1 });
+    assert!(measuring.step(&store).unwrap());
+    let expected = TxnCost { compared: 2 * whole, returned: 4 * whole + 3 * name, copied: whole };
+    assert_eq!(measuring.cost(), expected);
+}
