@@ -248,6 +248,7 @@ impl Plan {
         match random.random_range(0..16) {
             0..2 => return Self::of_fallen_leaders(random, members),
             2..4 => return Self::of_changing_members(random, members),
+            4 => return Self::of_one_voter(random, members),
             _ => {}
         }
         let joiners = if random.random_range(0..3) == 0 { JOINERS } else { 0 };
@@ -463,6 +464,40 @@ impl Plan {
         actions.sort_by_key(|(at, _)| *at);
         let message_bytes = [0, MESSAGE_BYTES][random.random_range(0..2)];
         Self { members, joiners: JOINERS, election_ticks: 30, message_bytes, actions }
+    }
+
+    /// Draws a plan in which the cluster shrinks to one voter, and grows again. The last removal is
+    /// proposed by a leader that then loses its office, so the removed member may commit it.
+    pub fn of_one_voter(random: &mut ChaCha8Rng, members: usize) -> Self {
+        let stays = random.random_range(0..members);
+        let last = (stays + random.random_range(1..members)) % members;
+        // A request goes to a random member, and is lost if that one has just been removed.
+        let often = |at: u64, action: Action| (0..3).map(move |n| (at + n * 5_000, action.clone()));
+        let mut actions = vec![(FIRST_MICROS, Action::MoveLeader(stays))];
+        let mut at = FIRST_MICROS + 200_000;
+        for other in (0..members).filter(|other| ![stays, last].contains(other)) {
+            actions.extend(often(at, Action::Remove(other)));
+            at += 200_000;
+        }
+        at += random.random_range(300_000..600_000);
+        actions.push((at, Action::CutLink(last, stays)));
+        actions.extend(often(at, Action::Remove(last)));
+        actions.push((at, Action::LeaderFalls(true, random.random_range(9..17))));
+        at += random.random_range(2_000_000..2_400_000);
+        actions.push((at, Action::HealNetwork));
+        at += 1_500_000;
+        for joiner in members..members + JOINERS {
+            at += random.random_range(300_000..1_000_000);
+            actions.extend(often(at, Action::Add(joiner, true)));
+            at += random.random_range(100_000..600_000);
+            actions.extend(often(at, Action::Promote(joiner)));
+            let victim = [stays, joiner][random.random_range(0..2)];
+            actions.push((at + random.random_range(0..50_000), Action::PowerLoss(victim)));
+            actions.push((at + random.random_range(50_000..500_000), Action::Restart(victim)));
+        }
+        actions.retain(|(at, _)| *at < LAST_MICROS);
+        actions.sort_by_key(|(at, _)| *at);
+        Self { members, joiners: JOINERS, election_ticks: 100, message_bytes: 1 << 20, actions }
     }
 
     /// Draws a plan in which each leader falls soon after its election. Its uncommitted entries are

@@ -72,6 +72,16 @@ pub enum PlantedBug {
     TokenIgnored,
     /// The tokens of a user stay valid after a new password.
     TokensKept,
+    /// A joining member checks the caller of a snapshot only while it has no users yet.
+    SnapshotCheckedEarly,
+    /// A restarted member checks a new watch with the users on its disk.
+    OldUsersTrusted,
+    /// A leader that was removed from the cluster still answers linearizable reads.
+    RemovedLeaderReads,
+    /// A restore takes the revision from the newest row, also if the compact revision is higher.
+    RestoreLowersRevision,
+    /// A member that has lost its disk returns under its old id.
+    WipedMemberJoins,
 }
 
 /// The planted bug of this process, if any.

@@ -9,6 +9,8 @@ use node_core::kv::Origin;
 use node_core::shared::Shared;
 use node_protocol::MemberId;
 
+use crate::planted;
+
 /// The cure for a member that has lost its disk, after its id.
 pub(crate) fn lost_disk_cure(id: MemberId) -> String {
     format!(
@@ -72,6 +74,9 @@ impl Greeting {
             && own.differs_from(theirs)
         {
             return Err(Mismatch::Origin { own, theirs });
+        }
+        if planted::admits_wiped_member(shared.planted) {
+            return Ok(());
         }
         // In both comparisons the log is examined last. So a member that has its first entry and
         // publishes meanwhile is not suspected.

@@ -27,10 +27,13 @@ use prost::Message as _;
 use raft::eraftpb::ConfState;
 use sha2::{Digest as _, Sha256};
 
+use crate::config::Config;
+use crate::planted;
 use node_core::cluster::{Member, Membership};
 use node_core::kv::{self, Auth, Change, ETCD_BUCKETS, LoadError, RowKey, RowKind, Table};
 use node_core::recover::{self, Options, RecoverError};
 use node_core::storage::{Applied, DataDirectory, Disk, Identity, Put, State, StateError, Wal};
+use node_core::training::ActiveBug;
 
 /// Temporary name of etcd's log directory until the state is complete.
 const MOVED_WAL_DIR: &str = "wal.etcd";
@@ -154,10 +157,11 @@ pub fn refuse_foreign_data(
 pub fn import_restored_snapshot(
     disk: &Arc<dyn Disk>,
     files: &dyn Files,
-    data_dir: &Path,
+    config: &Config,
     directory: &DataDirectory,
     options: Options,
 ) -> Result<(), ImportError> {
+    let Config { data_dir, planted, .. } = config;
     let moved_wal_dir = directory.member_dir().join(MOVED_WAL_DIR);
     let database = directory::database(data_dir);
     if State::exists(&**disk, directory.member_dir())? {
@@ -196,7 +200,7 @@ pub fn import_restored_snapshot(
     recover::create_files_from(disk, directory, identity, &applied, options, |put| {
         put(&members.rows())?;
         let mut hash = Sha256::new();
-        summary = copy_rows(&mut restored_dir, &database, &mut |rows| {
+        summary = copy_rows(&mut restored_dir, &database, *planted, &mut |rows| {
             rows.iter().for_each(|row| add_to_hash(&mut hash, row));
             put(rows)
         })?;
@@ -232,6 +236,7 @@ struct Summary {
 fn copy_rows(
     restored_dir: &mut RestoredDir,
     path: &Path,
+    planted: ActiveBug,
     put: Put<'_>,
 ) -> Result<Summary, ImportError> {
     let mut batch = Vec::with_capacity(BATCH_ROWS);
@@ -284,7 +289,9 @@ fn copy_rows(
     summary.compacted = restored_dir.meta.compacted();
     // A compaction can remove the newest row, if that is a deletion (etcd-io/etcd#17780).
     let is_bumped = summary.revision > summary.snapshot;
-    summary.revision = summary.revision.max(summary.compacted.unwrap_or(0));
+    if !planted::lowers_revision(planted) {
+        summary.revision = summary.revision.max(summary.compacted.unwrap_or(0));
+    }
     if !is_bumped {
         summary.snapshot = summary.revision;
     }

@@ -1,13 +1,15 @@
 //! Planted (deliberate) bugs in the modules outside `node_core`; see [`node_core::training`]. They
 //! are not compiled into `raft-node`.
 
+use node_core::shared::Shared;
 use node_core::training::{ActiveBug, PlantedBug};
 
 use crate::config::Config;
 
-/// With the planted bug `TokenIgnored`, ignores the cluster token, so that a member with another
-/// token can join.
+/// Passes the bug to the code that opens the data directory. With `TokenIgnored`, also ignores the
+/// cluster token, so that a member with another token can join.
 pub fn change_config(config: &mut Config, planted: ActiveBug) {
+    config.planted = planted;
     if planted.has(PlantedBug::TokenIgnored) {
         config.initial_cluster_token.clear();
     }
@@ -16,4 +18,24 @@ pub fn change_config(config: &mut Config, planted: ActiveBug) {
 /// Whether the planted bug makes serializable reads wait for a leader.
 pub(crate) fn serializable_reads_need_leader(planted: ActiveBug) -> bool {
     planted.has(PlantedBug::SerializableNeedsLeader)
+}
+
+/// Whether this joining member gives a snapshot to every caller.
+pub(crate) fn checks_snapshot_early(shared: &Shared) -> bool {
+    shared.planted.has(PlantedBug::SnapshotCheckedEarly) && shared.status.applied().0 == 0
+}
+
+/// Whether this member checks a watch before it has caught up.
+pub(crate) fn trusts_old_users(shared: &Shared) -> bool {
+    shared.planted.has(PlantedBug::OldUsersTrusted) && shared.status.applied().0 > 0
+}
+
+/// Whether a restore takes the revision from the newest row only.
+pub(crate) fn lowers_revision(planted: ActiveBug) -> bool {
+    planted.has(PlantedBug::RestoreLowersRevision)
+}
+
+/// Whether a member may return without its log.
+pub(crate) fn admits_wiped_member(planted: ActiveBug) -> bool {
+    planted.has(PlantedBug::WipedMemberJoins)
 }

@@ -216,7 +216,8 @@ impl LeaderChecks {
         }
         for (member, Fingerprint { hash, is_ahead }) in fingerprints {
             tracing::error!(%member, hash, is_ahead, revision = %own.hash_revision,
-                compacted = %own.compact_revision, "found different keys on the members");
+                compacted = %own.compact_revision,
+                "same compact revision then hashes must match: found different keys on the members");
         }
         for member in damaged {
             self.raise_alarm(member).await;

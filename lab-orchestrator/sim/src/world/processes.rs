@@ -162,6 +162,10 @@ impl World {
         let first = self.random.random_range(0..tick);
         self.schedule_tick(member_index, first);
         self.wake(member_index);
+        if let Some(mut users) = self.users.take() {
+            users.meet(self, member_index);
+            self.users = Some(users);
+        }
     }
 
     /// Kills a process. With `power_loss`, its disk loses unsynced writes.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `scenarios::PATH`, with `::VARIANT` or `::WAY` | one run of a file below `scenarios/` |
 //! | `planted::BUG::…` | a planted bug breaks a rule |
+//! | `stories::SEED`, `long::stories` | random mistakes and recoveries of an operator lose nothing |
 //! | `long::simulated::FILE` | all runs of a file, with more seeds |
 //! | `long::rare_bugs::BUG` | thousands of random lifetimes show a rare bug |
 //! | `long::lifetimes` | random lifetimes break no rule |
@@ -15,6 +16,7 @@ mod files;
 mod not_simulated;
 mod planted;
 mod runs;
+mod stories;
 
 use std::process::{Command, ExitCode};
 
@@ -29,10 +31,12 @@ fn main() -> ExitCode {
     let mut tests = runs::tests(&arguments);
     tests.push(Trial::test("not_simulated::each_line_names_a_run", not_simulated::check_list));
     tests.extend(planted::tests());
+    tests.extend((1..=4).map(stories::test));
     if std::env::var_os("RAFTLAB_LONG").is_some() {
         tests.extend(runs::long_tests());
         tests.extend(planted::long_tests());
         tests.push(Trial::test("long::lifetimes", lifetimes));
+        tests.push(Trial::test("long::stories", stories::many));
     }
     // Members with planted bugs panic, and the simulation reports this as a broken rule. The panic
     // of a test is in its result.

@@ -1,12 +1,12 @@
 //! Tests that every planted bug is found: a simulation that cannot fail would prove nothing.
 //!
-//! A bug is found in a lifetime ([`SEARCHES`]), in a scenario into which a test plants it
-//! ([`IN_SCENARIOS`]), or by a scenario file that plants it itself.
+//! A bug is found in a lifetime ([`SEARCHES`]), in a story ([`IN_STORIES`]), in a scenario into
+//! which a test plants it ([`IN_SCENARIOS`]), or by a scenario file that plants it itself.
 //!
 //! A search begins at a seed that is known to show the bug. A change of the code can give this seed
 //! another lifetime. The search then continues with the next seeds, and prints the seed to write
-//! into its row. So a search of `cargo test` must succeed within a few seeds from any first one. The
-//! searches that need thousands of lifetimes ([`RARE`]) are long tests.
+//! into its row. So a search of `cargo test` should succeed within a few seeds from any first one.
+//! The searches that need thousands of lifetimes ([`RARE`]) are long tests.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::files::{self, Run, describe, perform, read};
-use crate::not_simulated;
+use crate::{not_simulated, stories};
 
 /// A search for a lifetime in which a bug breaks a rule. Other broken rules do not count.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ const SEARCHES: &[Search] = &[
     search(VoteNotPersisted, "leader_completeness", 1, 200),
     search(WinWithoutMajority, "election_safety", 1, 20),
     search(WinWithoutMajority, "log_matching", 1, 200),
-    search(WinWithoutMajority, "state_machine_safety", 8, 200),
+    search(WinWithoutMajority, "state_machine_safety", 12, 200),
     search(ReadsUnchecked, "linearizable", 1, 20),
     search(ApplySkips, "acked_not_lost", 5, 20),
     search(ApplySkips, "members_equal", 2, 200),
@@ -68,12 +68,23 @@ const SEARCHES: &[Search] = &[
     search(LeaderForgetsTail, "leader_append_only", 1, 200),
     search(WatchSkipsCompacted, "watch_guarantees", 3, 60),
     search(AppliedForgotten, "restart:", 14, 20),
-    search(TokensKept, "allowed a forbidden call", 17, 60),
+    search(TokensKept, "allowed a forbidden call", 24, 60),
+    search(SnapshotCheckedEarly, "gave out a snapshot", 9, 200),
+    search(OldUsersTrusted, "without a user", 17, 200),
+    // From another first seed this search takes minutes: the window is a few milliseconds long.
+    Search {
+        simulate: shrink_to_one_voter,
+        ..search(RemovedLeaderReads, "linearizable", 648, 5000)
+    },
     Search {
         simulate: crash_during_a_change,
         ..search(MembersBeforeVotes, "its state lists", 5, 200)
     },
 ];
+
+/// A bug, the rule that it breaks in a random story of an operator, and the first seed.
+const IN_STORIES: &[(PlantedBug, &str, u64)] =
+    &[(RestoreLowersRevision, "went back", 12), (WipedMemberJoins, "acked_not_lost is", 2)];
 
 /// Bugs that `cargo sim` must find too, although only few random lifetimes show them.
 const RARE: &[Search] = &[
@@ -128,6 +139,20 @@ pub(crate) fn tests() -> Vec<Trial> {
             Ok(())
         }));
     }
+    for &(bug, rule, first_seed) in IN_STORIES {
+        let test = format!("planted::{}::in::a-story", name(bug));
+        tests.push(Trial::test(test, move || {
+            let breaks = |seed: &u64| {
+                let result = stories::perform(*seed, Some(name(bug)));
+                result.is_err_and(|why| why.message().is_some_and(|why| why.contains(rule)))
+            };
+            let seed = (first_seed..).take(40).find(breaks).ok_or("40 stories did not show it")?;
+            if seed != first_seed {
+                eprintln!("{}: write the seed {seed} into the row of {bug:?}", file!());
+            }
+            Ok(())
+        }));
+    }
     for &(bug, file, invalid) in IN_SCENARIOS {
         let test = format!("planted::{}::in::{file}", name(bug));
         tests.push(Trial::test(test, move || find_in_scenario(bug, file, invalid)));
@@ -171,6 +196,12 @@ fn change_members(seed: u64, settings: Settings) -> Outcome {
     run_plan(seed, Plan::of_changing_members(&mut random, settings.members), settings)
 }
 
+/// Simulates a lifetime in which one voter is left. One of 16 random lifetimes is of this kind.
+fn shrink_to_one_voter(seed: u64, settings: Settings) -> Outcome {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    run_plan(seed, Plan::of_one_voter(&mut random, settings.members), settings)
+}
+
 /// Simulates a lifetime in which all members crash while their slow disks store a new learner.
 fn crash_during_a_change(seed: u64, settings: Settings) -> Outcome {
     let members = settings.members;
@@ -201,6 +232,7 @@ fn find_in_scenario(bug: PlantedBug, file: &str, invalid: &[&str]) -> Result<(),
 
 fn every_bug_has_a_test() -> Result<(), Failed> {
     let mut found: BTreeSet<_> = SEARCHES.iter().map(|search| name(search.bug)).collect();
+    found.extend(IN_STORIES.iter().map(|(bug, ..)| name(*bug)));
     found.extend(IN_SCENARIOS.iter().map(|(bug, ..)| name(*bug)));
     for file in files::all() {
         // Such a run is valid only if the checks that its file names are violated.

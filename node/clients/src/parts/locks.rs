@@ -22,7 +22,7 @@ pub(crate) async fn run(cluster: &Cluster) -> Result<()> {
         anyhow::Ok(())
     };
     let (locked, released) = tokio::join!(m2.lock("door", lease(0x52)), release);
-    released?;
+    released.with_context(|| format!("the lock has answered {locked:?}"))?;
     record_response("a lock after its release", locked)?;
 
     let revoke = async {

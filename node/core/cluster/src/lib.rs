@@ -156,6 +156,8 @@ pub struct Cluster {
     /// Number of packets sent so far.
     sent: u64,
     isolated: BTreeSet<MemberId>,
+    /// Size of the largest entry that the network passes, in bytes.
+    pub max_entry_bytes: usize,
     random: ChaCha8Rng,
     seed: u64,
     steps: u64,
@@ -206,6 +208,7 @@ impl Cluster {
             in_flight: BTreeMap::new(),
             sent: 0,
             isolated: BTreeSet::new(),
+            max_entry_bytes: usize::MAX,
             random: ChaCha8Rng::seed_from_u64(seed),
             seed,
             steps: 0,
@@ -444,11 +447,13 @@ impl Cluster {
     }
 
     /// Delivers the packets whose arrival time has come. Drops a packet if its sender or receiver
-    /// is isolated.
+    /// is isolated, or if it is too large.
     fn deliver(&mut self) {
         let later = self.in_flight.split_off(&(self.clock.now_micros() + 1, 0));
         for (_, (from, to, packet)) in std::mem::replace(&mut self.in_flight, later) {
-            if self.isolated.contains(&from) || self.isolated.contains(&to) {
+            let is_too_large = matches!(&packet, Packet::Raft(message)
+                if message.entries.iter().any(|entry| entry.data.len() > self.max_entry_bytes));
+            if is_too_large || self.isolated.contains(&from) || self.isolated.contains(&to) {
                 continue;
             }
             let receiver = self.members.iter().find(|member| member.id == to);

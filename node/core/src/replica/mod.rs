@@ -507,7 +507,8 @@ impl Replica {
     /// Starts ReadIndex requests for the waiting linearizable reads.
     fn request_read_indexes(&mut self) {
         planted::before_reads(self);
-        if !self.driver.can_read() || planted::delays_reads(self) {
+        let can_read = self.driver.can_read() || planted::reads_after_removal(self);
+        if !can_read || planted::delays_reads(self) {
             return;
         }
         while let Some(context) = self.reads.begin() {

@@ -59,6 +59,14 @@ pub(super) fn on_leader_lost(replica: &Replica) {
     }
 }
 
+/// Whether this is a removed leader that goes on answering reads.
+pub(super) fn reads_after_removal(replica: &Replica) -> bool {
+    let shared = &replica.shared;
+    shared.planted.has(PlantedBug::RemovedLeaderReads)
+        && replica.driver.is_leader()
+        && shared.membership.read().is_removed(shared.member)
+}
+
 /// Answers reads without a confirmation by a quorum, or gives all rounds of reads one context.
 pub(super) fn before_reads(replica: &mut Replica) {
     if replica.shared.planted.has(PlantedBug::ReadsUnchecked) && replica.leader().is_some() {

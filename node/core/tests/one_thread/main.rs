@@ -7,6 +7,7 @@ mod catch_up;
 mod hostile;
 mod known_bugs;
 mod leases;
+mod limits;
 mod removed_leader;
 
 use node_cluster::Cluster;

@@ -12,6 +12,7 @@ use super::values::{
 use super::{ConfigError, LogSettings, OwnCertificate, PortSecurity, TlsSettings};
 use node_core::cluster::{InitialCluster, InitialClusterError, Member};
 use node_core::settings::MemberSettings;
+use node_core::training::ActiveBug;
 use node_identity::urls::Url;
 use node_protocol::frame::MAX_FRAME_BYTES;
 
@@ -63,6 +64,8 @@ impl Default for AuthConfig {
 /// Configuration of a member.
 #[derive(Clone, Debug)]
 pub struct Config {
+    /// The planted bug of `raft-node-training`.
+    pub(crate) planted: ActiveBug,
     /// Member name.
     pub name: String,
     /// Data directory.
@@ -205,6 +208,7 @@ impl Config {
             ));
         }
         Ok(Self {
+            planted: ActiveBug::default(),
             wal_dir: parse_path(flags.wal_dir.as_deref())
                 .filter(|dir| !is_same_path(dir, &data_dir.join("member/wal"))),
             data_dir,

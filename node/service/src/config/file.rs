@@ -22,15 +22,17 @@ const TLS_KEYS: [&str; 7] = [
     "trusted-ca-file",
 ];
 
-/// Other keys that differ from their flags.
-const OTHER_KEYS: [(&str, &str); 9] = [
+/// Other keys that differ from their flags. Those for a CRL are names of etcd's Go fields.
+const OTHER_KEYS: [(&str, &str); 11] = [
     ("client-transport-security.allowed-cn", "client-cert-allowed-cn"),
     ("client-transport-security.allowed-hostname", "client-cert-allowed-hostname"),
+    ("clienttlsinfo.crlfile", "client-crl-file"),
     ("discovery-config.token", "discovery-token"),
     ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
     ("peer-transport-security.allowed-cn", "peer-cert-allowed-cn"),
     ("peer-transport-security.allowed-hostname", "peer-cert-allowed-hostname"),
     ("peer-transport-security.skip-client-san-verification", "peer-skip-client-san-verification"),
+    ("peertlsinfo.crlfile", "peer-crl-file"),
     ("socket-options.reuse-address", "socket-reuse-address"),
     ("socket-options.reuse-port", "socket-reuse-port"),
 ];
@@ -76,7 +78,7 @@ fn flag_of_key(key: &str, served: &ServedFlags) -> Result<String, &'static str> 
     }
     let flag = etcd_flags::main_name(key);
     if flag.ends_with("crl-file") {
-        return Err("a CRL can only be given by a flag or a variable");
+        return Err("the key for a CRL is CRLFile, in the section ClientTLSInfo or PeerTLSInfo");
     }
     let belongs_in_section = TLS_KEYS.contains(&flag.trim_start_matches("peer-"))
         || OTHER_KEYS.iter().any(|(key, other)| key.contains("-security.") && *other == flag);

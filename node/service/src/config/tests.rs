@@ -316,6 +316,22 @@ fn defrag_takes_only_a_data_directory() {
 }
 
 #[test]
+fn a_configuration_file_can_name_a_crl_and_the_allowed_clients() {
+    let entries = [
+        ("listen-client-urls", "https://127.0.0.1:1"),
+        ("advertise-client-urls", "https://m1:1"),
+        ("client-transport-security.auto-tls", "true"),
+        ("client-transport-security.trusted-ca-file", "ca"),
+        ("client-transport-security.allowed-cn", "app,root"),
+        ("ClientTLSInfo.CRLFile", "revoked"),
+    ];
+    let entries = entries.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let clients = Config::from_file(entries.into(), Vec::new()).unwrap().tls.clients;
+    assert_eq!(clients.allowed_common_names, ["app", "root"]);
+    assert_eq!(clients.crl_file, Some("revoked".into()));
+}
+
+#[test]
 fn tls_flags_and_variables_become_settings() {
     let config = parse_config(
         "--listen-client-urls https://127.0.0.1:1 --advertise-client-urls https://m1:1 \

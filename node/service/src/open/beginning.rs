@@ -8,6 +8,7 @@ use node_protocol::ClusterId;
 use super::error::OpenError;
 use super::peers::{Peers, refuse_second_bootstrap};
 use crate::config::{Config, InitialState};
+use crate::planted;
 use node_core::cluster::{InitialCluster, Member, Membership, cluster_id};
 use node_core::recover::Beginning;
 use node_core::storage::Identity;
@@ -69,7 +70,7 @@ async fn join(config: &Config, peers: &impl Peers) -> Result<(Identity, Beginnin
     }
     let own = running[position.ok_or(OpenError::NotAdded { urls })?];
     // A member publishes its client URLs at its first start.
-    if !own.client_urls.is_empty() {
+    if !own.client_urls.is_empty() && !planted::admits_wiped_member(config.planted) {
         return Err(OpenError::AlreadyBootstrapped { id: own.id, peer: Box::new(peer) });
     }
     Ok((Identity { cluster_id, member_id: own.id }, Beginning::Join { members }))

@@ -39,7 +39,7 @@ pub async fn open(
     let MemberStorage { disk, files, options } = storage;
     import::refuse_foreign_data(&*disk, files, &config.data_dir)?;
     let directory = DataDirectory::lock(&*disk, &config.data_dir).map_err(RecoverError::from)?;
-    import::import_restored_snapshot(&disk, files, &config.data_dir, &directory, options)?;
+    import::import_restored_snapshot(&disk, files, config, &directory, options)?;
     let was_used = recover::check_used_and_clean_up(&disk, &directory, options)?;
     if was_used {
         let path = node_restore::directory::database(&config.data_dir);

@@ -6,7 +6,8 @@
 //! Only values that can differ between two runs (times, terms, sizes, the responding member) are
 //! replaced before the texts are compared. The package `testkit` finds the etcd programs.
 //!
-//! `raw`, `raw_rules` and `matrix` compare calls by gRPC. `migration` moves a cluster with users by snapshot.
+//! `raw`, `raw_rules`, `matrix` and `random_calls` compare calls by gRPC. `migration` moves a
+//! cluster with users by snapshot.
 
 mod certificates_of_openssl;
 mod grpc;
@@ -14,6 +15,8 @@ mod matrix;
 pub(crate) mod migration;
 mod normalizer;
 mod play;
+pub(crate) mod random_calls;
+mod random_steps;
 mod raw;
 mod raw_rules;
 mod script;

@@ -7,7 +7,7 @@ mod limits;
 mod upgrade;
 
 use std::str::FromStr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use testkit::long::length;
 
@@ -66,4 +66,14 @@ async fn worst_requests() {
 #[tokio::test]
 async fn large_puts() {
     limits::large_puts().await;
+}
+
+/// Random calls, restarts and restores get etcd's answers for 15 minutes.
+#[test]
+fn random_calls() {
+    let until = Instant::now() + Duration::from_secs(size("RAFTLAB_RANDOM_SECONDS", 60, 900));
+    let first = size("RAFTLAB_FIRST_SEED", 1, 1);
+    let seeds = (first..).take_while(|_| Instant::now() < until);
+    let calls: Vec<_> = seeds.map(crate::etcd::random_calls::compare_seed).collect();
+    println!("{} sequences with {} steps are equal", calls.len(), calls.iter().sum::<usize>());
 }

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use etcd_api::authpb::{Permission, permission::Type};
 use etcd_api::etcdserverpb::{self as pb, auth_server::Auth as _, kv_server::Kv as _};
+use etcd_api::etcdserverpb::{cluster_server::Cluster as _, lease_server::Lease as _};
 use node_core::member::MemberParts;
 use node_core::request::Request;
-use node_service::api::{ApiState, LeaseIds, Limits};
+use node_core::watch::WatchStream;
+use node_service::api::{ApiState, Credentials, LeaseIds, LeaseService, Limits};
 use tonic::Status;
 
 use crate::secrets::SimulatedSecrets;
@@ -29,6 +31,32 @@ pub(super) enum Call {
     End { root: String, number: usize, ending: Ending },
     LogIn { number: usize },
     Probe { token: String, number: usize, probe: Probe },
+    Anonymous(Anonymous),
+}
+
+/// The calls of a client without a user: at least one of each service.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Anonymous {
+    Watch,
+    /// Its result is the applied index of the snapshot.
+    Snapshot,
+    SerializableRead,
+    Leases,
+    Members,
+    Alarms,
+    Users,
+}
+
+impl Anonymous {
+    pub(super) const ALL: [Self; 7] = [
+        Self::Watch,
+        Self::Snapshot,
+        Self::SerializableRead,
+        Self::Leases,
+        Self::Members,
+        Self::Alarms,
+        Self::Users,
+    ];
 }
 
 /// The ways in which an account loses its right.
@@ -90,7 +118,7 @@ macro_rules! call {
 
 impl Call {
     pub(super) fn is_administrators(&self) -> bool {
-        !matches!(self, Self::LogIn { .. } | Self::Probe { .. })
+        !matches!(self, Self::LogIn { .. } | Self::Probe { .. } | Self::Anonymous(_))
     }
 
     /// Returns the request. Its result is the token of a login, and else empty.
@@ -98,6 +126,7 @@ impl Call {
         &self,
         member: &MemberParts,
         secrets: Arc<SimulatedSecrets>,
+        started_at_micros: u64,
     ) -> Request<Result<String, Status>> {
         let (call, flush) = (self.clone(), member.flush_queue.clone());
         Request::new(&member.handle, |handle| {
@@ -115,19 +144,20 @@ impl Call {
                     token_ttl: Duration::from_secs(300),
                 },
                 budget: Default::default(),
-                started_at_micros: 0,
+                started_at_micros,
                 token: String::new(),
                 secrets,
                 stop: Default::default(),
                 // The member's own threads find a failed disk.
                 on_unreadable_state: Arc::new(|_| {}),
             };
-            async move { call.send(&api).await }
+            async move { call.send(&Arc::new(api)).await }
         })
     }
 
-    async fn send(self, api: &ApiState) -> Result<String, Status> {
+    async fn send(self, api: &Arc<ApiState>) -> Result<String, Status> {
         match self {
+            Self::Anonymous(call) => call_anonymously(api, call).await,
             Self::Enable { step: 0 } => add_user(api, "", "root".into()).await,
             Self::Enable { step: 1 } => grant_role(api, "", "root".into()).await,
             Self::Enable { .. } => call!(api.auth_enable, "", pb::AuthEnableRequest {}),
@@ -145,6 +175,35 @@ impl Call {
                 call!(api.delete_range, token, pb::DeleteRangeRequest { key, ..Default::default() })
             }
         }
+    }
+}
+
+async fn call_anonymously(api: &Arc<ApiState>, call: Anonymous) -> Result<String, Status> {
+    let (nobody, key) = (&Credentials::default(), "any".into());
+    match call {
+        Anonymous::Watch => {
+            let create = pb::WatchCreateRequest { key, ..Default::default() };
+            let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+            let mut watches = WatchStream::new(api.shared().hub.clone(), 1, api.shared().planted);
+            api.watch_request(nobody, &mut watches, pb::WatchRequest { request_union }).await?;
+            let is_created = watches.watch_count() > 0;
+            is_created.then(String::new).ok_or_else(|| Status::permission_denied("no watch"))
+        }
+        Anonymous::Snapshot => Ok(api.pin_state(nobody).await?.applied().index.0.to_string()),
+        Anonymous::SerializableRead => {
+            call!(api.range, "", pb::RangeRequest { key, serializable: true, ..Default::default() })
+        }
+        Anonymous::Leases => {
+            let leases = LeaseService(api.clone());
+            call!(leases.lease_leases, "", pb::LeaseLeasesRequest {})
+        }
+        Anonymous::Members => {
+            call!(api.member_list, "", pb::MemberListRequest { linearizable: true })
+        }
+        Anonymous::Alarms => {
+            api.alarm(nobody, pb::AlarmRequest::default()).await.map(|_| String::new())
+        }
+        Anonymous::Users => call!(api.user_list, "", pb::AuthUserListRequest {}),
     }
 }
 

@@ -1,12 +1,14 @@
 //! Users in a lifetime. An administrator turns authentication on. Then it creates one user after
 //! another, gives each a permission, and takes it away again in some way. Meanwhile clients log in
 //! and try their tokens on random members. All calls go through the gRPC services of the members.
+//! A client without a user calls every service, above all in the first moments of a member.
 //!
 //! The clients only read a key and delete it. This key never exists, so they change no revision.
 
 mod calls;
 mod rules;
 
+use std::collections::BTreeMap;
 use std::hash::Hash as _;
 use std::sync::Arc;
 
@@ -17,16 +19,20 @@ use tonic::{Code, Status};
 
 use super::{QUIET_MICROS, ScheduledEvent, Violation, World, member_no};
 use crate::secrets::SimulatedSecrets;
-use calls::{Call, Ending, Probe, SETUP_STEPS};
-use rules::{Account, Expected, Token};
+use calls::{Anonymous, Call, Ending, Probe, SETUP_STEPS};
+use rules::{Account, Enabled, Expected, Token};
 
 /// Interval in which the clients take their answers and send new calls.
 const TURN_MICROS: u64 = 10_000;
 
+/// Time at which the clients stop.
+const END_MICROS: u64 = QUIET_MICROS - 500_000;
+
 /// Time after which a client gives up a call.
 const TIMEOUT_MICROS: u64 = 1_000_000;
 
-/// Maximum number of open calls, except that of the administrator.
+/// Maximum number of open calls of users, and also of those that an anonymous client makes later
+/// than at a member's start.
 const MAX_PROBES: usize = 4;
 
 /// Clients with users. A simulated lab has none, and through this trait its program does not
@@ -34,6 +40,9 @@ const MAX_PROBES: usize = 4;
 pub(super) trait UserClients {
     /// Takes the answers and sends new calls.
     fn turn(&mut self, world: &mut World) -> Result<(), Violation>;
+
+    /// Calls a member that has just started, before its first step.
+    fn meet(&mut self, world: &mut World, member_index: usize);
 
     /// Takes the calls to a member whose process ends. They must be dropped with the process.
     fn take_calls(&mut self, member_index: usize) -> Vec<Request<Result<String, Status>>>;
@@ -45,6 +54,9 @@ pub(super) struct Users {
     secrets: Arc<SimulatedSecrets>,
     /// Number of acknowledged steps that turn authentication on.
     enable_steps: usize,
+    enabled: Option<Enabled>,
+    /// Time of each member's last start, by its own clock, in microseconds.
+    started_at: BTreeMap<usize, u64>,
     root_token: Option<String>,
     /// The administrator works on the last account.
     accounts: Vec<Account>,
@@ -59,23 +71,33 @@ struct OpenCall {
     /// What was certain when the call was sent.
     expected: Expected,
     gives_up_at: u64,
+    /// Whether the member knew a leader at the last poll.
+    has_leader: bool,
+    /// An answer that has arrived between two turns.
+    early_answer: Option<Result<String, Status>>,
     /// `None` once the member's process has ended.
     request: Option<Request<Result<String, Status>>>,
 }
 
 impl UserClients for Users {
     fn turn(&mut self, world: &mut World) -> Result<(), Violation> {
-        if world.now() >= QUIET_MICROS - 500_000 {
+        if world.now() >= END_MICROS {
             self.open.clear();
             return Ok(());
         }
         if !self.open.iter().any(|open| open.call.is_administrators()) {
-            let call = self.next_administration();
-            self.send(world, call);
+            let (call, member) = (self.next_administration(), world.random_member());
+            self.send(world, call, member);
         }
-        if self.root_token.is_some() && self.open.len() <= MAX_PROBES {
-            let call = self.next_probe();
-            self.send(world, call);
+        let anonymous = self.open.iter().filter(|it| matches!(it.call, Call::Anonymous(_))).count();
+        if self.root_token.is_some() && self.open.len() - anonymous <= MAX_PROBES {
+            let (call, member) = (self.next_probe(), world.random_member());
+            self.send(world, call, member);
+        }
+        if self.enabled.is_some() && anonymous < MAX_PROBES && self.random.random_ratio(1, 3) {
+            let call = Anonymous::ALL[self.random.random_range(0..Anonymous::ALL.len())];
+            let member = world.random_member();
+            self.send(world, Call::Anonymous(call), member);
         }
         for mut open in std::mem::take(&mut self.open) {
             match open.poll(world) {
@@ -87,6 +109,19 @@ impl UserClients for Users {
         Ok(())
     }
 
+    fn meet(&mut self, world: &mut World, member_index: usize) {
+        let Some(running) = &world.members[member_index].running else { return };
+        self.started_at.insert(member_index, running.shared().clock.now_micros());
+        if self.enabled.is_none() || world.now() >= END_MICROS {
+            return;
+        }
+        for call in Anonymous::ALL {
+            self.send(world, Call::Anonymous(call), member_index);
+            let open = self.open.last_mut().expect("the member runs");
+            open.early_answer = open.poll(world);
+        }
+    }
+
     fn take_calls(&mut self, member_index: usize) -> Vec<Request<Result<String, Status>>> {
         let open = self.open.iter_mut().filter(|open| open.member == member_index);
         open.filter_map(|open| open.request.take()).collect()
@@ -96,6 +131,9 @@ impl UserClients for Users {
 impl OpenCall {
     /// Returns the answer, or `Unavailable` if none will come.
     fn poll(&mut self, world: &mut World) -> Option<Result<String, Status>> {
+        if self.early_answer.is_some() {
+            return self.early_answer.take();
+        }
         let Some(request) = self.request.as_mut().filter(|_| world.now() < self.gives_up_at) else {
             return Some(Err(Status::unavailable("no answer")));
         };
@@ -104,6 +142,8 @@ impl OpenCall {
             return None;
         }
         let answer = request.poll();
+        self.has_leader =
+            member.running.as_ref().is_some_and(|it| it.shared().status.leader().is_some());
         world.wake(self.member);
         answer
     }
@@ -115,6 +155,8 @@ impl Users {
             random: ChaCha8Rng::seed_from_u64(seed ^ 0x05e7_5eed),
             secrets: Arc::new(SimulatedSecrets::new(seed)),
             enable_steps: 0,
+            enabled: None,
+            started_at: BTreeMap::new(),
             root_token: None,
             accounts: vec![Account::default()],
             open: Vec::new(),
@@ -153,8 +195,7 @@ impl Users {
         }
     }
 
-    fn send(&mut self, world: &mut World, call: Call) {
-        let member = world.random_member();
+    fn send(&mut self, world: &mut World, call: Call, member: usize) {
         let Some(running) = &world.members[member].running else { return };
         let lives: Vec<u64> = world.members.iter().map(|member| member.life).collect();
         let expected = match &call {
@@ -163,9 +204,18 @@ impl Users {
             }
             _ => Expected::default(),
         };
-        let request = Some(call.request(&running.member, self.secrets.clone()));
-        let gives_up_at = world.now() + TIMEOUT_MICROS;
-        self.open.push(OpenCall { call, member, lives, expected, gives_up_at, request });
+        let started_at = self.started_at.get(&member).copied().unwrap_or(0);
+        let request = Some(call.request(&running.member, self.secrets.clone(), started_at));
+        self.open.push(OpenCall {
+            call,
+            member,
+            lives,
+            expected,
+            gives_up_at: world.now() + TIMEOUT_MICROS,
+            has_leader: false,
+            early_answer: None,
+            request,
+        });
     }
 
     fn learn(
@@ -185,7 +235,18 @@ impl Users {
                 self.enable_steps += usize::from(is_done || is_enabled);
                 if self.enable_steps == calls::ENABLE_STEPS {
                     world.tally.count_fault("users");
+                    let running = world.members.iter().filter_map(|it| it.running.as_ref());
+                    let index = running.map(|it| it.shared().status.applied().0).max();
+                    let lives = world.members.iter().map(|member| member.life).collect();
+                    self.enabled = Some(Enabled { lives, index: index.unwrap_or(u64::MAX) });
                 }
+            }
+            Call::Anonymous(call) => {
+                let (Some(enabled), Ok(answer)) = (&self.enabled, answer) else { return Ok(()) };
+                let is_new = open.lives[open.member] != enabled.lives[open.member];
+                enabled
+                    .judge(*call, &answer, is_new, open.has_leader)
+                    .map_err(|why| format!("users: {} {why}: {call:?}", member_no(open.member)))?;
             }
             Call::LogInAsRoot => self.root_token = answer.ok().or(self.root_token.take()),
             Call::SetUp { .. } | Call::End { .. } if code == Code::Unauthenticated => {

@@ -4,10 +4,13 @@
 //! - A call that is sent after the end of a right was acknowledged is never allowed.
 //! - A call is not refused while the right is certain. Only its token can be unknown, on a member
 //!   that was restarted or may have received a snapshot.
+//! - A member that was started after `auth enable` refuses a client without a user. Only as long as
+//!   it finds no leader, its stored state may allow reads and snapshots.
+//! - A snapshot that such a client gets is never empty, and never has users.
 
 use tonic::{Code, Status};
 
-use super::calls::{Call, Ending, Probe, SETUP_STEPS};
+use super::calls::{Anonymous, Call, Ending, Probe, SETUP_STEPS};
 
 /// A user with a role of its own. It only moves forward: set up, in use, ending, ended.
 #[derive(Default)]
@@ -73,6 +76,38 @@ impl Account {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// The moment when `auth enable` was acknowledged.
+pub(super) struct Enabled {
+    /// For each member the number of its process.
+    pub(super) lives: Vec<u64>,
+    /// A log index whose state has authentication on.
+    pub(super) index: u64,
+}
+
+impl Enabled {
+    /// Returns the rule that an allowed call breaks, as an error. `is_new` says whether the member
+    /// was started after this moment.
+    pub(super) fn judge(
+        &self,
+        call: Anonymous,
+        answer: &str,
+        is_new: bool,
+        has_leader: bool,
+    ) -> Result<(), &'static str> {
+        let is_forbidden = match (call, answer.parse::<u64>()) {
+            (Anonymous::Snapshot, Ok(index)) if index == 0 || index >= self.index => {
+                return Err("gave out a snapshot that is empty or has users");
+            }
+            (Anonymous::Snapshot | Anonymous::SerializableRead | Anonymous::Leases, _) => {
+                is_new && has_leader
+            }
+            (Anonymous::Watch, _) => is_new,
+            (Anonymous::Members | Anonymous::Alarms | Anonymous::Users, _) => true,
+        };
+        if is_forbidden { Err("allowed a call without a user") } else { Ok(()) }
     }
 }
 

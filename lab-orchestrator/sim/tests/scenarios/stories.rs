@@ -1,0 +1,197 @@
+//! Random stories of an operator: lost disks, restores, and the usual mistakes with both.
+//!
+//! A seed gives a scenario, which the simulated lab performs with the programs' own code for flags,
+//! data directories and snapshots. No acknowledged write may be lost, and no revision may go back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::path::Path;
+
+use lab_protocol::{Event, Judgement, MemberNo};
+use lab_runner::Play;
+use lab_scenario::check_file;
+use lab_sim::{LabSettings, Player, ScenarioLab, ScenarioRun};
+use libtest_mimic::{Failed, Trial};
+use node_protocol::ClusterId;
+use rand::seq::SliceRandom as _;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use crate::files::{FAILPOINTS, describe};
+
+const BEGINNING: &str = r#"
+title = "A story"
+about = "An operator makes mistakes, and corrects them."
+cluster = { members = 3, election_timeout = "200ms", heartbeat = "20ms" }
+workload = { puts_per_second = 40, reads_per_second = 20, deadline = "1s" }
+
+[checks]
+election_safety = {}
+acked_not_lost = { at_least = 10 }
+linearizable = { at_least = 10 }
+members_equal = {}
+"#;
+
+/// A scenario file that is being written.
+struct Story {
+    random: ChaCha8Rng,
+    text: String,
+    /// Number of the snapshots that are saved so far.
+    snapshots: usize,
+    /// Whether nothing was written since the last bump. `linearizable` cannot follow a second one.
+    is_just_bumped: bool,
+}
+
+impl Story {
+    fn draw(seed: u64) -> String {
+        let random = ChaCha8Rng::seed_from_u64(seed);
+        let mut story =
+            Self { random, text: BEGINNING.to_owned(), snapshots: 0, is_just_bumped: false };
+        story.write();
+        for _ in 0..3 {
+            let mut members = [1, 2, 3];
+            members.shuffle(&mut story.random);
+            match story.random.random_bool(0.5) {
+                true => story.lose_a_disk(members),
+                false => story.restore_all(members),
+            }
+        }
+        story.write();
+        story.text
+    }
+
+    /// Adds a step. Its actions are separated by semicolons.
+    fn step(&mut self, actions: &str, fields: &str) {
+        let actions: Vec<_> = actions.split(';').map(str::trim).collect();
+        writeln!(self.text, "\n[[step]]\nsay = {:?}\ndo = {actions:?}\n{fields}", actions[0])
+            .expect("writing to a string cannot fail");
+    }
+
+    fn until(&mut self, actions: &str, condition: &str) {
+        self.step(actions, &format!("wait_until = {condition:?}\nwithin = \"100ET\""));
+    }
+
+    fn write(&mut self) {
+        self.is_just_bumped = false;
+        self.until("workload 40 puts 20 reads", "acked 10");
+    }
+
+    /// A member loses its disk, starts as if nothing had happened, and is then replaced. Only one
+    /// other member has the newest writes, and this one may be down meanwhile.
+    fn lose_a_disk(&mut self, [lost, ahead, behind]: [u8; 3]) {
+        // A peer that has not yet learned of a member's first start cannot know that it has run.
+        self.until("wait 5ET", "converged");
+        self.step(&format!("cut m{behind}<>m{lost}; cut m{behind}<>m{ahead}"), "");
+        self.write();
+        self.step(&format!("crash m{lost}; wipe m{lost}"), "");
+        if self.random.random_bool(0.7) {
+            self.step(&format!("crash m{ahead}"), "");
+        }
+        self.step(&format!("heal m{behind}<>m{lost}; heal m{behind}<>m{ahead}"), "");
+        let start = format!("type raft-node --name m{lost} --initial-cluster $CLUSTER");
+        let join = format!("{start} --initial-cluster-state existing");
+        let is_as_before = self.snapshots == 0 && self.random.random_bool(0.3);
+        let wrong_start = if is_as_before { format!("restart m{lost}") } else { join.clone() };
+        self.step(&wrong_start, "hold = \"10ET\"");
+        self.step(&format!("restart m{ahead}"), &format!("when = \"m{ahead} down\""));
+        self.write();
+        self.step(&format!("crash m{lost}"), &format!("when = \"m{lost} up\""));
+        self.until(&format!("wipe m{lost}"), "leader and acked 10");
+        let tool = format!("type raft-ctl --endpoints $M{ahead},$M{behind} member");
+        self.until(&format!("{tool} remove $M{lost}_ID"), "voters 2");
+        self.until(&format!("{tool} add m{lost} --peer-urls=$M{lost}_PEER; {join}"), "all agree");
+    }
+
+    /// All disks are lost after a snapshot. One member may be restored from an older file at first.
+    fn restore_all(&mut self, members: [u8; 3]) {
+        if self.random.random_bool(0.4) {
+            self.write();
+        }
+        self.snapshots += 1;
+        let (number, [first, ..]) = (self.snapshots, members);
+        self.until("workload 0 puts 0 reads; wait 2s", "settled");
+        self.step(&format!("type raft-ctl --endpoints $M{first} snapshot save {number}.db"), "");
+        self.until("crash all; wipe all", "all down");
+        let bumps = self.random.random_bool(0.5) && !self.is_just_bumped;
+        self.is_just_bumped |= bumps;
+        let bump = if bumps { "--bump-revision 1000 --mark-compacted" } else { "" };
+        let restore = |member: u8, file: usize| {
+            format!(
+                "type raft-ctl snapshot restore {file}.db --name m{member} --initial-cluster \
+                 $CLUSTER --initial-cluster-token token-{number} --initial-advertise-peer-urls \
+                 $M{member}_PEER {bump}; type raft-node --name m{member}; read m{member} deadline 2s"
+            )
+        };
+        let is_mixed = number > 1 && self.random.random_bool(0.4);
+        for member in members {
+            let file = number - usize::from(is_mixed && member == first);
+            let hold = format!("hold = \"{}ms\"", self.random.random_range(1..500));
+            self.step(&restore(member, file), &hold);
+        }
+        if is_mixed {
+            // If both files have the same content, the member has joined, and must keep its disk.
+            self.step("wait 10ET", "");
+            let again = format!("crash m{first}; wipe m{first}; {}", restore(first, number));
+            self.step(&again, &format!("when = \"m{first} lost\""));
+        }
+        self.until("wait 1ET", "all agree");
+    }
+}
+
+/// Checks that no restored cluster begins below a revision that a member has had.
+#[derive(Default)]
+struct Revisions {
+    highest: i64,
+    /// The members of each restored cluster that have started.
+    started: BTreeMap<ClusterId, BTreeSet<MemberNo>>,
+}
+
+impl Revisions {
+    fn observe(&mut self, event: &Event) -> Result<(), String> {
+        if let Event::Status { status, .. } = event {
+            self.highest = self.highest.max(status.revision.0);
+        }
+        let Event::Restored { cluster, began_at, member, .. } = event else { return Ok(()) };
+        // The first member may have the wrong file. Before the second one, nothing is written.
+        let started = self.started.entry(*cluster).or_default();
+        if started.insert(*member) && started.len() == 2 && *began_at < self.highest {
+            return Err(format!("the revision went back from {} to {began_at}", self.highest));
+        }
+        Ok(())
+    }
+}
+
+/// Performs the story of a seed, with a planted bug or without.
+pub(crate) fn perform(seed: u64, bug: Option<String>) -> Result<(), Failed> {
+    let text = Story::draw(seed);
+    let mut scenario = check_file(Path::new("story.toml"), text.as_bytes())?.scenario;
+    scenario.cluster.bug = bug;
+    let settings = LabSettings::of_scenario(&scenario, seed)?;
+    let player = Player::Automatic(Play::Solution);
+    let run = ScenarioRun { name: scenario.title.clone(), scenario, player };
+    let _beside_others = FAILPOINTS.read();
+    let (mut lab, mut revisions) = (ScenarioLab::start_with(settings, run)?, Revisions::default());
+    let why = loop {
+        lab.run_until(lab.now_micros() + 100_000);
+        if let Err(why) = lab.take_events().iter().try_for_each(|it| revisions.observe(&it.event)) {
+            break why;
+        }
+        match lab.result() {
+            None => {}
+            Some(Ok((verdict, _))) if verdict.judgement == Judgement::Valid => return Ok(()),
+            Some(Ok((verdict, _))) => break describe(verdict),
+            Some(Err(error)) => break error.to_string(),
+        }
+    };
+    Err(format!("{text}\n# The story above, with the seed {seed}: {why}").into())
+}
+
+pub(crate) fn test(seed: u64) -> Trial {
+    Trial::test(format!("stories::{seed}"), move || perform(seed, None))
+}
+
+/// Performs `RAFTLAB_SEEDS` stories, by default 200.
+pub(crate) fn many() -> Result<(), Failed> {
+    let seeds = std::env::var("RAFTLAB_SEEDS").map_or(Ok(200), |text| text.parse())?;
+    (1..=seeds).try_for_each(|seed| perform(seed, None))
+}
