@@ -26,6 +26,9 @@ pub(crate) struct RestorePoint {
     /// The start event of the first process that reported the restore. Later answers can come from
     /// the new cluster even if they arrive before the report.
     pub(crate) seq: u64,
+    /// Whether a member with this snapshot has known a leader. From then on only such members
+    /// count: one with another snapshot can be refused, and then its data is not the cluster's.
+    has_joined: bool,
 }
 
 /// For each cluster, the highest of its revisions that a given cluster contains. For the cluster
@@ -42,6 +45,8 @@ pub(crate) struct Lineage {
     /// The cluster that answered each operation.
     answered_by: HashMap<OpId, ClusterId>,
     restored: BTreeMap<ClusterId, RestorePoint>,
+    /// Restored members that have not known a leader since their start.
+    joining: Vec<(MemberNo, ClusterId, RestorePoint)>,
     /// The cluster that wrote the newest row of a restored cluster's snapshot, known after a
     /// read-back.
     parents: BTreeMap<ClusterId, ClusterId>,
@@ -63,13 +68,15 @@ impl Lineage {
             Event::Restored { member, cluster, revision, began_at } => {
                 let (snapshot, began_at) = (*revision, *began_at);
                 let seq = self.process_started.get(member).copied().unwrap_or(numbered.seq);
-                let known = self.restored.entry(*cluster).or_insert(RestorePoint {
-                    snapshot,
-                    began_at,
-                    seq,
-                });
-                known.snapshot = known.snapshot.min(snapshot);
-                known.began_at = known.began_at.max(began_at);
+                let point = RestorePoint { snapshot, began_at, seq, has_joined: false };
+                self.joining.push((*member, *cluster, point));
+                self.add_restore(*cluster, point);
+            }
+            Event::Status { member, status } if status.leader.is_some() => {
+                if let Some(at) = self.joining.iter().position(|(other, ..)| other == member) {
+                    let (_, cluster, point) = self.joining.swap_remove(at);
+                    self.add_restore(cluster, RestorePoint { has_joined: true, ..point });
+                }
             }
             Event::AnsweredBy { op, cluster } => {
                 self.answered_by.insert(*op, *cluster);
@@ -80,6 +87,7 @@ impl Lineage {
             }
             Event::Process { member, process: Process::Down { .. } | Process::Planned } => {
                 self.running.remove(member);
+                self.joining.retain(|(other, ..)| other != member);
             }
             Event::ReadBack(read) if read.failed.is_empty() => {
                 if let Some(cluster) = self.of_member.get(&read.member).copied() {
@@ -90,6 +98,16 @@ impl Lineage {
                 }
             }
             _ => {}
+        }
+    }
+
+    fn add_restore(&mut self, cluster: ClusterId, point: RestorePoint) {
+        let known = self.restored.entry(cluster).or_insert(point);
+        if known.has_joined == point.has_joined {
+            known.snapshot = known.snapshot.min(point.snapshot);
+            known.began_at = known.began_at.max(point.began_at);
+        } else if point.has_joined {
+            *known = RestorePoint { seq: known.seq, ..point };
         }
     }
 

@@ -616,6 +616,18 @@ mod tests {
     }
 
     #[test]
+    fn an_older_snapshot_loses_writes_only_if_its_member_joins() {
+        let led = || Status { leader: Some(MemberId(22)), ..Status::default_at(0) };
+        let script = two_members().down(1).down(2).up(&[1, 2]);
+        let refused = script.restored(1, (21, 2), 3).restored(2, (22, 2), 4).status(2, led());
+        let refused = refused.put(4, 2, "x", "y").answered_by(4, 2).ok(4, 5, None);
+        lost(0, refused.clone(), Valid, "none of 4");
+        lost(0, refused.clone().status(1, led()), Invalid, "put i");
+        let restored_again = refused.down(1).up(&[1]).restored(1, (21, 2), 4).status(1, led());
+        lost(0, restored_again, Valid, "none of 4");
+    }
+
+    #[test]
     fn the_newest_row_shows_which_cluster_a_snapshot_came_from() {
         // Restored from revision 2 by mistake, then again from revision 3: j exists again.
         let script = two_members().down(1).up(&[1]).restored(1, (21, 2), 2);

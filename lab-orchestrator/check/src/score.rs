@@ -9,7 +9,7 @@ mod debrief;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
-use lab_protocol::{DrillEvent, Event, Judgement, MemberNo, Numbered, Score, Verdict};
+use lab_protocol::{DrillEvent, Event, Judgement, MemberNo, Numbered, Score, THE_END, Verdict};
 use lab_scenario::{CHECK_NAMES, Deductions, Drill, WrongSolution};
 use lab_state::LabState;
 
@@ -124,7 +124,11 @@ impl Scorer {
     fn explain_known_mistake(&self, verdict: &Verdict) -> Option<String> {
         let is_check = |name: &&str| CHECK_NAMES.contains(name);
         let broken = verdict.checks.iter().filter(|check| check.is_violated());
-        let broken: BTreeSet<_> = broken.map(|check| &*check.check).filter(is_check).collect();
+        let names = broken.map(|check| &*check.check);
+        let mut broken: BTreeSet<_> = names.clone().filter(is_check).collect();
+        if broken.is_empty() {
+            broken.extend(names.filter(|name| *name == THE_END));
+        }
         let fits = |wrong: &&WrongSolution| {
             wrong.breaks.iter().map(String::as_str).collect::<BTreeSet<_>>() == broken
         };

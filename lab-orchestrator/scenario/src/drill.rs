@@ -123,7 +123,8 @@ pub struct WrongSolution {
     pub earlier_names: Vec<String>,
     /// The explanation of the mistake, which the person reads at the end.
     pub why: String,
-    /// The names of the checks that this mistake violates. All others must hold.
+    /// The names of the checks that this mistake violates. All others must hold. If it violates
+    /// none, but the members do not agree at the end: `the end`.
     pub breaks: Vec<String>,
     /// The steps.
     #[serde(rename = "step")]

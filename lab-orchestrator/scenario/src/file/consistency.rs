@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::THE_END;
+
 use crate::{
     Action, CHECK_NAMES, Checks, ClusterSettings, Drill, Scenario, Span, Step, Target, Verb,
     did_you_mean,
@@ -124,7 +126,8 @@ fn check_drill(drill: &Drill, checks: &[&str], names: &Names, found: &mut Compla
         }
     }
     for wrong in &drill.wrong {
-        for name in wrong.breaks.iter().filter(|name| !checks.contains(&name.as_str())) {
+        let is_known = |name: &str| name == THE_END || checks.contains(&name);
+        for name in wrong.breaks.iter().filter(|name| !is_known(name)) {
             let (near, checks) = (did_you_mean(name, checks), checks.join(", "));
             found.add(name, format!("the drill does not check `{name}`; {near}it checks {checks}"));
         }
