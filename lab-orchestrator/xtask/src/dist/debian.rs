@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use super::programs::{PROGRAMS, Program, Programs};
 use super::release::Release;
-use super::tree::Tree;
+use super::tree::{Tree, gzip};
 use crate::command::PlainCommand;
 use crate::page::files_below;
 
@@ -23,6 +23,7 @@ pub(super) fn write(
         tree.copy_program(&format!("usr/bin/{name}"), programs.files.path(name))?;
         tree.copy("usr/share", manuals.path(name))?;
         tree.copy(&format!("usr/share/doc/{name}/copyright"), output.path("LICENSES.txt"))?;
+        add_changelog(&tree, name)?;
         let related = match name {
             "raft-node" => {
                 add_service(&tree)?;
@@ -52,7 +53,15 @@ pub(super) fn write(
     Ok(())
 }
 
+/// Debian policy 12.7.
+fn add_changelog(tree: &Tree, package: &str) -> Result<()> {
+    let file = format!("usr/share/doc/{package}/changelog");
+    tree.copy(&file, "CHANGELOG.md")?;
+    gzip(&tree.path(&file))
+}
+
 fn add_service(tree: &Tree) -> Result<()> {
+    // Not below `/usr`: on Debian 11 the two can differ, and an enabled service links to this path.
     const UNIT: &str = "lib/systemd/system/raft-node.service";
     tree.copy(UNIT, "contrib/raft-node.service")?;
     tree.copy(&format!("{UNIT}.d/package.conf"), "contrib/debian/package.conf")?;
@@ -62,4 +71,18 @@ fn add_service(tree: &Tree) -> Result<()> {
         tree.copy_program(&format!("DEBIAN/{script}"), format!("contrib/debian/{script}"))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_package_has_the_changelog() {
+        let tree = Tree::temporary("changelog-test").unwrap();
+        add_changelog(&tree, "raft-ctl").unwrap();
+        let file = tree.path("usr/share/doc/raft-ctl/changelog.gz");
+        let text = PlainCommand::new("gzip", ["-dc", &file]).quietly().read().unwrap();
+        assert!(text.starts_with("# Changelog"));
+    }
 }
