@@ -156,8 +156,9 @@ impl OpenWatch {
         let mut collecting = None;
         loop {
             let bytes = self.watches.unfinished_bytes().unwrap_or_default();
-            // A watch has no time limit. It only lets other large responses go first.
+            // A watch has no time limit. It frees its memory and lets other responses go first.
             if self.api.pause_between_steps(&mut collecting, bytes).await.is_err() {
+                self.watches.restart_unfinished();
                 collecting = None;
                 continue;
             }

@@ -1,7 +1,6 @@
 //! The worst request of each kind that a user with the rights for one prefix can send. No member
 //! ends, and a second client is served meanwhile.
 
-use std::cell::Cell;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -14,6 +13,7 @@ use etcd_api::etcdserverpb::{
 };
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{StreamExt, stream};
+use tokio::sync::oneshot;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
@@ -63,13 +63,12 @@ pub(crate) const TABLE: [(Worst, Option<&str>); 14] = [
     (Worst::DeletionOfAll, None),
 ];
 
-/// Three members with data, and the two clients of the first one.
+/// Three members with data, and a client of the first one.
 pub(crate) struct Attacked {
     pub(crate) members: Vec<Member>,
     megabytes: usize,
     token: String,
     channel: Channel,
-    second_channel: Channel,
 }
 
 fn all_keys() -> pb::RangeRequest {
@@ -99,14 +98,49 @@ fn write_after(count: usize) -> pb::TxnRequest {
     pb::TxnRequest { compare: vec![compare; count], ..write_with(0, &all_keys()) }
 }
 
+fn with_token<T>(message: T, token: &str) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.metadata_mut().insert("token", token.parse().unwrap());
+    request
+}
+
+/// Puts and renews a lease until the receiver that it sends to `begin` is dropped. Returns the
+/// longest wait.
+async fn second_client(
+    url: String,
+    token: &str,
+    begin: oneshot::Sender<oneshot::Receiver<()>>,
+) -> Result<Duration, Status> {
+    let channel = Channel::from_shared(url).unwrap().connect_lazy();
+    let (mut kv, mut leases) = (KvClient::new(channel.clone()), LeaseClient::new(channel));
+    let grant = with_token(pb::LeaseGrantRequest { id: 0, ttl: 600 }, token);
+    let id = leases.lease_grant(grant).await?.into_inner().id;
+    let (is_running, running) = oneshot::channel();
+    begin.send(running).unwrap();
+    let mut longest = Duration::ZERO;
+    loop {
+        let began = Instant::now();
+        kv.put(with_token(put("app/second".into(), 1), token)).await?;
+        let put_took = began.elapsed();
+        let renewal = with_token(stream::iter([pb::LeaseKeepAliveRequest { id }]), token);
+        let renewed = leases.lease_keep_alive(renewal).await?.into_inner().message().await?;
+        assert_eq!(renewed.map(|renewed| renewed.ttl), Some(600));
+        longest = longest.max(put_took).max(began.elapsed() - put_took);
+        if is_running.is_closed() {
+            return Ok(longest);
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
 impl Attacked {
     /// Starts a cluster of `program`, and stores the data.
     pub(crate) async fn start(program: &Path, megabytes: usize) -> Self {
         let members =
             Member::cluster(program, &testkit::free_ports(6), &["--auth-token-ttl=9999"]).await;
         let token = members[0].enable_users().await;
-        let (channel, second_channel) = (members[0].channel().await, members[0].channel().await);
-        let this = Self { members, megabytes, token, channel, second_channel };
+        let channel = members[0].channel().await;
+        let this = Self { members, megabytes, token, channel };
         this.fill().await;
         this
     }
@@ -128,9 +162,7 @@ impl Attacked {
     }
 
     fn request<T>(&self, message: T) -> tonic::Request<T> {
-        let mut request = tonic::Request::new(message);
-        request.metadata_mut().insert("token", self.token.parse().unwrap());
-        request
+        with_token(message, &self.token)
     }
 
     fn kv(&self) -> KvClient<Channel> {
@@ -262,40 +294,22 @@ impl Attacked {
         Ok(())
     }
 
-    /// Puts and renews a lease until `is_over`. Returns the longest wait.
-    async fn second_client(&self, is_over: &Cell<bool>) -> Result<Duration, Status> {
-        let mut kv = KvClient::new(self.second_channel.clone());
-        let mut leases = LeaseClient::new(self.second_channel.clone());
-        let grant = self.request(pb::LeaseGrantRequest { id: 0, ttl: 600 });
-        let id = leases.lease_grant(grant).await?.into_inner().id;
-        let mut longest = Duration::ZERO;
-        loop {
-            let began = Instant::now();
-            kv.put(self.request(put("app/second".into(), 1))).await?;
-            let put_took = began.elapsed();
-            let renewal = self.request(stream::iter([pb::LeaseKeepAliveRequest { id }]));
-            let renewed = leases.lease_keep_alive(renewal).await?.into_inner().message().await?;
-            assert_eq!(renewed.map(|renewed| renewed.ttl), Some(600));
-            longest = longest.max(put_took).max(began.elapsed() - put_took);
-            if is_over.get() {
-                return Ok(longest);
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    }
-
     /// Sends a request beside the second client. Returns its result, and that client's longest wait.
     pub(crate) async fn suffer(
         &self,
         worst: Worst,
     ) -> (Result<(), Status>, Result<Duration, Status>) {
-        let is_over = Cell::new(false);
-        let send = async {
-            let result = Box::pin(self.send(worst)).await;
-            is_over.set(true);
-            result
-        };
-        tokio::join!(send, self.second_client(&is_over))
+        let (url, token) = (format!("http://{}", self.members[0].address), self.token.clone());
+        let (begin, begun) = oneshot::channel();
+        // On this thread, the decoding of a large response would count as a wait.
+        let second = tokio::task::spawn_blocking(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.unwrap().block_on(second_client(url, &token, begin))
+        });
+        let running = begun.await;
+        let result = Box::pin(self.send(worst)).await;
+        drop(running);
+        (result, second.await.unwrap())
     }
 
     /// Like [`Self::suffer`], and checks the results. Returns the longest wait.

@@ -185,6 +185,13 @@ impl WatchStream {
         self.unfinished.as_ref().map(|(_, page)| page.bytes)
     }
 
+    /// Frees the previous versions in the unfinished response. Later polls read them again.
+    pub fn restart_unfinished(&mut self) {
+        if let Some((_, page)) = &mut self.unfinished {
+            page.forget_previous();
+        }
+    }
+
     /// Number of watches.
     pub fn watch_count(&self) -> usize {
         self.watches.len()

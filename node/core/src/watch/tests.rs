@@ -157,6 +157,22 @@ fn check(responses: &[WatchResponse], expected: &[&str]) {
 }
 
 #[test]
+fn a_large_response_that_begins_again_frees_its_memory_and_is_complete() {
+    let mut world = World::new();
+    let mut stream = world.stream();
+    (0..8).for_each(|key| world.put(&format!("k{key}"), &"v".repeat(1 << 20)));
+    world.watch(&mut stream, WatchCreateRequest { prev_kv: true, ..watch_from("k", "l", 0) });
+    let all = DeleteRangeRequest { key: bytes("k"), range_end: bytes("l"), prev_kv: false };
+    world.apply(Op::DeleteRange(all));
+    assert_eq!(stream.poll(&world.store).unwrap().responses, []);
+    assert!(stream.unfinished_bytes() > Some(1 << 20));
+    stream.restart_unfinished();
+    assert!(stream.unfinished_bytes().is_some_and(|bytes| bytes < 10_000));
+    let events = world.poll(&mut stream).remove(0).events;
+    assert_eq!(events.iter().filter(|event| event.prev_kv.is_some()).count(), 8);
+}
+
+#[test]
 fn a_watch_receives_only_events_after_its_creation() {
     let mut world = World::new();
     let mut stream = world.stream();

@@ -28,9 +28,6 @@ const SPARE_READ_BYTES: usize = 64 << 20;
 /// Bytes that the puts with `ignore_value` of one transaction may write again.
 const MAX_COPIED_BYTES: usize = MAX_COMMAND_BYTES;
 
-/// Bytes that the large responses of all clients may have besides the largest possible one.
-const SPARE_RESPONSE_BYTES: usize = 128 << 20;
-
 /// A write up to this size never waits for other writes, in bytes.
 const SMALL_WRITE_BYTES: usize = 16 << 10;
 
@@ -143,8 +140,7 @@ impl ApiState {
             None if bytes < STEP_BYTES => return Ok(()),
             None => collecting.insert(self.budget.take_turn().await),
         };
-        let total = self.all_data_bytes().saturating_add(SPARE_READ_BYTES + SPARE_RESPONSE_BYTES);
-        self.wait_for_memory(collecting.grow(bytes, total)).await
+        self.wait_for_memory(collecting.grow(bytes)).await
     }
 
     /// Refuses a command that no peer could receive. Lets a large write wait while other large

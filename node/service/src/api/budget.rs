@@ -11,6 +11,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 /// Size of the large writes that can be in progress together, in bytes.
 pub(super) const WRITES_BYTES: usize = 32 << 20;
 
+/// Size that all large responses but the largest one can have together, in bytes. So one client
+/// that does not read a list of all data stops no list of a usual size.
+const RESPONSES_BYTES: usize = 128 << 20;
+
 /// The budgets of one member.
 #[derive(Debug)]
 pub struct Budget {
@@ -18,21 +22,21 @@ pub struct Budget {
     pub(super) writes: Semaphore,
     /// The right to collect a large response.
     turn: Arc<Semaphore>,
-    /// Bytes of all reservations.
-    reserved: watch::Sender<usize>,
+    /// The bytes of each reservation that is not empty.
+    reserved: watch::Sender<Vec<usize>>,
 }
 
 impl Default for Budget {
     fn default() -> Self {
         let (writes, turn) = (Semaphore::new(WRITES_BYTES), Arc::new(Semaphore::new(1)));
-        Self { writes, turn, reserved: watch::Sender::new(0) }
+        Self { writes, turn, reserved: watch::Sender::new(Vec::new()) }
     }
 }
 
 /// The memory of one response. It returns to the budget when this is dropped.
 #[derive(Debug)]
 pub struct Reservation {
-    reserved: watch::Sender<usize>,
+    reserved: watch::Sender<Vec<usize>>,
     bytes: usize,
 }
 
@@ -46,7 +50,12 @@ impl Reservation {
     /// Changes the size, without waiting.
     fn resize(&mut self, bytes: usize) {
         let old = std::mem::replace(&mut self.bytes, bytes);
-        self.reserved.send_modify(|all| *all = *all - old + bytes);
+        self.reserved.send_modify(|all| {
+            if let Some(at) = all.iter().position(|size| *size == old) {
+                all.swap_remove(at);
+            }
+            all.extend((bytes > 0).then_some(bytes));
+        });
     }
 }
 
@@ -73,12 +82,15 @@ impl Budget {
 }
 
 impl Collecting {
-    /// Records the new size. Waits until all responses fit into `total_bytes`, or this one is alone.
-    pub(super) async fn grow(&mut self, bytes: usize, total_bytes: usize) {
+    /// Records the new size. Waits until all responses fit into the budget.
+    pub(super) async fn grow(&mut self, bytes: usize) {
+        let fit = |all: &Vec<usize>| {
+            all.iter().sum::<usize>() - all.iter().max().unwrap_or(&0) <= RESPONSES_BYTES
+        };
         self.reservation.resize(bytes);
         let mut reserved = self.reservation.reserved.subscribe();
         // The sender is in `self`, so this cannot fail.
-        reserved.wait_for(|all| *all <= total_bytes.max(bytes)).await.map(drop).ok();
+        reserved.wait_for(fit).await.map(drop).ok();
     }
 
     /// Ends the turn. `bytes` is the final size of the response.
@@ -86,5 +98,23 @@ impl Collecting {
         let Self { mut reservation, .. } = self;
         reservation.resize(bytes);
         reservation
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn only_one_response_can_be_larger_than_the_budget() {
+        let budget = Budget::default();
+        let unread = budget.reserve(3 * RESPONSES_BYTES);
+        let mut next = budget.take_turn().now_or_never().unwrap();
+        assert!(next.grow(RESPONSES_BYTES).now_or_never().is_some());
+        assert!(next.grow(RESPONSES_BYTES + 1).now_or_never().is_none());
+        drop(unread);
+        assert!(next.grow(9 * RESPONSES_BYTES).now_or_never().is_some());
     }
 }

@@ -65,8 +65,9 @@ pub(super) async fn worst_requests() {
     let mut etcd = Attacked::start(&Programs::find().etcd, MEGABYTES).await;
     let mut too_slow = Vec::new();
     for (row, wait) in long_waits {
-        let ratio = wait.div_duration_f64(median_wait(&mut etcd, row, false).await);
-        println!("{:?}: {ratio:.2} times the wait on etcd", row.0);
+        let on_etcd = median_wait(&mut etcd, row, false).await;
+        let ratio = wait.div_duration_f64(on_etcd);
+        println!("{:?}: {ratio:.2} times the wait on etcd, {on_etcd:.0?}", row.0);
         too_slow.extend((ratio > 1.5).then_some(row.0));
     }
     assert_eq!(too_slow, []);

@@ -65,6 +65,15 @@ pub struct EventPage {
     pub unfinished: Option<usize>,
 }
 
+impl EventPage {
+    /// Removes all previous versions, so that [`Store::add_previous`] begins again.
+    pub fn forget_previous(&mut self) {
+        self.events.iter_mut().for_each(|event| event.prev_kv = None);
+        self.bytes = self.events.iter().map(event_bytes).sum();
+        self.unfinished = Some(0);
+    }
+}
+
 /// Collects events until the byte limit is reached, then stops at the end of that revision.
 struct Batch<'a> {
     store: &'a Store,
