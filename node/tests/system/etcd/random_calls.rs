@@ -157,6 +157,24 @@ fn resolve(txn: &mut pb::TxnRequest, revision_of: &impl Fn(i64) -> i64) -> bool 
     is_nested
 }
 
+/// Whether an operation passes the test, also one of a nested transaction.
+fn has_op(txn: &pb::TxnRequest, test: fn(&Op) -> bool) -> bool {
+    txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request).any(|op| match op {
+        Op::RequestTxn(nested) => has_op(nested, test),
+        op => test(op),
+    })
+}
+
+/// Only after such a deletion, a transaction may put a key of the deleted range.
+fn deletes_without_an_end(op: &Op) -> bool {
+    matches!(op, Op::RequestDeleteRange(delete) if delete.range_end == b"\0"[..])
+}
+
+/// Such a put ends etcd if its transaction has deleted the key: see `differences.md`.
+fn needs_its_key(op: &Op) -> bool {
+    matches!(op, Op::RequestPut(put) if put.ignore_value || put.ignore_lease)
+}
+
 /// Whether etcd's own bytes can decide if a request is too large: see `differences.md`.
 fn is_borderline(bytes: usize) -> bool {
     (MAX_REQUEST_BYTES - 32..=MAX_REQUEST_BYTES).contains(&bytes)
@@ -168,11 +186,14 @@ struct Pair {
     /// Whether etcd can lose a deletion at the compact revision (etcd-io/etcd#17780, #18089).
     is_old: bool,
     compacted: i64,
+    /// Revisions that may have deleted and put one key. A compaction at one ends etcd: see
+    /// `differences.md`.
+    rewrites: Vec<i64>,
 }
 
 impl Pair {
     async fn perform(&mut self, step: Step) -> Result<(), String> {
-        let Self { sides, is_old, compacted } = self;
+        let Self { sides, is_old, compacted, rewrites } = self;
         let now = sides[1].revision().await;
         // The age 1 is the next revision. 0 and negative numbers stay.
         let revision_of = |age: i64| if age > 0 { (now + 2 - age).max(1) } else { age };
@@ -189,13 +210,17 @@ impl Pair {
                 let is_proposed_by_etcd = resolve(&mut txn, &revision_of);
                 let bytes = txn.encoded_len();
                 let is_read = !node_core::kv::txn_writes(&txn);
+                let may_rewrite = has_op(&txn, deletes_without_an_end);
                 if is_borderline(bytes)
+                    || may_rewrite && has_op(&txn, needs_its_key)
                     || is_proposed_by_etcd && is_read && bytes > MAX_REQUEST_BYTES
                 {
                     return Ok(());
                 }
+                rewrites.extend(may_rewrite.then_some(now + 1));
                 compare!(sides, KvClient.txn, txn)
             }
+            Step::Compact(age) if rewrites.contains(&revision_of(age)) => Ok(()),
             Step::Compact(age) => {
                 let revision = revision_of(age);
                 *compacted = if revision <= now { revision.max(*compacted) } else { *compacted };
@@ -257,7 +282,8 @@ async fn compare_steps(programs: &Programs, ports: &[u16], steps: &[Step]) -> Op
         Side::start(etcd, etcdctl, [ports[0], ports[1]]),
         Side::start(node, ctl, [ports[2], ports[3]])
     );
-    let mut pair = Pair { sides: sides.into(), is_old: !programs.is_since("3.5.16"), compacted: 0 };
+    let is_old = !programs.is_since("3.5.16");
+    let mut pair = Pair { sides: sides.into(), is_old, compacted: 0, rewrites: Vec::new() };
     let all = pb::RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
     for (number, step) in steps.iter().cloned().chain([Step::Range(all)]).enumerate() {
         if let Err(why) = Box::pin(pair.perform(step)).await {
