@@ -87,7 +87,8 @@ impl World {
         let ready = self.now() + RESTART_MICROS;
         self.run_until(ready, |_| false)?;
         let call = Call::Put { key: "restarted".into(), value: "written".into() };
-        self.invoke(0, member_index, call);
+        // Messages can overtake each other, and then only a heartbeat brings the commit index.
+        self.invoke(0, member_index, call, RESTART_MICROS);
         let limit = self.now() + CONVERGE_MICROS;
         if !self.clients.are_answered() {
             self.run_until(limit, |world| world.clients.are_answered())?;

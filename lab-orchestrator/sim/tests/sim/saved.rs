@@ -83,6 +83,7 @@ fn every_drawn_plan_is_valid() {
 ///   at 1 again. So a late answer from before a crash was taken as the answer to a new request.
 /// - `compaction-beside-a-snapshot`: a compaction continued while a snapshot replaced the state,
 ///   and wrote the former applied index. After a crash the state was older than its log.
+/// - `commit-overtakes-its-entry`: the last write of a lifetime got less time than a heartbeat.
 /// - The others have the name of the planted bug that produced them.
 #[test]
 fn plans_of_earlier_bugs_break_no_rule_now() {

@@ -124,11 +124,11 @@ impl World {
         let member_index = self.clients.connected_to[client as usize];
         let op = OpId(self.clients.next_op);
         let call = self.clients.known.draw(&mut self.random, op);
-        self.invoke(client, member_index, call);
+        self.invoke(client, member_index, call, 0);
     }
 
-    /// Sends a call to a member.
-    pub(super) fn invoke(&mut self, client: u32, member_index: usize, call: Call) {
+    /// Sends a call to a member. Its time limit is random, and at least `min_micros`.
+    pub(super) fn invoke(&mut self, client: u32, member_index: usize, call: Call, min_micros: u64) {
         let op = OpId(self.clients.next_op);
         self.clients.next_op += 1;
         let (client_no, member) = (ClientNo(client + 1), member_no(member_index));
@@ -152,7 +152,7 @@ impl World {
                     OpenOperation { client, member: member_index, call, waiting: Some(waiting) },
                 );
                 let timeout_micros = [50_000, 300_000, 3_000_000][self.random.random_range(0..3)];
-                let at = self.now() + timeout_micros;
+                let at = self.now() + min_micros.max(timeout_micros);
                 self.schedule(at, ScheduledEvent::RequestTimeout { op });
                 self.wake(member_index);
             }
