@@ -69,7 +69,10 @@ impl Handle {
         self.send(Input::Propose { seq: command.seq() })?;
         match timeout(&*self.shared.clock, self.request_timeout, answer).await {
             Ok(Ok(Outcome::Answered(answer))) => {
-                status.set_caught_up();
+                // A member without a leader refuses a change of members itself, without the log.
+                if !matches!(*answer, Answer::Members(Err(_))) {
+                    status.set_caught_up();
+                }
                 Ok(*answer)
             }
             Ok(Ok(Outcome::Stopped) | Err(_)) => Err(Refusal::Stopped),

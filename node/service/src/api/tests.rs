@@ -8,10 +8,13 @@ use etcd_api::etcdserverpb::{
     watch_request::RequestUnion,
 };
 use node_cluster::Cluster;
+use node_core::cluster::{ChangeError, Member, MemberChange};
+use node_core::handle::Refusal;
 use node_core::kv::{AuthChange, Op};
 use node_core::request::Request;
 use node_core::storage::PinnedState;
 use node_core::watch::WatchStream;
+use node_protocol::MemberId;
 use tonic::{Status, async_trait};
 
 use super::{ApiState, ClientError, Credentials};
@@ -154,6 +157,21 @@ fn an_empty_member_gives_only_its_status_until_it_has_caught_up() {
     cluster.heal();
     assert!(matches!(answer(&mut cluster, &mut read), Some(Ok(1))));
     assert!(matches!(answer(&mut cluster, &mut snapshot), Some(Ok(_))));
+}
+
+#[test]
+fn a_refusal_without_a_leader_does_not_count_as_catching_up() {
+    let mut cluster = with_stopped_member(false);
+    cluster.restart(CALLED);
+    cluster.crash(0);
+    cluster.crash(1);
+    let (id, peer_urls) = (MemberId(99), vec!["http://m9.test:2380".into()]);
+    let new = Member { id, name: String::new(), peer_urls, client_urls: vec![], learner: true };
+    let mut add =
+        call(&cluster, async |api| api.handle.change_members(&MemberChange::Add(new)).await);
+    assert_eq!(answer(&mut cluster, &mut add), Some(Err(Refusal::from(ChangeError::Unhealthy))));
+    let mut watch = watch(&cluster);
+    assert_eq!(answer(&mut cluster, &mut watch), None);
 }
 
 #[test]
