@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_restore::bolt::schema::{self, MetaRows, RevisionKey};
-use node_restore::bolt::{HASH_BYTES, Image, Plan, WriteError, format::PageSize};
+use node_restore::bolt::{Image, Plan, WriteError, format::PageSize};
 use prost::Message;
 use tokio::sync::mpsc;
 
@@ -31,9 +31,6 @@ use node_core::version::ETCD_CLUSTER_VERSION;
 
 /// Length of one part of the file as sent to the client, in bytes. Same as in etcd.
 const PIECE_BYTES: usize = 32 * 1024;
-
-/// Length of the hash at the end, in bytes.
-const HASH_LEN: usize = HASH_BYTES as usize;
 
 /// Why the file cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +63,36 @@ impl StateImage {
         Ok(Self { buckets, plan })
     }
 
+    /// Like [`Self::new`], with a second thread for half of the rows. A client gets nothing before
+    /// the layout is known. Needs eight bytes for each row.
+    pub fn new_in_parallel(pinned: PinnedState) -> Result<Self, ImageError> {
+        let shapes = |is_second| {
+            let mut shapes = Vec::new();
+            pinned.half_of_values(Table::Rows, is_second, |value| {
+                // The second pass reports a row without a kind.
+                shapes.extend(RowKind::split(value).map(|(kind, pair)| (kind, pair.len() as u32)));
+            })?;
+            Ok::<_, ImageError>(shapes)
+        };
+        let (first, second) = std::thread::scope(|scope| {
+            let second = scope.spawn(|| shapes(true));
+            (shapes(false), second.join().expect("a panic of a read becomes an error"))
+        });
+        let (shapes, buckets) =
+            (first?.into_iter().chain(second?.into_iter().rev()), StateBuckets::new(pinned)?);
+        let plan = Plan::measure(PageSize::default(), |image| {
+            image.bucket(schema::KEY)?;
+            let mut zeros = Vec::new();
+            for (main, (kind, bytes)) in (1..).zip(shapes) {
+                zeros.resize(zeros.len().max(bytes as usize), 0);
+                let key = RevisionKey { main, sub: 0, tombstone: kind == RowKind::Tombstone };
+                image.pair(&key.to_bytes(), &zeros[..bytes as usize])?;
+            }
+            buckets.fill_other_buckets(image)
+        })?;
+        Ok(Self { buckets, plan })
+    }
+
     /// Length of the file without the hash at its end, in bytes.
     pub fn bytes(&self) -> u64 {
         self.plan.image_bytes()
@@ -81,22 +108,16 @@ impl StateImage {
         self.plan.write_with_hash(out, |image| self.buckets.fill(image))
     }
 
-    /// Reads all rows again and sends the file in parts of 32 KiB, followed by its SHA-256 (32
-    /// bytes). Returns without an error if the receiver is gone.
+    /// Reads all rows again and sends the file in parts of 32 KiB, without a hash. Returns without
+    /// an error if the receiver is gone.
     pub fn send(&self, to: &mpsc::Sender<Bytes>) -> Result<(), ImageError> {
         let mut pieces = PieceSender { to, piece: Vec::with_capacity(PIECE_BYTES) };
-        match self.write_with_hash(&mut pieces) {
+        match self.write(&mut pieces) {
             // `PieceSender` fails only if the receiver is gone.
             Err(ImageError::Write(WriteError::Io(_))) => return Ok(()),
             written => written?,
         }
-        // The hash is sent separately. The receiver may be gone.
-        let hash = pieces.piece.split_off(pieces.piece.len() - HASH_LEN);
-        for piece in [pieces.piece, hash].into_iter().filter(|piece| !piece.is_empty()) {
-            if to.blocking_send(piece.into()).is_err() {
-                break;
-            }
-        }
+        to.blocking_send(pieces.piece.into()).ok();
         Ok(())
     }
 }
@@ -229,22 +250,21 @@ fn fill_members(image: &mut Image<'_>, members: &Membership) -> Result<(), Image
     Ok(image.pair(schema::CLUSTER_VERSION, ETCD_CLUSTER_VERSION.as_bytes())?)
 }
 
-/// Splits the written bytes into parts and sends them.
+/// Splits the written bytes into parts, and sends all but the last one.
 struct PieceSender<'a> {
     to: &'a mpsc::Sender<Bytes>,
     piece: Vec<u8>,
 }
 
 impl Write for PieceSender<'_> {
-    /// Keeps the last 32 bytes, because they can be the hash.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.piece.extend_from_slice(bytes);
-        while self.piece.len() >= PIECE_BYTES + HASH_LEN {
-            let rest = self.piece.split_off(PIECE_BYTES);
-            let piece = std::mem::replace(&mut self.piece, rest);
+        if self.piece.len() == PIECE_BYTES {
+            let piece = std::mem::replace(&mut self.piece, Vec::with_capacity(PIECE_BYTES));
             self.to.blocking_send(piece.into()).map_err(|_| io::ErrorKind::BrokenPipe)?;
         }
-        Ok(bytes.len())
+        let count = bytes.len().min(PIECE_BYTES - self.piece.len());
+        self.piece.extend_from_slice(&bytes[..count]);
+        Ok(count)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -9,12 +9,12 @@ use etcd_api::etcdserverpb::{
     MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
     downgrade_request::DowngradeAction, maintenance_server::Maintenance,
 };
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use sha2::{Digest, Sha256};
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinHandle,
 };
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, async_trait};
 
 use node_core::causes::with_causes;
@@ -23,7 +23,7 @@ use node_service::api::{ApiState, Credentials, ResponseStream};
 use node_service::image::{ImageError, StateImage};
 
 /// Maximum number of snapshot pieces waiting to be sent.
-const MAX_QUEUED_PIECES: usize = 4;
+const MAX_QUEUED_PIECES: usize = 32;
 
 /// The Maintenance service.
 pub(super) struct MaintenanceService(pub(super) Arc<ApiState>);
@@ -86,7 +86,7 @@ impl Maintenance for MaintenanceService {
         let timer = self.0.shared().metrics.snapshot_seconds.start_timer();
         let sending = tokio::task::spawn_blocking(move || {
             let _timer = timer;
-            let image = StateImage::new(pinned)?;
+            let image = StateImage::new_in_parallel(pinned)?;
             // The client may have disconnected.
             size_sender.send(image.bytes()).ok();
             image.send(&pieces)
@@ -148,28 +148,31 @@ fn is_version(text: &str) -> bool {
 
 /// Converts the pieces of a snapshot to etcd's messages. As in etcd, the remaining size does not
 /// include the final hash. If the snapshot is incomplete, the stream ends with an error.
+///
+/// The hash is computed here, while another thread reads the next rows.
 fn snapshot_responses(
     received: mpsc::Receiver<Bytes>,
     bytes: u64,
     sending: JoinHandle<Result<(), ImageError>>,
 ) -> ResponseStream<SnapshotResponse> {
-    let mut remaining = bytes;
-    let pieces = ReceiverStream::new(received).map(move |blob| {
-        remaining = remaining.saturating_sub(blob.len() as u64);
-        // etcd 3.5 sends no header here.
-        Ok(SnapshotResponse {
-            header: None,
-            remaining_bytes: remaining,
-            blob,
-            version: String::new(),
-        })
-    });
-    let end = stream::once(sending).filter_map(|sent| async move {
-        match sent {
-            Ok(Ok(())) => None,
-            Ok(Err(error)) => Some(Err(Status::data_loss(with_causes(&error)))),
-            Err(panic) => Some(Err(Status::internal(panic.to_string()))),
+    let pieces = stream::unfold(Some((received, sending, Sha256::new())), |rest| async move {
+        let (mut received, sending, mut hash) = rest?;
+        if let Some(piece) = received.recv().await {
+            hash.update(&piece);
+            return Some((Ok(piece), Some((received, sending, hash))));
         }
+        let last = match sending.await {
+            Ok(Ok(())) => Ok(Bytes::copy_from_slice(&hash.finalize())),
+            Ok(Err(error)) => Err(Status::data_loss(with_causes(&error))),
+            Err(panic) => Err(Status::internal(panic.to_string())),
+        };
+        Some((last, None))
     });
-    pieces.chain(end).boxed()
+    let mut remaining_bytes = bytes;
+    let response = move |blob: Bytes| {
+        remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
+        // etcd 3.5 sends no header here.
+        SnapshotResponse { header: None, remaining_bytes, blob, version: String::new() }
+    };
+    pieces.map_ok(response).fuse().boxed()
 }

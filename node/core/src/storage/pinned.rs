@@ -94,6 +94,31 @@ impl PinnedState {
         catch_panic(|| path.to_path_buf(), read)
     }
 
+    /// Calls `visit` with the values of the first half of a table's rows, or with those of the
+    /// second half from the last one on. Checks each row, but cannot notice a missing one.
+    pub fn half_of_values(
+        &self,
+        table: Table,
+        is_second: bool,
+        mut visit: impl FnMut(&[u8]),
+    ) -> Result<(), StateError> {
+        let read = || {
+            let mut rows = self.view.range_all(table).map_err(self.unreadable())?;
+            for _ in 0..self.row_count(table).midpoint(is_second.into()) {
+                let Some(row) = (if is_second { rows.next_back() } else { rows.next() }) else {
+                    break;
+                };
+                let (key, stored) = row.map_err(self.unreadable())?;
+                visit(
+                    &self.view.whole(&self.path, table, key.value(), stored.value())?
+                        [CHECKSUM_BYTES..],
+                );
+            }
+            Ok(())
+        };
+        catch_panic(|| self.path.to_path_buf(), read)
+    }
+
     /// Number of rows that [`Self::rows`] visits. Reads nothing from the disk.
     #[must_use]
     pub fn row_count(&self, table: Table) -> u64 {
