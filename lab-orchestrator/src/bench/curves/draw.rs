@@ -93,7 +93,6 @@ where
     chart
         .configure_series_labels()
         .position(SeriesLabelPosition::UpperLeft)
-        .background_style(WHITE)
         .label_font(("sans-serif", 13))
         .draw()?;
     area.present()?;
