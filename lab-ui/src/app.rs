@@ -583,6 +583,12 @@ impl App {
                 self.recovering = shown;
                 true
             }
+            Action::FollowKey(key) => {
+                let mut store = self.store.borrow_mut();
+                store.followed_key = key;
+                store.version += 1;
+                true
+            }
             Action::TapeSpan(seconds) => {
                 self.set_tape_span(seconds);
                 true

@@ -22,6 +22,7 @@ use web_sys::{
 };
 
 use crate::model::{Connection, Store, fragment, store::Reaction};
+use crate::reload;
 
 /// Pause before the first retry.
 const FIRST_PAUSE_MILLIS: i32 = 250;
@@ -162,7 +163,7 @@ impl Feed {
         let options = WorkerOptions::new();
         options.set_type(WorkerType::Module);
         let fragment = web_sys::window().and_then(|window| window.location().hash().ok());
-        options.set_name(&fragment.unwrap_or_default());
+        options.set_name(&reload::get("address").or(fragment).unwrap_or_default());
         let Ok(worker) = Worker::new_with_options("worker.js", &options) else { return };
         let feed = self.clone();
         let message = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
@@ -172,6 +173,7 @@ impl Feed {
         let error = Closure::<dyn FnMut()>::new(move || {
             feed.inner.borrow().store.borrow_mut().disconnect(page_millis());
             // The simulated members ended with the worker. The reloaded page starts new ones.
+            reload::set("address", "");
             reload_once();
         });
         worker.set_onmessage(Some(message.as_ref().unchecked_ref()));
@@ -213,6 +215,7 @@ impl Feed {
         let mut inner = self.inner.borrow_mut();
         inner.received_millis = page_millis();
         let reaction = match ServerFrame::decode(&bytes) {
+            Ok(ServerFrame::Resume(fragment)) => return reload::set("address", &fragment),
             Ok(frame) => inner.store.borrow_mut().receive(frame, page_millis()),
             // Most likely the lab has another version.
             Err(_) => Reaction::Reload,

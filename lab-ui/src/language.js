@@ -32,7 +32,7 @@ export const shownLanguage = () => root.lang;
 function translateValue(node, element) {
   const last = changed.get(node);
   const english = last?.shown === node.nodeValue ? last.english : node.nodeValue;
-  const shown = !element || element.closest(SKIPPED) ? english : translate(english);
+  const shown = !element?.isConnected || element.closest(SKIPPED) ? english : translate(english);
   if (shown === node.nodeValue) return;
   changed.set(node, { english, shown });
   node.nodeValue = shown;

@@ -22,6 +22,7 @@ pub mod files;
 pub mod language;
 pub mod model;
 pub mod paint;
+pub mod reload;
 pub mod scene;
 pub mod settings;
 pub mod start;

@@ -35,7 +35,8 @@ pub async fn start() {
         false => None,
     };
     if is_start || problem.is_some() {
-        let (course, progress) = (course::read().await, course::progress().await);
+        let course = course::read().await;
+        let progress = course.carry_over(course::progress().await);
         yew::Renderer::<StartPage>::with_props(StartPageProps { course, progress, problem })
             .render();
     } else {

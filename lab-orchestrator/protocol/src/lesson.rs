@@ -41,6 +41,14 @@ pub enum LessonDetail {
     Task(Goal),
     /// The hint for the task.
     Hint(String),
+    /// Number of the moments that every run has.
+    Moments(u32),
+    /// A zone of the cluster: its name and its members.
+    Zone(String, Vec<MemberNo>),
+    /// The members' quota, if the lesson sets it.
+    QuotaBytes(u64),
+    /// The members' election timeout.
+    ElectionTimeoutMillis(u32),
 }
 
 impl LessonDetail {
@@ -48,7 +56,7 @@ impl LessonDetail {
     pub fn task(details: &[Self]) -> Option<&Goal> {
         details.iter().rev().find_map(|detail| match detail {
             Self::Task(goal) => Some(goal),
-            Self::Shows(_) | Self::InFact(_) | Self::OnEtcd(_) | Self::Hint(_) => None,
+            _ => None,
         })
     }
 }
@@ -62,10 +70,30 @@ pub enum PicturePart {
     Entries,
     /// The keys that each member has applied.
     Keys,
-    /// The newest `put` and `get` of the terminal, with their answers.
+    /// The newest single writes and reads, with their answers.
     Requests,
     /// The quorum meter.
     Quorum,
+    /// The timeline with faults, terms and writes.
+    Timeline,
+    /// The first and the last index of each log.
+    Logs,
+    /// Each member's revision and cluster id.
+    Revisions,
+    /// The time that is left of the newest lease of a `lease` action.
+    Lease,
+    /// The last revision that the newest watch has received.
+    Watch,
+    /// The size of the database, as a part of the quota.
+    Quota,
+    /// The age and the revision of the newest snapshot files.
+    Backups,
+    /// An outline around each zone.
+    Zones,
+    /// The duration of each member's last fsync.
+    Disks,
+    /// The numbers of messages that the leader and a follower have sent.
+    Traffic,
 }
 
 /// A decisive moment of a run. The page holds its picture and explains it.

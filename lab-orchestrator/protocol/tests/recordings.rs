@@ -101,6 +101,15 @@ fn events() -> Vec<Event> {
     let [check, guards, because] = ["c", "g", "b"].map(String::from);
     let task = LessonDetail::Task(Goal { check, guards, judgement: Judgement::Valid, because });
     events.push(Event::Lesson(LessonEvent::Details(vec![task, LessonDetail::Hint("h".into())])));
+    use PicturePart::*;
+    let parts = [Timeline, Logs, Revisions, Lease, Watch, Quota, Backups, Zones, Disks, Traffic];
+    let details = parts.map(LessonDetail::Shows).into_iter().chain([
+        LessonDetail::Moments(3),
+        LessonDetail::Zone("z".into(), vec![M2]),
+        LessonDetail::QuotaBytes(5),
+        LessonDetail::ElectionTimeoutMillis(6),
+    ]);
+    events.push(Event::Lesson(LessonEvent::Details(details.collect())));
     events
 }
 

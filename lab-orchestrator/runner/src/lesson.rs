@@ -26,10 +26,13 @@ impl Runner<'_> {
     }
 
     /// Shows the questions of a lesson.
-    pub(crate) async fn ask_for_predictions(&mut self, title: &str) -> Result<(), LabFailure> {
+    pub(crate) async fn ask_for_predictions(
+        &mut self,
+        scenario: &Scenario,
+    ) -> Result<(), LabFailure> {
         let Some(learn) = &self.lesson else { return Ok(()) };
-        self.append_lesson_event(LessonEvent::Details(learn.details())).await?;
-        self.append_lesson_event(LessonEvent::Opened(Box::new(learn.brief(title)))).await
+        self.append_lesson_event(LessonEvent::Details(learn.details(&scenario.cluster))).await?;
+        self.append_lesson_event(LessonEvent::Opened(Box::new(learn.brief(&scenario.title)))).await
     }
 
     /// Waits until the person has answered the questions of a lesson.

@@ -57,6 +57,8 @@ pub struct Runner<'a> {
     pub(crate) draws: Draws,
     /// Number of single puts so far. It is part of their keys and values, so that each is unique.
     pub(crate) puts: u64,
+    /// The key of the last single put, or one of the workload.
+    pub(crate) last_key: String,
     /// Duration of the current action in milliseconds, if it is undone afterwards.
     pub(crate) lasts: Option<u64>,
     progress: Progress<'a>,
@@ -84,6 +86,7 @@ impl<'a> Runner<'a> {
             seed,
             draws: Draws::at(seed, [0; 4]),
             puts: 0,
+            last_key: "w/0000".into(),
             lasts: None,
             progress,
             lesson: None,
@@ -100,7 +103,7 @@ impl<'a> Runner<'a> {
         scenario: &Scenario,
         play: &Play,
     ) -> Result<(Verdict, Option<Score>), LabFailure> {
-        self.ask_for_predictions(&scenario.title).await?;
+        self.ask_for_predictions(scenario).await?;
         let mut performed = self.perform_all_steps(scenario).await;
         if let (Ok(()), Some(drill)) = (&performed, &scenario.drill) {
             performed = self.play_solution(drill, play, scenario.steps.len()).await;
@@ -146,7 +149,7 @@ impl<'a> Runner<'a> {
             hints: u32::try_from(drill.hints.len()).unwrap_or(u32::MAX),
             hint_points: drill.harm.hint,
         };
-        self.ask_for_predictions(&scenario.title).await?;
+        self.ask_for_predictions(scenario).await?;
         self.append_drill_event(DrillEvent::Told(Box::new(brief))).await?;
         let mut performed = self.perform_all_steps(scenario).await;
         if performed.is_ok() {
@@ -249,9 +252,18 @@ impl<'a> Runner<'a> {
             let CheckResult { check, guards, judgement, because, evidence: _ } = result;
             Goal { check, guards, judgement, because }
         };
+        // The verdict has this goal only if it is missed.
+        let agrees = self.session.holds(&Condition::AllAgree);
+        let the_end = Goal {
+            check: THE_END.to_owned(),
+            guards: "as it was left, the cluster converges".to_owned(),
+            judgement: if agrees { Judgement::Valid } else { Judgement::Unknown },
+            because: String::new(),
+        };
         persons_results(scenario, self.session.checks.suite.results())
             .into_iter()
             .map(goal)
+            .chain([the_end])
             .collect()
     }
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use lab_check::RunCounters;
 use lab_protocol::{
-    Call, Command, EngineKind, Event, Grudge, Link, LinkCondition, MemberNo, WorkloadSpec,
+    Call, Command, Compare, CompareResult, CompareTarget, EngineKind, Event, Grudge, Link,
+    LinkCondition, MemberNo, TxnOp, WorkloadSpec,
 };
-use lab_scenario::{Action, LinkTarget, MemberVerb, Span, Target, Verb};
+use lab_scenario::{Action, KeyWrite, LinkTarget, MemberVerb, Span, Target, Verb};
 use lab_state::terminal::LineResult;
 
 use crate::runner::Runner;
@@ -89,20 +90,18 @@ impl Runner<'_> {
                         self.puts += 1;
                         let (key, value) =
                             (format!("d/{:04}", self.puts), format!("drill.{}", self.puts));
+                        self.last_key.clone_from(&key);
                         self.session.begin_call(member, Call::Put { key, value }, deadline);
                     }
                 }
                 Ok(())
             }
+            Verb::Write(write) => self.begin_write(write),
             Verb::Read { target, serializable, times, deadline } => {
                 let deadline = self.millis(*deadline);
                 for member in self.find(target, &Members::new())? {
                     for _ in 0..*times {
-                        // The last key that a scenario's put has written, or one of the workload.
-                        let key = match self.puts {
-                            0 => "w/0000".into(),
-                            puts => format!("d/{puts:04}"),
-                        };
+                        let key = self.last_key.clone();
                         let call = Call::Get { key, serializable: *serializable };
                         self.session.begin_call(member, call, deadline);
                     }
@@ -137,14 +136,40 @@ impl Runner<'_> {
                 done
             }
             Verb::LeaseTimeToLive { name, target } => {
-                let lease = self.leases.get(name).copied().ok_or_else(|| {
-                    ActionError::Inconclusive(format!("no lease is named `{name}` yet"))
-                })?;
+                let lease = self.lease_id(name)?;
                 let members = self.find(target, &Members::new())?;
                 let command = |member| invoke(member, Call::LeaseTimeToLive { lease }, CALL_MILLIS);
                 self.submit_each(&members, command).await
             }
         }
+    }
+
+    fn lease_id(&self, name: &str) -> Result<i64, ActionError> {
+        let id = self.leases.get(name).copied();
+        id.ok_or_else(|| ActionError::Inconclusive(format!("no lease is named `{name}` yet")))
+    }
+
+    fn begin_write(&mut self, write: &KeyWrite) -> Result<(), ActionError> {
+        let KeyWrite { pair: (key, value), target, lease, condition } = write.clone();
+        self.last_key.clone_from(&key);
+        let lease = lease.map_or(Ok(0), |name| self.lease_id(&name))?;
+        let equals = |(key, value)| Compare {
+            key,
+            result: CompareResult::Equal,
+            target: CompareTarget::Value(value),
+        };
+        let call = match (lease, condition) {
+            (0, None) => Call::Put { key, value },
+            (_, condition) => Call::Txn {
+                compare: condition.into_iter().map(equals).collect(),
+                then: vec![TxnOp::Put { key, value, lease }],
+                otherwise: Vec::new(),
+            },
+        };
+        for member in self.find(&target, &Members::new())? {
+            self.session.begin_call(member, call.clone(), CALL_MILLIS);
+        }
+        Ok(())
     }
 
     /// Runs a line in the lab's terminal. Repeats it, as a person would, while real etcd refuses to

@@ -6,8 +6,10 @@
 //! starts a fault can end with `for TIME`. The lab then undoes the fault after this time.
 
 mod fault;
+mod write;
 
 pub use fault::{FaultVerb, MemberFault, NamedTarget, Shape};
+pub use write::KeyWrite;
 
 use std::fmt;
 use std::str::FromStr;
@@ -112,6 +114,7 @@ pub enum Verb {
         times: u32,
         deadline: Span,
     },
+    Write(KeyWrite),
     Read {
         target: Target,
         serializable: bool,
@@ -278,6 +281,7 @@ fn parse_verb(text: &str) -> Result<Verb, String> {
             }),
             _ => Err("write `workload 50 puts 50 reads`".into()),
         },
+        "put" if rest.contains('=') => KeyWrite::parse(rest).map(Verb::Write),
         "put" => {
             let options = Options::parse(rest, &["times", "deadline"])?;
             Ok(Verb::Put {
@@ -333,6 +337,7 @@ impl Verb {
             | Self::ReadBack
             | Self::Workload { .. }
             | Self::Put { .. }
+            | Self::Write(_)
             | Self::Read { .. }
             | Self::LeaseGrant { .. }
             | Self::LeaseTimeToLive { .. }

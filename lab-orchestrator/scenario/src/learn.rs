@@ -10,7 +10,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Action, AnswerKind, Condition, Measure, NumberQuestion, Range, Target, Template, When,
+    Action, AnswerKind, ClusterSettings, Condition, Measure, NumberQuestion, Range, Target,
+    Template, When,
 };
 use lab_protocol::{
     LessonBrief, LessonDetail, PicturePart, Question, QuestionKind, Transfer, TransferChoice,
@@ -294,10 +295,24 @@ impl Learn {
     }
 
     /// Returns the optional parts, as the journal has them.
-    pub fn details(&self) -> Vec<LessonDetail> {
+    pub fn details(&self, cluster: &ClusterSettings) -> Vec<LessonDetail> {
         let mut details: Vec<_> = self.shows.iter().copied().map(LessonDetail::Shows).collect();
         details.extend(self.in_fact.clone().map(LessonDetail::InFact));
         details.extend(self.on_etcd.clone().map(LessonDetail::OnEtcd));
+        let certain = self.moments.iter().map(|moment| u32::from(!moment.rare));
+        details.push(LessonDetail::Moments(certain.sum()));
+        for (name, targets) in &cluster.zones {
+            let members = targets.iter().filter_map(|target| match target {
+                Target::Member(member) => Some(*member),
+                _ => None,
+            });
+            details.push(LessonDetail::Zone(name.clone(), members.collect()));
+        }
+        let words = cluster.flags.iter().flat_map(|flag| flag.split(['=', ' ']));
+        let quota = words.skip_while(|word| *word != "--quota-backend-bytes").nth(1);
+        details.extend(quota.and_then(|bytes| bytes.parse().ok()).map(LessonDetail::QuotaBytes));
+        let millis = cluster.unit_lengths().election_timeout.as_millis();
+        details.extend(millis.try_into().map(LessonDetail::ElectionTimeoutMillis));
         details
     }
 

@@ -41,7 +41,7 @@ mod target;
 mod template;
 mod variant;
 
-pub use action::{Action, FaultVerb, MemberFault, MemberVerb, NamedTarget, Shape, Verb};
+pub use action::{Action, FaultVerb, KeyWrite, MemberFault, MemberVerb, NamedTarget, Shape, Verb};
 pub use checks::{
     AtLeast, AtMost, BootstrapSteps, CHECK_DOCS, CHECK_NAMES, CheckDoc, Checks, NoParameters,
     ReconnectLimit, ResignTimeLimit, SinceStep, Tolerance, VotersAtEnd, list_of_checks,

@@ -34,6 +34,9 @@ const APPROACH_MICROS: u64 = 300_000;
 /// Simulated time between two updates of the branches' summaries.
 const SUMMARY_MICROS: u64 = 500_000;
 
+/// The name that marks the address of [`ServerFrame::Resume`].
+const RESUME: &str = "resume";
+
 /// The user's choices. They stay when an earlier copy replaces the lab.
 #[derive(Serialize, Deserialize)]
 struct Controls {
@@ -43,6 +46,8 @@ struct Controls {
     seek_micros: Option<u64>,
     /// The moment of a shared address, until the lab has reached it.
     shared_micros: Option<u64>,
+    /// The address comes from a reload, so the lab reaches its moment at once and does not pause.
+    is_resumed: bool,
 }
 
 /// A simulated lab with one page.
@@ -59,6 +64,8 @@ pub struct FramedLab {
     events: Vec<Numbered>,
     /// Time that has passed and was too short to simulate, in hundredths of a microsecond.
     rest: u64,
+    /// The time of the verdict. A reload repeats the run up to it, or up to a later command.
+    finished_micros: Option<u64>,
 }
 
 impl fmt::Debug for FramedLab {
@@ -93,7 +100,7 @@ impl FramedLab {
     ///
     /// # Errors
     /// A member cannot start.
-    pub fn start(launch: Launch) -> Result<Self, String> {
+    pub fn start(mut launch: Launch) -> Result<Self, String> {
         let mut framed = Self {
             lab: ScriptedLab::start(&launch)?,
             twin: None,
@@ -102,12 +109,14 @@ impl FramedLab {
                 pace: Pace::default(),
                 seek_micros: None,
                 shared_micros: launch.at_micros,
+                is_resumed: launch.other.remove(RESUME).is_some(),
             },
             launch,
             tickets: BTreeMap::new(),
             frames: VecDeque::new(),
             events: Vec::new(),
             rest: 0,
+            finished_micros: None,
         };
         // The state contains the first events.
         framed.lab.take_events();
@@ -126,10 +135,10 @@ impl FramedLab {
     /// Handles a frame of the page. A frame that cannot be read is ignored.
     pub fn receive(&mut self, frame: &[u8]) {
         let Ok(frame) = ClientFrame::decode(frame) else { return };
-        if self.is_seeking() {
+        if self.is_seeking() || self.resume_micros().is_some() {
             // Other frames need no answer: the whole state follows the seek.
             if let ClientFrame::Command { ticket, .. } = frame {
-                let refused = "the lab changes to another branch; try again in a moment".into();
+                let refused = "the lab repeats a part of the run; try again in a moment".into();
                 self.send(&ServerFrame::Answer { ticket, refused });
             }
             return;
@@ -167,6 +176,12 @@ impl FramedLab {
         if let Some(target_micros) = self.controls.seek_micros {
             return self.continue_seek(target_micros);
         }
+        if let Some(target_micros) = self.resume_micros() {
+            let end = target_micros.min(self.lab.now_micros() + SEEK_MICROS);
+            self.lab.run_until(end, self.controls.branches.script());
+            self.controls.shared_micros.take_if(|_| end == target_micros);
+            return self.set_pace(self.controls.pace);
+        }
         if self.controls.pace.paused {
             return;
         }
@@ -180,7 +195,10 @@ impl FramedLab {
             Some(shared) if shared == end => self.pause_at_shared_moment(),
             // Small batches, so that the page's past gets all messages.
             Some(_) => self.send_events(),
-            None if before / SUMMARY_MICROS != end / SUMMARY_MICROS => self.send_branches(),
+            None if before / SUMMARY_MICROS != end / SUMMARY_MICROS => {
+                self.send_branches();
+                self.send_resume();
+            }
             None => {}
         }
     }
@@ -190,6 +208,7 @@ impl FramedLab {
         if !self.controls.pace.paused && !self.is_seeking() {
             self.set_pace(Pace { paused: true, ..self.controls.pace });
             self.send(&ServerFrame::Notice { text: why.to_owned() });
+            self.send(&ServerFrame::Resume(String::new()));
         }
     }
 
@@ -311,6 +330,8 @@ impl FramedLab {
         self.tickets.insert(id, ticket);
         self.skip_planned();
         self.send_events();
+
+        self.send_resume();
     }
 
     /// Removes the commands that the current branch has not reached yet.
@@ -391,6 +412,22 @@ impl FramedLab {
         self.send(&ServerFrame::Address { at_micros, fragment: launch.to_string() });
     }
 
+    /// The moment before a reload, until the lab has reached it again.
+    fn resume_micros(&self) -> Option<u64> {
+        self.controls.shared_micros.filter(|_| self.controls.is_resumed)
+    }
+
+    /// Sends the address that continues a scenario, if the person has done anything in it.
+    fn send_resume(&mut self) {
+        let commands = self.controls.branches.script();
+        let (Some(last), Some(_)) = (commands.last(), &self.launch.scenario) else { return };
+        let limit = self.finished_micros.map_or(u64::MAX, |at| at.max(last.at_micros));
+        let at_micros = Some(self.lab.now_micros().min(limit));
+        let launch =
+            Launch { commands: commands.to_vec(), at_micros, trace: None, ..self.launch.clone() };
+        self.send(&ServerFrame::Resume(format!("{launch}&{RESUME}")));
+    }
+
     fn send_scenario(&mut self) {
         if let Some(scenario) = self.lab.scenario(&self.launch) {
             self.send(&ServerFrame::Scenario(scenario));
@@ -406,6 +443,7 @@ impl FramedLab {
             self.send(&ServerFrame::Notice { text: format!("Not done: {why}.") });
             self.send_scenario();
         } else if let Event::Judged(_) = event {
+            self.finished_micros = Some(self.lab.now_micros());
             self.send_scenario();
         }
     }

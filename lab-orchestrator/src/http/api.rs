@@ -178,11 +178,20 @@ pub(super) async fn class_answers(State(app): SharedState) -> Response {
     (headers, class.answers_csv(&app.served().journal)).into_response()
 }
 
+/// `GET /api/class/link.svg`: the link of the class as a QR code.
+pub(super) async fn class_link(State(app): SharedState) -> Response {
+    let Some(svg) = app.site.class.as_ref().and_then(|class| class.link_svg()) else {
+        return error_response(StatusCode::NOT_FOUND, "only `raft-lab up --class` has a class");
+    };
+    ([(header::CONTENT_TYPE, "image/svg+xml"), (header::CACHE_CONTROL, "no-store")], svg)
+        .into_response()
+}
+
 /// Any other path under `/api/`.
 pub(super) async fn unknown() -> Response {
     error_response(
         StatusCode::NOT_FOUND,
         "there are /api/session, run, progress, state, events, recording, command, \
-         members/{member}/output, class/answers.csv and socket",
+         members/{member}/output, class/answers.csv, class/link.svg and socket",
     )
 }

@@ -61,6 +61,7 @@ fn routes(app: Arc<AppState>) -> Router {
         .route("/api/command", post(api::command))
         .route("/api/members/{member}/output", get(api::output))
         .route("/api/class/answers.csv", get(api::class_answers))
+        .route("/api/class/link.svg", get(api::class_link))
         .route("/api/socket", get(socket::upgrade))
         .route("/api/{*rest}", get(api::unknown).post(api::unknown))
         .fallback(get(assets::asset))

@@ -28,7 +28,7 @@ use super::stall::{MIN_STALL, STALL_REFUSAL};
 use super::state::{AppState, MAX_SOCKETS};
 use super::websocket::{
     Closing, LAB_ENDS, MAX_UNREAD, OTHER_RUN, PageSocket, Received, batch, changed, last_event,
-    scenario_end,
+    lesson_so_far, scenario_end,
 };
 use crate::journal::{FollowError, Follower};
 
@@ -106,6 +106,11 @@ impl OwnerPage {
         let mut class_changes = self.app.site.class.as_ref().map(|class| class.changes());
         self.send_class().await?;
         self.socket.greet(&mut self.served, may_command).await?;
+        if may_command {
+            for frame in lesson_so_far(&self.served) {
+                self.socket.send(&frame).await?;
+            }
+        }
         self.send_state().await?;
         let ended = self.app.ended.clone();
         let mut journal_ended = false;

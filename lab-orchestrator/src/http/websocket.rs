@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
 use lab_protocol::{Delivery, Event, Numbered};
-use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, ScenarioSummary, ServerFrame};
+use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, LabState, ScenarioSummary, ServerFrame};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -15,6 +15,9 @@ use super::served::ServedRun;
 /// Maximum number of messages between members in one batch. The browser gets only the number of the
 /// others.
 const MESSAGES_IN_BATCH: usize = 400;
+
+/// Maximum number of earlier events that the page of a lesson gets.
+const MAX_LESSON_EVENTS: usize = 50_000;
 
 /// A browser with more unread events than this gets the whole state instead.
 pub(super) const MAX_UNREAD: u64 = 20_000;
@@ -144,6 +147,29 @@ pub(super) async fn scenario_end(served: &mut ServedRun) -> ScenarioSummary {
 pub(super) fn batch(events: &[Arc<Numbered>], served: &ServedRun) -> ServerFrame {
     let (events, unsent_messages) = limit_messages(events);
     ServerFrame::Events { now_micros: served.journal.clock().now_micros(), events, unsent_messages }
+}
+
+/// Returns the run of a lesson up to its verdict, so that a late or reloaded page has the held
+/// moments. Returns nothing if the journal no longer has the beginning.
+pub(super) fn lesson_so_far(served: &ServedRun) -> impl Iterator<Item = ServerFrame> {
+    let has_moments = |state: &LabState| {
+        state.drill.is_none() && state.lesson.as_ref().is_some_and(|it| !it.moments.is_empty())
+    };
+    let mut events = match served.journal.with_state(has_moments) {
+        true => served.journal.events_after(0, MAX_LESSON_EVENTS).unwrap_or_default(),
+        false => Vec::new(),
+    };
+    events.truncate(events.iter().take_while(|it| !matches!(it.event, Event::Judged(_))).count());
+    let state = events.first().map(|first| {
+        let mut state = Box::<LabState>::default();
+        state.apply(first, false);
+        ServerFrame::State { state }
+    });
+    let starts = (1..events.len()).step_by(MESSAGES_IN_BATCH);
+    let from = move |start: usize| {
+        batch(&events[start..events.len().min(start + MESSAGES_IN_BATCH)], served)
+    };
+    state.into_iter().chain(starts.map(from))
 }
 
 /// Returns the number that acknowledges a batch; `None` if the frame has no events.

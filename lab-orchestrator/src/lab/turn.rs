@@ -321,6 +321,12 @@ impl Loop {
         }
         self.snapshots.scan(&self.lab);
         self.terminal.handle_line_end(&mut self.lab, output);
+        // The free lab can follow a key.
+        if !self.lab.journal.with_state(|state| state.has_steps)
+            && let Ok(clients) = self.clients.get()
+        {
+            clients.report_changes();
+        }
     }
 
     /// Switches the intermittent faults that are due, and carries out the commands that are due.

@@ -64,6 +64,7 @@ enum Order {
     Invoke { op: OpId, member: MemberNo, call: Call, deadline: Duration },
     ReadBack { members: Vec<MemberNo>, done: oneshot::Sender<()> },
     AddMember { member: MemberNo, over_links: Uri, direct: Uri },
+    ReportChanges,
 }
 
 impl ClientPool {
@@ -168,6 +169,11 @@ impl Clients for ClientPool {
         // When the queue is full, `done` is dropped, and the receiver gets an error.
         self.orders.try_send(Order::ReadBack { members: members.to_vec(), done }).ok();
         receiver
+    }
+
+    fn report_changes(&mut self) {
+        // If the queue is full, the next report has these changes.
+        self.orders.try_send(Order::ReportChanges).ok();
     }
 
     fn shutdown(mut self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
@@ -516,6 +522,10 @@ impl ClientTask {
                 self.over_links.insert(member, over_links);
                 self.direct.insert(member, direct);
                 self.watch_all_keys(member);
+            }
+            Order::ReportChanges => {
+                let caller = self.caller.clone();
+                self.tasks.spawn(async move { caller.report_other_clients().await });
             }
             Order::ReadBack { members, done } => {
                 let members_and_urls = members

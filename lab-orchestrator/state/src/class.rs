@@ -13,7 +13,8 @@ pub struct ClassSummary {
     pub name: String,
     /// Number of connected viewers.
     pub viewers: u32,
-    /// The votes on each question of the current lesson, in the order of the questions.
+    /// The votes on each question of the current lesson, in their order. The transfer question is
+    /// added after the run.
     pub votes: Vec<QuestionVotes>,
     /// The teacher shows the votes to everyone.
     pub are_votes_shown: bool,

@@ -12,6 +12,7 @@ pub(crate) mod drill;
 pub(crate) mod lesson;
 pub mod recovery;
 pub mod story;
+pub mod subjects;
 pub mod tape;
 pub mod terminal;
 pub mod write_flow;
@@ -32,6 +33,7 @@ use lab_protocol::{
 use lesson::LessonState;
 use recovery::ClusterHistory;
 use story::Story;
+use subjects::Subjects;
 use tape::Tape;
 use terminal::Terminal;
 
@@ -96,6 +98,8 @@ pub struct LabState {
     pub authentication: Authentication,
     /// The optional parts of the lesson.
     pub lesson_details: Vec<LessonDetail>,
+    /// The lease, the watch and the keys that a picture can follow.
+    pub subjects: Subjects,
 }
 
 /// A current fault.
@@ -201,6 +205,9 @@ impl LabState {
         }
         self.seq = numbered.seq;
         self.at_micros = numbered.at_micros;
+        let mut subjects = mem::take(&mut self.subjects);
+        subjects.observe(self, numbered.at_micros, &numbered.event);
+        self.subjects = subjects;
         // The story and the tape are taken out of the state, so that they can read it while they
         // change. They need it as it was before the event.
         let (mut story, mut tape) = (mem::take(&mut self.story), mem::take(&mut self.tape));
@@ -235,6 +242,16 @@ impl LabState {
             }
             other => other == LinkCondition::Open,
         }
+    }
+
+    /// Returns the speed of a member's clock, in thousandths of the real speed.
+    pub fn clock_speed(&self, no: MemberNo) -> u32 {
+        self.faults.iter().fold(1_000, |speed, active| match active.fault {
+            Fault::FrozenClock { member } if member == no => 0,
+            // `min(1)` is 0 if the clock is also frozen: its speed stays 0.
+            Fault::DriftingClock { member, permille } if member == no => speed.min(1) * permille,
+            _ => speed,
+        })
     }
 
     /// Returns whether clients reach the members by TLS.
@@ -360,6 +377,9 @@ impl LabState {
             }
             Event::Identified { member, id, cluster } => {
                 if let Some(member) = self.members.get_mut(member) {
+                    if member.id.is_some_and(|known| known != (*id, *cluster)) {
+                        member.briefs.clear();
+                    }
                     if member.id.is_some_and(|(known, _)| known != *id) {
                         member.standing = Standing::Unknown;
                     }

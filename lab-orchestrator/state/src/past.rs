@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use lab_protocol::{Event, MemberNo, Numbered, Outcome};
 use node_protocol::{Role, Term};
 
-use crate::LabState;
+use crate::{LabState, lab_state::tape::ONE_FAULT_MICROS};
 
 /// Maximum size of the kept past. The oldest parts are dropped first.
 pub const MAX_PAST_BYTES: usize = 64 * 1024 * 1024;
@@ -106,6 +106,7 @@ impl Past {
         let is_full =
             part.count >= PART_EVENTS || after.at_micros >= part.from_micros + PART_MICROS;
         self.add_landmarks(events, after);
+        self.move_to_last_link(events, after);
         // *Start over* begins another run.
         self.run.clone_from(&after.run);
         if is_full {
@@ -217,6 +218,24 @@ impl Past {
         }
         let oldest = self.oldest_micros().unwrap_or(0);
         self.landmarks.retain(|landmark| landmark.at_micros >= oldest);
+    }
+
+    /// Moves the landmark of the newest fault to the last link that it changes. A real lab cuts the
+    /// links of a partition one by one.
+    fn move_to_last_link(&mut self, events: &[Numbered], after: &LabState) {
+        let (Some(span), Some(landmark)) = (after.tape.faults.back(), self.landmarks.back_mut())
+        else {
+            return;
+        };
+        let same_fault = span.from_micros..span.from_micros + ONE_FAULT_MICROS;
+        for numbered in events.iter().filter(|it| same_fault.contains(&it.at_micros)) {
+            if let Event::LinkChanged { condition, .. } = numbered.event
+                && !after.is_link_usual(condition)
+                && landmark.kind == LandmarkKind::Fault
+            {
+                landmark.at_micros = landmark.at_micros.max(numbered.at_micros);
+            }
+        }
     }
 
     /// Adds the landmarks among new events. The timeline already groups faults that belong

@@ -11,7 +11,7 @@ use crate::{ClassRequest, ClassSummary, LabState};
 use lab_protocol::{Command, MemberNo, Numbered, Verdict};
 
 /// The version of these types. With another version the page reloads itself.
-pub const LAB_PROTOCOL_VERSION: u32 = 12;
+pub const LAB_PROTOCOL_VERSION: u32 = 13;
 
 /// The speed of a simulated lab's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,6 +155,9 @@ pub enum ServerFrame {
     /// The class and its votes, before `Hello` and after each change. Only a lab that was opened to
     /// a class sends it.
     Class(ClassSummary),
+    /// The fragment with which a simulated lab continues its scenario after a reload of the page;
+    /// empty if it must begin again.
+    Resume(String),
 }
 
 /// A message from a browser.

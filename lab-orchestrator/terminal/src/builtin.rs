@@ -1,4 +1,4 @@
-//! The five commands that need no program: `cp ls rm cat cmp`. They work only on the *desk*, the
+//! The commands that need no program: `cp mv ls rm cat cmp`. They work only on the *desk*, the
 //! working directory of the terminal.
 
 use std::io::{self, Read as _};
@@ -22,6 +22,13 @@ pub enum Builtin {
         /// The source.
         from: String,
         /// The target; if it is a folder, the copy goes into it.
+        to: String,
+    },
+    /// Moves a file or a folder.
+    Mv {
+        /// The source.
+        from: String,
+        /// The target; if it is a folder, the source goes into it.
         to: String,
     },
     /// Lists a folder.
@@ -62,7 +69,7 @@ impl Builtin {
         for flag in flags {
             match (name, flag) {
                 ("cp" | "rm", "-r" | "-R" | "-rf" | "-fr" | "-a") => recursive = true,
-                ("rm", "-f") | ("ls", "-l" | "-a" | "-la" | "-al" | "-lh") => {}
+                ("rm" | "mv", "-f") | ("ls", "-l" | "-a" | "-la" | "-al" | "-lh") => {}
                 _ => return Err(format!("{name} has no flag {flag} here")),
             }
         }
@@ -71,6 +78,8 @@ impl Builtin {
                 Ok(Self::Cp { recursive, from: (*from).into(), to: (*to).into() })
             }
             ("cp", _) => Err("write `cp FROM TO`, with -r for a folder".into()),
+            ("mv", [from, to]) => Ok(Self::Mv { from: (*from).into(), to: (*to).into() }),
+            ("mv", _) => Err("write `mv FROM TO`".into()),
             ("ls", []) => Ok(Self::Ls { path: ".".into() }),
             ("ls", [path]) => Ok(Self::Ls { path: (*path).into() }),
             ("ls", _) => Err("write `ls`, or `ls FOLDER`".into()),
@@ -94,6 +103,7 @@ impl Builtin {
     ) -> Result<(), String> {
         let overwritten: &[String] = match self {
             Self::Rm { paths, .. } => paths,
+            Self::Mv { from, to } => &[from.clone(), desk.as_typed(&new_place(desk, from, to)?)],
             Self::Cp { to, .. } => std::slice::from_ref(to),
             Self::Ls { .. } | Self::Cat { .. } | Self::Cmp { .. } => &[],
         };
@@ -134,6 +144,12 @@ impl Builtin {
                     (true, true) => copy(files, &source, &target).map_err(|e| failed(from, &e)),
                     (false, _) => files.copy(&source, &target).map_err(|e| failed(from, &e)),
                 }?;
+                Ok(String::new())
+            }
+            Self::Mv { from, to } => {
+                files
+                    .rename(&desk.resolve(from)?, &new_place(desk, from, to)?)
+                    .map_err(|e| failed(from, &e))?;
                 Ok(String::new())
             }
             Self::Ls { path } => {
@@ -192,6 +208,21 @@ impl Builtin {
     }
 }
 
+/// Returns the path to which `mv` moves a file or folder.
+fn new_place(desk: &Desk, from: &str, to: &str) -> Result<PathBuf, String> {
+    let (files, source, mut target) = (desk.files(), desk.resolve(from)?, desk.resolve(to)?);
+    if files.is_dir(&target) {
+        target.extend(source.file_name());
+    }
+    if target.starts_with(&source) {
+        return Err(format!("{from} cannot be moved into itself"));
+    }
+    if files.is_dir(&source) && files.exists(&target) {
+        return Err(format!("`{}` exists already", desk.as_typed(&target)));
+    }
+    Ok(target)
+}
+
 /// Copies a folder without the symbolic links in it.
 fn copy(files: &dyn Files, from: &Path, to: &Path) -> io::Result<()> {
     files.create_dir(to, Readers::ByUmask)?;
@@ -235,6 +266,12 @@ mod tests {
         check("ls", Ok("              m1.etcd/\n              m2.etcd/\n           4  x.db\n"));
         fs::write(desk.root().join("x.db"), "kexs").expect("written");
         check("cmp x.db m1.etcd/db", Err("x.db m1.etcd/db differ: byte 3"));
+        check("mv m2.etcd old", Ok(""));
+        check("mv old old/in", Err("old cannot be moved into itself"));
+        check("mv old x.db", Err("`x.db` exists already"));
+        check("mv old m1.etcd", Ok(""));
+        check("mv m1.etcd/old m2.etcd", Ok(""));
+        check("cat m2.etcd/db", Ok("keys"));
         check("rm m2.etcd", Err("m2.etcd is a folder: add -r"));
         check("rm -rf m2.etcd x.db", Ok(""));
         check("rm -r .", Err("the desk itself cannot be removed"));

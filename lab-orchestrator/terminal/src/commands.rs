@@ -47,7 +47,7 @@ pub fn split(text: &str) -> Vec<String> {
 }
 
 /// Returns the lines of one command.
-fn in_full(ShellCommand { text, words }: ShellCommand) -> Vec<String> {
+fn in_full(ShellCommand { text, words, .. }: ShellCommand) -> Vec<String> {
     let words = words.strip_prefix(&["sudo".to_owned()]).unwrap_or(&words);
     let Some((first, rest)) = words.split_first() else { return vec![text] };
     if CLIENT_COMMANDS.contains(&first.as_str())

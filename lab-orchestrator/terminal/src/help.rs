@@ -6,7 +6,7 @@ use crate::commands::CLIENT_COMMANDS;
 use crate::process::VERBS;
 
 /// Examples with their descriptions.
-const HELP: [(&str, &str); 14] = [
+const HELP: [(&str, &str); 16] = [
     ("raft-ctl put KEY VALUE", "Writes a key. get and del read and delete it."),
     ("raft-ctl endpoint status -w table", "Asks each member for its state."),
     ("raft-ctl --endpoints $M1 get KEY", "Asks only m1. Without the flag, any member answers."),
@@ -17,7 +17,12 @@ const HELP: [(&str, &str); 14] = [
     ("crash m1", "Kills the process at once."),
     ("pause m1, resume m1", "Freeze the process, and let it continue."),
     ("wipe m1", "Deletes the data of a member that is down."),
-    ("ls, cp, rm, cat, cmp", "Work on the lab's files. m1.etcd is the directory of m1."),
+    ("logs m1", "Shows the last lines that m1 has written."),
+    (
+        "logs m1 | grep -i leader",
+        "Filters any output. There are also `head`, `tail`, `sort` and `wc -l`.",
+    ),
+    ("ls, cp, mv, rm, cat, cmp", "Work on the lab's files. m1.etcd is the directory of m1."),
     ("export NAME=VALUE, unset NAME", "Set and remove a variable."),
     ("echo $M1", "Shows the value of a variable."),
     ("clear", "Empties the terminal."),
@@ -32,7 +37,7 @@ const HELP_WITH_TLS: [(&str, &str); 4] = [
 ];
 
 /// The commands that are neither a verb for a process nor a command of the client.
-const PROGRAMS: [&str; 15] = [
+const PROGRAMS: [&str; 17] = [
     "raft-ctl",
     "etcdctl",
     "etcdutl",
@@ -40,6 +45,8 @@ const PROGRAMS: [&str; 15] = [
     "etcd",
     "ls",
     "cp",
+    "mv",
+    "logs",
     "rm",
     "cat",
     "cmp",
@@ -61,7 +68,7 @@ pub(crate) fn help(has_tls: bool) -> String {
 
 /// Returns the message for a command that does not exist here.
 pub(crate) fn unknown_command(name: &str) -> String {
-    let known = [&PROGRAMS[..], &VERBS, &CLIENT_COMMANDS].concat();
+    let known = [&PROGRAMS[..], &crate::filter::FILTERS, &VERBS, &CLIENT_COMMANDS].concat();
     match (name, nearest(name, &known)) {
         ("systemctl" | "service" | "docker" | "pkill" | "killall", _) => format!(
             "there is no `{name}` here; name the member, as in `stop m1`, `start m1` or `crash m1`"

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A text is split into commands and words as in a shell, and each `$NAME` is replaced by the lab's
-//! value for it. There are no pipes, no redirection and no other programs. A client without
+//! value for it. A pipe leads to built-in filters. There are no other programs. A client without
 //! `--endpoints` gets those of the lab's members, and other endpoints are refused, so it never
 //! connects to port 2379 of this machine. All files are on the *desk*, a folder of the lab;
 //! paths that lead out of it are refused. The lab treats a member that is started here like any
@@ -25,6 +25,7 @@ mod certificates;
 mod commands;
 mod desk;
 mod endpoints;
+mod filter;
 mod help;
 #[cfg(test)]
 mod hint_tests;
@@ -41,6 +42,7 @@ pub use builtin::Builtin;
 pub use certificates::LabCertificates;
 pub use commands::{check_line_before, split};
 pub use desk::Desk;
+pub use filter::filtered;
 pub use line::{NodeLine, Tool, Typed, read};
 pub use member_files::MemberFiles;
 pub use names::{MemberAddresses, Variables};

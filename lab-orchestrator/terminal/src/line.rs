@@ -10,10 +10,10 @@ use crate::builtin::Builtin;
 use crate::certificates::{self, LabCertificates};
 use crate::desk::Desk;
 use crate::endpoints::{self, with_endpoints};
+use crate::filter::pipeline;
 use crate::help::{help, unknown_command};
 use crate::names::Variables;
 use crate::process;
-use crate::words::words;
 
 /// A program that the terminal runs to its end, unlike a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +69,8 @@ pub enum Typed {
     Node(NodeLine),
     /// Perform a command of the lab on the process of one member.
     Process(Command),
+    /// Show the last lines that a member has written.
+    Logs(MemberNo),
     /// Show this output.
     Print(String),
     /// Replace the variables that the user has set.
@@ -125,7 +127,7 @@ pub fn read(line: &str, lab_variables: &Variables, desk: &Desk) -> Result<Option
     if line.len() > MAX_LINE_BYTES {
         return Err(format!("a line has at most {MAX_LINE_BYTES} bytes"));
     }
-    let mut words = words(line, lab_variables)?;
+    let (mut words, _) = pipeline(line, lab_variables)?;
     let mut assigned = BTreeMap::new();
     while let Some(first) = words.first() {
         match assignment(first) {
@@ -170,7 +172,8 @@ fn read_other(
 ) -> Result<Option<Typed>, String> {
     let typed = match program {
         "raft-node" | "etcd" => Typed::Node(parse_node(words, desk)?),
-        "cp" | "ls" | "rm" | "cat" | "cmp" => Typed::Builtin(Builtin::read(program, words)?),
+        "cp" | "mv" | "ls" | "rm" | "cat" | "cmp" => Typed::Builtin(Builtin::read(program, words)?),
+        "logs" | "journalctl" => Typed::Logs(process::read_logs(words, lab_variables)?),
         "help" => Typed::Print(help(lab_variables.has_tls)),
         "echo" => Typed::Print(words.join(" ") + "\n"),
         // The page hides the lines before this one.
@@ -551,7 +554,8 @@ mod tests {
     fn refused_lines_get_a_reason() {
         for (line, expected) in [
             ("bash -c ls", "there is no `bash` here"),
-            ("raft-ctl get a | cat", "`|` is shell syntax"),
+            ("raft-ctl get a | sh", "after `|` write"),
+            ("journalctl -u etcd", "write `logs m1`"),
             ("raft-ctl put 'a", "a quote or a backslash has no end"),
             ("raft-ctl lock l sh", "`lock` is not run here"),
             ("raft-ctl --hex watch a", "`watch` is not run here"),

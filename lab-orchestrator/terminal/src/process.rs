@@ -45,3 +45,12 @@ pub(crate) fn read(
         _ => Some(Command::Restart { member }),
     })
 }
+
+/// Parses the words after `logs` or `journalctl`.
+pub(crate) fn read_logs(words: &[String], variables: &Variables) -> Result<MemberNo, String> {
+    let mut names =
+        words.iter().filter(|word| !["-u", "-xeu", "--no-pager"].contains(&word.as_str()));
+    let member = names.next().and_then(|name| parse_member(name));
+    let member = member.filter(|no| variables.processes.contains_key(no) && names.next().is_none());
+    member.ok_or_else(|| "write `logs m1` with one of the members, or `logs m1 | tail`".into())
+}

@@ -1,9 +1,8 @@
 //! Reads text as a POSIX shell does: commands, their words, and the values of `$NAME` in them.
 //!
 //! A line end, `;` or `&&` ends a command, `\` at a line's end joins two lines, a text in quotes is
-//! one word, `#` begins a comment. Pipes and redirections are refused: in `put a x|cat`, the user
-//! does not mean the value `x|cat`. In quotes, these are ordinary characters, except `\` in double
-//! quotes.
+//! one word, `#` begins a comment. `|` passes the output to a filter. Redirections are refused,
+//! except `2>&1`. In quotes, these are ordinary characters, except `\` in double quotes.
 //!
 //! Text from documents is accepted too: line ends of Windows, typographic quotes, no-break spaces,
 //! and a dash in place of `--`.
@@ -18,20 +17,25 @@ const NO_END: &str = "a quote or a backslash has no end";
 /// The end of a command that must succeed before the next one runs.
 pub(crate) const AND: &str = "&&";
 
+/// Sends the errors of a command through its pipe too.
+pub(crate) const WITH_ERRORS: &str = "2>&1";
+
+type Words = Vec<String>;
+
 /// Returns the commands of a text. The value of each `$NAME` in their words is empty.
 pub(crate) fn commands(text: &str) -> Result<Vec<ShellCommand>, String> {
     Reader::read(text, None)
 }
 
-/// Returns the words of one command with the values of `$NAME` in them; none if there is no word.
+/// Returns the words of one command with the values of `$NAME` in them, and those of its filters.
 ///
 /// # Errors
 /// A message for the user: the text cannot be read, has several commands, or has an unknown name.
-pub(crate) fn words(text: &str, variables: &Variables) -> Result<Vec<String>, String> {
+pub(crate) fn command(text: &str, variables: &Variables) -> Result<(Words, Vec<Words>), String> {
     let mut commands = Reader::read(text, Some(variables))?;
-    match commands.len() {
-        0 => Ok(Vec::new()),
-        1 => Ok(commands.remove(0).words),
+    match (commands.pop(), commands.len()) {
+        (None, _) => Ok(Default::default()),
+        (Some(command), 0) => Ok((command.words, command.filters)),
         _ => Err("these are several commands; type them one after the other".into()),
     }
 }
@@ -41,6 +45,7 @@ pub(crate) struct ShellCommand {
     /// As typed, on one line unless a quoted word has line ends.
     pub(crate) text: String,
     pub(crate) words: Vec<String>,
+    filters: Vec<Words>,
 }
 
 /// Reads a text from its beginning to its end.
@@ -54,6 +59,10 @@ struct Reader<'a> {
     trimmed_length: usize,
     words: Vec<String>,
     word: Option<String>,
+    /// The parts of the command before its last `|`.
+    piped: Vec<Words>,
+    /// The command has [`WITH_ERRORS`].
+    has_errors: bool,
     commands: Vec<ShellCommand>,
 }
 
@@ -66,6 +75,8 @@ impl<'a> Reader<'a> {
             trimmed_length: 0,
             words: Vec::new(),
             word: None,
+            piped: Vec::new(),
+            has_errors: false,
             commands: Vec::new(),
         };
         while let Some(letter) = reader.rest.next() {
@@ -84,7 +95,19 @@ impl<'a> Reader<'a> {
                     self.text.push(' ');
                 }
             }
+            // A pipe continues on the next line.
+            '\n' | '\r' if !self.piped.is_empty() && !self.has_word() => {}
             '\n' | '\r' | ';' => self.end_command(),
+            '|' if self.peek() != Some('|') && self.has_word() => {
+                self.end_word();
+                self.add_to_text('|');
+                self.piped.push(std::mem::take(&mut self.words));
+            }
+            '2' if self.word.is_none() && self.rest.as_str().starts_with(&WITH_ERRORS[1..]) => {
+                self.rest.nth(2);
+                WITH_ERRORS.chars().for_each(|letter| self.add_to_text(letter));
+                self.has_errors = true;
+            }
             '#' if self.word.is_none() => {
                 while self.peek().is_some_and(|next| !matches!(next, '\n' | '\r')) {
                     self.rest.next();
@@ -108,7 +131,7 @@ impl<'a> Reader<'a> {
                     self.add_to_word(hyphen);
                 }
             }
-            '&' if self.peek() == Some('&') && (self.word.is_some() || !self.words.is_empty()) => {
+            '&' if self.peek() == Some('&') && self.has_word() => {
                 self.rest.next();
                 AND.chars().for_each(|letter| self.add_to_text(letter));
                 self.end_command();
@@ -214,6 +237,10 @@ impl<'a> Reader<'a> {
         rest.is_empty() || rest.starts_with(['\n', '\r', ';', '#'])
     }
 
+    fn has_word(&self) -> bool {
+        self.word.is_some() || !self.words.is_empty()
+    }
+
     fn peek(&self) -> Option<char> {
         self.rest.clone().next()
     }
@@ -242,9 +269,14 @@ impl<'a> Reader<'a> {
         self.end_word();
         let mut text = std::mem::take(&mut self.text);
         text.truncate(std::mem::take(&mut self.trimmed_length));
-        let words = std::mem::take(&mut self.words);
+        let mut filters = std::mem::take(&mut self.piped);
+        filters.push(std::mem::take(&mut self.words));
+        let words = filters.remove(0);
+        if std::mem::take(&mut self.has_errors) {
+            filters.insert(0, vec![WITH_ERRORS.to_owned()]);
+        }
         if !words.is_empty() {
-            self.commands.push(ShellCommand { text, words });
+            self.commands.push(ShellCommand { text, words, filters });
         }
     }
 }
@@ -291,7 +323,7 @@ mod tests {
             ("put a \\  \nput b 2", &["put a \\ ", "put b 2"]),
             // Returned unsplit, so that the whole text is refused and no part of it runs.
             ("put a 1\nput b 'x", &["put a 1\nput b 'x"]),
-            ("put a 1 | cat; put b 2", &["put a 1 | cat; put b 2"]),
+            ("put a 1 | cat; put b 2", &["put a 1 | cat", "put b 2"]),
             ("", &[""]),
             ("# nothing", &["# nothing"]),
         ] {
@@ -320,11 +352,14 @@ mod tests {
         }
     }
 
+    fn words(text: &str, variables: &Variables) -> Result<Words, String> {
+        Ok(command(text, variables)?.0)
+    }
+
     #[test]
     fn unquoted_shell_syntax_is_refused() {
         for (text, sign) in [
-            ("get a | cat", "`|`"),
-            ("get a|cat", "`|`"),
+            ("| cat", "`|`"),
             ("&& get b", "`&&`"),
             ("get a||get b", "`||`"),
             ("get a > x", "`>`"),

@@ -17,7 +17,8 @@ use crate::labs::{submit, wait_until};
 const MOCK: &str = "#!/bin/sh\necho \"$*\"\nenv | grep ETCDCTL_ | sort\n";
 
 async fn start_lab(node: PathBuf) -> Lab {
-    let lab = Lab::start(LabPlan { members: Some(3), ..LabPlan::of(node, 1) }).await;
+    let clients = Some(lab_orchestrator::workload::make_clients());
+    let lab = Lab::start(LabPlan { members: Some(3), clients, ..LabPlan::of(node, 1) }).await;
     let lab = lab.expect("starts");
     wait_until(&lab, "a leader", |state| state.leader().is_some()).await;
     lab
@@ -107,6 +108,13 @@ async fn pasted_lines_run_in_order() {
         .expect_err("refused");
     assert!(refused.to_string().contains("there is no `nonsense` here"), "{refused}");
     assert_eq!(type_in(&lab, "raft-ctl get after").await[0].1, "after\n1\n");
+    assert_eq!(type_in(&lab, "raft-ctl get --prefix '' | grep -i NIGHT").await[0].1, "nightly\n");
+    assert_eq!(type_in(&lab, "logs m1 | head -1 | wc -l").await[0].1, "1\n");
+    assert_eq!(type_in(&lab, "mv m3.etcd old && ls | grep -c 'old\\|m3'").await[1].1, "1\n");
+    wait_until(&lab, "a typed write", |state| {
+        state.subjects.changes.iter().any(|it| it.key == "lock")
+    })
+    .await;
     lab.shutdown().await;
 }
 

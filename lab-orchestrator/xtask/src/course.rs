@@ -1,7 +1,7 @@
 //! Joins the outline of the course, `lab-ui/course.toml`, with the titles of its scenario files.
 //!
-//! The result is `course.txt`: one line for each track and each entry, with tabs between the
-//! fields. `lab-ui/src/model/course.rs` reads it.
+//! The result is `course.txt`: one line for each track, entry and merged lesson, with tabs between
+//! the fields. `lab-ui/src/model/course.rs` reads it.
 
 use std::fs;
 use std::path::Path;
@@ -27,6 +27,9 @@ pub(crate) fn file() -> Result<(String, String)> {
             let kind = if scenario.get("drill").is_some() { "drill" } else { "lesson" };
             let (level, minutes) = (entry["level"].to_string(), entry["minutes"].to_string());
             text += &line(&[kind, &name, &words(&scenario["title"]), &level, &minutes]);
+            for merged in entry["merged"].as_array().into_iter().flatten() {
+                text += &line(&["merged", &words(merged)]);
+            }
         }
     }
     Ok(("course.txt".to_owned(), text))

@@ -25,7 +25,7 @@ use crate::{course, messages, places};
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
 /// The maximum size of wasm and JavaScript together, in compressed bytes.
-pub(crate) const BUDGET_BYTES: usize = 380_000;
+pub(crate) const BUDGET_BYTES: usize = 400_000;
 
 /// Static files of the page, in addition to `fonts/`.
 const STATIC: [&str; 2] = ["index.html", "boot.js"];

@@ -27,6 +27,9 @@ impl App {
         let class = classes!(
             chosen.map(|_| "chosen-parts"),
             chosen.filter(|state| !parts::shows(state, PicturePart::Quorum)).map(|_| "no-quorum"),
+            chosen
+                .filter(|state| !parts::shows(state, PicturePart::Timeline))
+                .map(|_| "no-timeline"),
             "lab",
             self.drawer.then_some("drawer"),
             self.embed.then_some("embed"),
@@ -38,7 +41,8 @@ impl App {
             summary.moment_micros.is_some().then_some("past"),
         );
         let recovering = self.recovering && !summary.recovery.is_empty();
-        let run = store.playback.as_ref().map_or(&summary.run, |it| &it.head.name).clone();
+        let run = store.playback.as_ref().map(|it| it.head.name.clone());
+        let run = run.unwrap_or_else(|| format!("Members: {}", summary.current_members().len()));
         let title = summary.scenario.as_ref().map(|scenario| scenario.title.clone());
         let title = title.or(summary.lesson.as_ref().map(|lesson| lesson.brief.title.clone()));
         // The buttons would distract from a lesson, and a viewer cannot use them.
@@ -106,7 +110,7 @@ impl App {
             html! {
                 <Lesson key={summary.run.clone()} {lesson} tour={self.tour.clone()} {is_drill}
                     name={own.map(|scenario| scenario.name.clone())} next={next.cloned()}
-                    details={summary.lesson_details.clone()}
+                    details={summary.lesson_details.clone()} run={summary.run.clone()}
                     class={self.class.clone()} members={summary.current_members()}
                     disabled_reason={self.connection_problem()} on_action={act.clone()} />
             }
@@ -157,6 +161,7 @@ impl App {
                     {twins::render_choices(summary.twins.is_some(), act)}
                 }
                 <Clients {members} workload={summary.workload.clone()}
+                    followed_key={summary.scenario.is_none().then(|| self.store.borrow().followed_key.clone())}
                     results={summary.results.clone()} {disabled_reason} on_action={act.clone()} />
                 {backups::render(summary.backup_millis, disabled_reason.is_some(), act)}
             </>

@@ -6,6 +6,7 @@ use super::{App, TapeTimes, runs::start_again};
 use crate::{
     feed::page_millis,
     model::Store,
+    reload,
     scene::tape,
     view::{Action, tape_bar::next_speed},
 };
@@ -77,6 +78,10 @@ impl App {
     /// Holds a lesson at its next decisive moment, and ends the tape at the shown moment.
     pub(super) fn follow_tour(&self) {
         let mut store = self.store.borrow_mut();
+        let position = store.position_to_keep(|run| reload::number(run, "moment"));
+        if let (Some(micros), Some(state)) = (position, &store.state) {
+            reload::set_number(&state.run, "moment", micros);
+        }
         store.follow_teacher(page_millis());
         if let (Some(place), Some(feed)) = (store.new_place_of_teacher(), &self.feed) {
             feed.send(&ClientFrame::Class(lab_state::ClassRequest::Lead(place)));

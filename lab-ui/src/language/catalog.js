@@ -13,7 +13,7 @@
 // Limits for one text. They bound the time for any input.
 const MAX_LENGTH = 4000;
 const MAX_STEPS = 600;
-const MAX_READINGS = 8;
+const MAX_READINGS = 20;
 
 // The cache and the set of missing texts hold at most this many texts.
 const MAX_TEXTS = 4000;

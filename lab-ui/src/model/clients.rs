@@ -48,11 +48,16 @@ pub struct RequestGroup {
     pub short: String,
 }
 
-/// Returns the recent writes by fate or, if no client has written lately, the reads.
+/// Returns a lesson's single requests. Without any, returns the recent writes by fate or, if no
+/// client has written lately, the reads.
 ///
 /// The newest bucket is not complete, so it counts only if the picture `is_still`. Otherwise the
 /// rate would rise and fall ten times a second.
 pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<RequestGroup> {
+    let singles = requests::newest(state);
+    if !singles.is_empty() {
+        return singles.into_iter().map(describe_single).collect();
+    }
     let tape = &state.tape;
     // The page's clock is ahead of the events that are still on their way to it.
     let now_micros = if is_still { now_micros } else { state.at_micros };
@@ -76,8 +81,7 @@ pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<Reques
     let gap = tape.open_gap(now_micros);
     let waiting =
         tape.buckets.back().filter(|_| waits_long || gap.is_some()).map_or(0, |it| of(it).1);
-    let mut groups: Vec<_> = requests::newest(state).map(|it| describe_single(&it)).collect();
-    groups.reverse();
+    let mut groups = Vec::new();
     if let Some(gap) = gap {
         let time = wording::ago(gap.micros());
         let (long, short) = (format!("no write ok for {time}"), "none ok".to_owned());
@@ -95,19 +99,17 @@ pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<Reques
     groups
 }
 
-fn describe_single(request: &SingleRequest<'_>) -> RequestGroup {
-    let SingleRequest { member, key, value, reply } = *request;
-    let (fate, answer) = match reply {
-        SingleReply::Waiting => (Fate::Waiting, "waits".to_owned()),
-        SingleReply::Done("") => (Fate::Ok, "no such key".to_owned()),
-        SingleReply::Done(read) if value.is_none() => (Fate::Ok, format!("{key}={read}")),
-        SingleReply::Done(answer) => (Fate::Ok, answer.to_owned()),
-        SingleReply::Timeout => (Fate::Unknown, "timed out".to_owned()),
-        SingleReply::Error => (Fate::Unknown, "error".to_owned()),
+fn describe_single(request: SingleRequest) -> RequestGroup {
+    let SingleRequest { member, asked, reply, .. } = request;
+    let (fate, answer) = match &reply {
+        SingleReply::Waiting => (Fate::Waiting, "waits"),
+        SingleReply::Done(answer) => (Fate::Ok, answer.as_str()),
+        SingleReply::Refused => (Fate::Failed, "refused"),
+        SingleReply::Timeout => (Fate::Unknown, "timed out"),
+        SingleReply::Error => (Fate::Unknown, "error"),
     };
-    let asked = value.map_or(format!("get {key}"), |value| format!("put {key}={value}"));
     // The page translates a text that begins with `put` as one command.
-    let answer = crate::language::translated(&answer);
+    let answer = crate::language::translated(answer);
     let short = format!("{asked}: {answer}");
     let long = member.map_or(short.clone(), |member| format!("{asked} ({member}): {answer}"));
     RequestGroup { fate, count: 1, long, short }
@@ -149,7 +151,7 @@ pub fn connection(state: &LabState, no: MemberNo) -> Option<LinkCondition> {
     let mut operations = state.tape.single_operations.iter();
     let is_used = has_workload
         || operations.any(|it| it.member == no && it.returned.is_none())
-        || requests::newest(state).next().is_some_and(|request| request.member == Some(no));
+        || requests::newest(state).pop().is_some_and(|request| request.member == Some(no));
     disturbed.copied().or((runs && is_used).then_some(LinkCondition::Open))
 }
 

@@ -5,6 +5,8 @@
 pub struct Course {
     /// The tracks.
     pub tracks: Vec<Track>,
+    /// Lessons that were merged into another one, each with the name of that one.
+    merged: Vec<(String, String)>,
 }
 
 /// Lessons and drills about one topic.
@@ -57,6 +59,7 @@ impl Course {
     /// Reads the file that `xtask` writes. Other lines are ignored.
     pub fn parse(text: &str) -> Self {
         let mut tracks: Vec<Track> = Vec::new();
+        let mut merged = Vec::new();
         for line in text.lines() {
             match (&line.split('\t').collect::<Vec<_>>()[..], tracks.last_mut()) {
                 (&["track", title, about], _) => {
@@ -65,6 +68,9 @@ impl Course {
                         about: about.into(),
                         entries: vec![],
                     });
+                }
+                (&["merged", old], Some(track)) => {
+                    merged.extend(track.entries.last().map(|new| (old.into(), new.name.clone())))
                 }
                 (&[kind, name, title, level, minutes], Some(track)) => track.entries.push(Entry {
                     name: name.into(),
@@ -76,7 +82,16 @@ impl Course {
                 _ => {}
             }
         }
-        Self { tracks }
+        Self { tracks, merged }
+    }
+
+    /// Counts the result of a merged lesson for the lesson that has replaced it.
+    pub fn carry_over(&self, mut progress: Progress) -> Progress {
+        for (old, new) in &self.merged {
+            // `Progress::of` finds an own result first.
+            progress.0.extend(progress.of(old).map(|result| (new.clone(), result)));
+        }
+        progress
     }
 
     /// Returns all lessons and drills, in order.
@@ -86,6 +101,7 @@ impl Course {
 
     /// Returns the entry that follows the one with this name.
     pub fn after(&self, name: &str) -> Option<&Entry> {
+        let name = self.merged.iter().find(|(old, _)| old == name).map_or(name, |(_, new)| new);
         self.entries().skip_while(|entry| entry.name != name).nth(1)
     }
 
@@ -117,6 +133,15 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_merged_lesson_keeps_its_result_and_its_place() {
+        let course =
+            Course::parse("track\tT\tA\nlesson\ta\tA\t1\t2\nmerged\told\nlesson\tb\tB\t1\t2");
+        let progress = course.carry_over(Progress::parse("old\t2\t3"));
+        assert_eq!(progress.of("a"), Some(Achieved { score: 2, of: 3 }));
+        assert_eq!(course.after("old").map(|entry| &*entry.name), Some("b"));
+    }
 
     #[test]
     fn the_next_entry_can_be_in_the_next_track() {

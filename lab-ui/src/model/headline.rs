@@ -128,6 +128,14 @@ impl Headline {
         Self { availability, title: availability.title(), measured, text, hint, offers }
     }
 
+    /// Replaces the offered experiment by the one in which twins with this setting differ.
+    pub(super) fn for_twins(self, state: &LabState, setting: &str) -> Self {
+        match (!self.hint.is_empty()).then(|| experiments::for_twins(state, setting)).flatten() {
+            Some((hint, offer)) => Self { hint, offers: vec![offer], ..self },
+            None => self,
+        }
+    }
+
     /// Returns a headline about the page itself.
     pub(super) fn of_page(title: &'static str, text: &str) -> Self {
         Self { title, text: text.to_owned(), ..Self::default() }

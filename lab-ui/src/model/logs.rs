@@ -4,7 +4,7 @@
 //! They are the result of the puts up to its applied index, as far as all these entries are known.
 
 use lab_protocol::PicturePart;
-use lab_state::{LabState, MemberState};
+use lab_state::{LabState, MemberState, subjects::WORKLOAD_PREFIX};
 use node_protocol::{Index, Status};
 
 use super::parts;
@@ -40,7 +40,8 @@ impl<'a> Content<'a> {
     /// Returns the text in the entry's box.
     pub fn label(self) -> &'a str {
         match self {
-            Self::Put(text) | Self::Other(text) => text,
+            Self::Put(text) => text,
+            Self::Other(text) => text.split(' ').next().unwrap_or(text),
             Self::Empty => "empty",
             Self::Name => "URL",
             Self::Members => "config",
@@ -70,13 +71,15 @@ pub fn content<'a>(state: &'a LabState, member: &MemberState, index: u64) -> Opt
     Some(Content::parse(&brief.text))
 }
 
-/// Returns the first index to show, if `count` entries fit. Entries before the first put are left
-/// out, because they only set the cluster up.
+/// Returns the first index to show, if `count` entries fit. Entries before the first single put are
+/// left out, because they only set the cluster up.
 pub fn first_shown(state: &LabState, count: u64) -> u64 {
     let statuses = state.members.values().filter_map(status);
     let newest = statuses.map(|status| status.last.0).max().unwrap_or(0);
     let briefs = state.members.values().flat_map(|member| &member.briefs);
-    let puts = briefs.filter(|brief| brief.text.starts_with("put "));
+    let puts = briefs.filter(|brief| {
+        brief.text.strip_prefix("put ").is_some_and(|key| !key.starts_with(WORKLOAD_PREFIX))
+    });
     let first_put = puts.map(|brief| brief.index.0).min();
     first_put.unwrap_or(newest + 1).max((newest + 1).saturating_sub(count))
 }

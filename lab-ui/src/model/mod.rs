@@ -13,6 +13,7 @@ pub(crate) mod fixtures;
 pub mod flights;
 pub mod fog;
 pub mod fragment;
+pub mod gauges;
 pub mod headline;
 pub mod identity;
 pub mod lens;

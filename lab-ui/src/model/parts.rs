@@ -1,6 +1,6 @@
 //! The parts of the picture that a lesson has chosen.
 
-use lab_protocol::{LessonDetail, PicturePart};
+use lab_protocol::{LessonDetail, MemberNo, PicturePart};
 use lab_state::LabState;
 
 /// Returns whether the lesson names the parts of its picture. Otherwise the picture is that of the
@@ -12,4 +12,14 @@ pub fn are_chosen(state: &LabState) -> bool {
 /// Returns whether the lesson names this part.
 pub fn shows(state: &LabState, part: PicturePart) -> bool {
     state.lesson_details.contains(&LessonDetail::Shows(part))
+}
+
+/// Returns the names and the members of the zones, if the lesson shows them.
+pub fn zones(state: &LabState) -> impl Iterator<Item = (&str, &[MemberNo])> {
+    state.lesson_details.iter().filter_map(|detail| match detail {
+        LessonDetail::Zone(name, members) if shows(state, PicturePart::Zones) => {
+            Some((name.as_str(), members.as_slice()))
+        }
+        _ => None,
+    })
 }

@@ -1,8 +1,10 @@
-//! The single requests of a lesson: terminal lines such as `raft-ctl --endpoints $M1 put x 1`.
+//! The single requests of a lesson: those of its steps, and terminal lines such as
+//! `raft-ctl --endpoints $M1 put x 1`.
 
-use lab_protocol::{MemberNo, PicturePart};
+use lab_protocol::{Call, Compare, CompareTarget, MemberNo, Outcome, PicturePart, TxnOp};
 use lab_state::{
     LabState,
+    tape::SingleOperation,
     terminal::{LineResult, TerminalLine},
 };
 
@@ -11,56 +13,137 @@ use super::parts;
 /// Number of requests in the picture.
 const SHOWN: usize = 2;
 
-/// A `put` or a `get` of one key.
+/// While a workload runs, a request is shown for this time after its answer.
+const BESIDE_WORKLOAD_MICROS: u64 = 1_000_000;
+
+/// A `put` or a `get`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SingleRequest<'a> {
-    /// The member that it was sent to, if the line names exactly one.
+pub struct SingleRequest {
+    /// The member that it was sent to, if there is exactly one.
     pub member: Option<MemberNo>,
-    /// The key.
-    pub key: &'a str,
-    /// The value of a put.
-    pub value: Option<&'a str>,
+    /// The request, such as `put x=1`.
+    pub asked: String,
     /// The answer so far.
-    pub reply: SingleReply<'a>,
+    pub reply: SingleReply,
+    at_micros: u64,
+    answered_micros: u64,
 }
 
 /// The answer to a [`SingleRequest`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SingleReply<'a> {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SingleReply {
     /// The request still runs.
     Waiting,
-    /// The last line of the output: `OK`, or the value. Empty if the key does not exist.
-    Done(&'a str),
+    /// `OK`, or the result of a read.
+    Done(String),
+    /// The condition of the write was false.
+    Refused,
     /// The client has stopped waiting.
     Timeout,
     /// Any other error.
     Error,
 }
 
-/// Returns the newest requests, the newest first, if the lesson shows them.
-pub fn newest(state: &LabState) -> impl Iterator<Item = SingleRequest<'_>> {
-    let count = if parts::shows(state, PicturePart::Requests) { SHOWN } else { 0 };
-    state.terminal.lines().rev().filter_map(parse).take(count)
+/// Returns the newest requests, the newest last, if the lesson shows them.
+pub fn newest(state: &LabState) -> Vec<SingleRequest> {
+    let mut all: Vec<SingleRequest> = Vec::new();
+    if !parts::shows(state, PicturePart::Requests) {
+        return all;
+    }
+    let typed = state.terminal.lines().rev().filter_map(of_line).take(SHOWN);
+    let called = state.tape.single_operations.iter().rev().filter_map(of_operation).take(SHOWN);
+    for request in typed.chain(called) {
+        all.insert(all.partition_point(|it| it.at_micros < request.at_micros), request);
+    }
+    all.drain(..all.len().saturating_sub(SHOWN));
+    let is_recent = |it: &SingleRequest| {
+        it.reply == SingleReply::Waiting
+            || it.answered_micros + BESIDE_WORKLOAD_MICROS > state.at_micros
+    };
+    if state.workload.as_ref().is_some_and(|spec| !spec.is_idle()) && !all.iter().any(is_recent) {
+        all.clear();
+    }
+    all
 }
 
-fn parse(line: &TerminalLine) -> Option<SingleRequest<'_>> {
-    let words = line.line.split_whitespace().filter(|it| !it.starts_with("--command-timeout="));
-    let (endpoints, key, value) = match words.collect::<Vec<_>>()[..] {
-        [_, "--endpoints", endpoints, "get", key] => (endpoints, key, None),
-        [_, "--endpoints", endpoints, "put", key, value] => (endpoints, key, Some(value)),
+/// Returns a key with its value, unless the value is long. A member describes entries likewise.
+fn pair(key: &str, value: &str) -> String {
+    if value.len() <= 4 { format!("{key}={value}") } else { key.into() }
+}
+
+fn read(key: &str, value: Option<&str>) -> SingleReply {
+    SingleReply::Done(match value {
+        Some(value) if value.len() <= 4 => pair(key, value),
+        Some(_) => "found".into(),
+        None => "no such key".into(),
+    })
+}
+
+fn failed(error: &str) -> SingleReply {
+    let is_timeout = error.contains("deadline") || error.contains("timed out");
+    if is_timeout { SingleReply::Timeout } else { SingleReply::Error }
+}
+
+fn of_operation(single: &SingleOperation) -> Option<SingleRequest> {
+    let asked = match &single.call {
+        Call::Put { key, value } => format!("put {}", pair(key, value)),
+        Call::Get { key, .. } => format!("get {key}"),
+        Call::Txn { compare, then, .. } => {
+            let [TxnOp::Put { key, value, .. }] = &then[..] else { return None };
+            let written = pair(key, value);
+            match &compare[..] {
+                [] => format!("put {written}"),
+                [Compare { key, target: CompareTarget::Value(value), .. }] => {
+                    format!("put {written} if {key}={value}")
+                }
+                _ => return None,
+            }
+        }
         _ => return None,
     };
-    let reply = match &line.result {
-        None => SingleReply::Waiting,
-        Some(LineResult::Said(said)) if said.code == 0 => {
-            SingleReply::Done(said.out.lines().last().unwrap_or_default())
+    let reply = match (single.returned.as_ref().map(|(_, outcome)| outcome), &single.call) {
+        (None, _) => SingleReply::Waiting,
+        (Some(Outcome::Ok(answer)), Call::Get { key, .. }) => {
+            read(key, answer.value.as_ref().map(|(value, _)| value.as_str()))
         }
-        Some(LineResult::Said(said)) if said.errors.contains("deadline exceeded") => {
-            SingleReply::Timeout
-        }
-        Some(LineResult::Said(_)) => SingleReply::Error,
+        (Some(Outcome::Txn(answer)), _) if !answer.succeeded => SingleReply::Refused,
+        (Some(Outcome::Ok(_) | Outcome::Txn(_)), _) => SingleReply::Done("OK".into()),
+        (Some(Outcome::Fail { error } | Outcome::Info { error }), _) => failed(error),
+    };
+    let answered_micros = single.returned.as_ref().map_or(0, |(at, _)| *at);
+    Some(SingleRequest {
+        member: Some(single.member),
+        asked,
+        reply,
+        at_micros: single.at_micros,
+        answered_micros,
+    })
+}
+
+fn of_line(line: &TerminalLine) -> Option<SingleRequest> {
+    let words = line.line.split_whitespace().filter(|it| !it.starts_with("--command-timeout="));
+    let words: Vec<_> = words.collect();
+    let [_, "--endpoints", endpoints, command @ ..] = &words[..] else { return None };
+    let said = match &line.result {
+        None => None,
+        Some(LineResult::Said(said)) => Some(said),
         Some(LineResult::Refused(_) | LineResult::Done) => return None,
     };
+    let mut out = said.map_or("", |said| &said.out).lines().filter(|line| !line.is_empty());
+    let (asked, done) = match command {
+        ["get", key] => (format!("get {key}"), read(key, out.next_back())),
+        ["get", "--prefix", key, "--keys-only"] => {
+            (format!("get {key}*"), SingleReply::Done(format!("keys: {}", out.count())))
+        }
+        ["put", key, value] => (format!("put {key}={value}"), SingleReply::Done("OK".into())),
+        _ => return None,
+    };
+    let reply = match said {
+        None => SingleReply::Waiting,
+        Some(said) if said.code == 0 => done,
+        Some(said) => failed(&said.errors),
+    };
     let member = endpoints.strip_prefix("$M").and_then(|no| no.parse().ok()).map(MemberNo);
-    Some(SingleRequest { member, key, value, reply })
+    let at_micros = line.at_micros;
+    Some(SingleRequest { member, asked, reply, at_micros, answered_micros: at_micros })
 }

@@ -7,6 +7,7 @@ use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, 
 
 pub use self::tour::{Tour, TourSummary};
 use super::branches::{BranchList, KeptBranches};
+use super::gauges::{self, Gauge};
 use super::{Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step};
 
 /// Connection to the lab.
@@ -90,6 +91,8 @@ pub struct Store {
     pub tour: Tour,
     /// The lab's scenario.
     pub scenario: Option<lab_state::ScenarioSummary>,
+    /// The key whose value is shown for each member; empty if there is none.
+    pub followed_key: String,
     /// Grows with each change of the store, so that the panels are updated.
     pub version: u64,
 }
@@ -125,6 +128,10 @@ impl Store {
                     self.show_now();
                     self.past.return_to(&state);
                     self.tour = Tour::from_time(state.at_micros);
+                } else if self.state.as_ref().is_some_and(|it| it.run == state.run && it.seq > seq)
+                {
+                    // After a new connection, the lab sends the run of a lesson again.
+                    self.past.return_to(&state);
                 } else {
                     self.past.begin(&state);
                 }
@@ -207,6 +214,8 @@ impl Store {
                 self.class = Some(class);
                 Reaction::Nothing
             }
+            // The feed keeps it.
+            ServerFrame::Resume(_) => Reaction::Nothing,
             ServerFrame::Notice { text } => {
                 self.notice = text;
                 Reaction::Nothing
@@ -333,6 +342,16 @@ impl Store {
     /// past.
     pub fn shown_state(&self) -> Option<&LabState> {
         self.moment.as_ref().map(|moment| &moment.state).or(self.state.as_ref())
+    }
+
+    /// Returns the rows under the ring.
+    pub fn gauges(&self) -> Vec<Gauge> {
+        self.shown_state().map(|state| gauges::of(state, &self.followed_key)).unwrap_or_default()
+    }
+
+    /// Returns whether the page shows chosen parts in place of the log lanes.
+    pub fn has_chosen_parts(&self) -> bool {
+        !self.followed_key.is_empty() || self.shown_state().is_some_and(super::parts::are_chosen)
     }
 
     /// Returns the messages that the page shows.

@@ -253,7 +253,8 @@ impl Summary {
             story: story(state, earlier),
             story_revision: state.story.revision(),
             writes: (tape.writes.ok, tape.writes.fail, tape.writes.info),
-            headline: Headline::of(state, drill.as_ref().is_some_and(|drill| drill.fogged)),
+            headline: Headline::of(state, drill.as_ref().is_some_and(|drill| drill.fogged))
+                .for_twins(state, store.twin.as_ref().map_or("", |([setting, _], _)| setting)),
             leaders_in_a_term: tape.most_leaders_in_a_term,
             refused: store.refused.clone(),
             backup_millis: state.backups.every_millis,
@@ -262,7 +263,12 @@ impl Summary {
             ring_label: wording::ring_label(state),
             tape_label: tape_label(state),
             lesson_details: reuse_if_equal(&earlier.lesson_details, live.lesson_details.clone()),
-            log_labels: super::logs::descriptions(state),
+            log_labels: store
+                .gauges()
+                .iter()
+                .map(|it| format!("{}: {}", it.name, it.text))
+                .chain(super::logs::descriptions(state))
+                .collect(),
             has_faults: state.current_members().any(is_broken)
                 || state.links.values().any(|link| !state.is_link_usual(link.condition))
                 || !state.client_links.is_empty()

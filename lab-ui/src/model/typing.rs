@@ -15,7 +15,7 @@ const DESCRIBED: [(&str, &str); 5] = [
 
 /// The first words of lines.
 const COMMANDS: &str = "raft-ctl etcdctl etcdutl raft-node stop start restart crash pause resume \
-                        wipe ls cp rm cat cmp export unset echo clear help";
+                        wipe logs grep ls cp mv rm cat cmp export unset echo clear help";
 
 /// The commands of the clients.
 const CLIENT_COMMANDS: &str = "get put del txn lease member endpoint snapshot alarm compaction defrag move-leader user role auth";
@@ -111,10 +111,11 @@ fn candidates(
         }
         [] if word.is_empty() => COMMANDS.to_owned(),
         [] => format!("{COMMANDS} {CLIENT_COMMANDS}"),
-        ["stop" | "start" | "restart" | "crash" | "kill" | "pause" | "resume" | "wipe", ..] => {
-            for_members(members, "m# ")
-        }
-        ["ls" | "cp" | "rm" | "cat" | "cmp", ..] | [.., "--data-dir"] => files(),
+        [
+            "logs" | "stop" | "start" | "restart" | "crash" | "kill" | "pause" | "resume" | "wipe",
+            ..,
+        ] => for_members(members, "m# "),
+        ["ls" | "cp" | "mv" | "rm" | "cat" | "cmp", ..] | [.., "--data-dir"] => files(),
         ["export" | "unset" | "echo" | "clear" | "help", ..] => String::new(),
         ["raft-node" | "etcd", ..] if word.starts_with('-') => NODE_FLAGS.to_owned(),
         _ if word.starts_with('-') => format!("{CLIENT_FLAGS} {}", known.map_or("", |it| it.2)),

@@ -1,6 +1,8 @@
 //! Texts that several parts of the page share: roles, times, sizes, conditions.
 
-use lab_protocol::{Ended, Fault, LinkCondition, MemberNo, MessageKinds, Process, TelemetryState};
+use lab_protocol::{
+    Ended, Fault, LinkCondition, Mangling, MemberNo, MessageKinds, Process, TelemetryState,
+};
 use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{FrameKind, Role};
 
@@ -38,8 +40,11 @@ pub fn condition(condition: LinkCondition) -> String {
         LinkCondition::Throttled { bytes_per_second } => format!("{bytes_per_second} B/s"),
         LinkCondition::HalfOpen => "half open".into(),
         LinkCondition::Mangled { how, percent, only } => match only {
+            only if only.word() == "append" && how == Mangling::Drop && percent == 100 => {
+                "loses entries".into()
+            }
             MessageKinds::Any => format!("{how} {percent} %"),
-            only => format!("{how} {percent} % {}", only.word()),
+            only => format!("{how} {percent} % ({})", only.word()),
         },
     }
 }
@@ -184,7 +189,8 @@ pub fn ring_label(state: &LabState) -> String {
             (_, None) => "no status yet".to_owned(),
         };
         let faults = fault_kinds(state, *no).map(|kinds| format!(", {kinds}")).unwrap_or_default();
-        write!(text, " {no}: {condition}{faults}.").ok(); // Writing to a string cannot fail.
+        // The translation of one line has a limited number of steps.
+        write!(text, "\n{no}: {condition}{faults}.").ok(); // Writing to a string cannot fail.
     }
     text
 }

@@ -68,12 +68,15 @@ pub(super) fn draw_bar(view: &RingView<'_>, picture: &mut Picture) {
     picture.shape(bar.shape(8.0), Look::both(Colour::Surface, Pen::new(Colour::Line, 1.0)));
     let y = (bar.top + bar.bottom) / 2.0;
     let baseline = |x: f32| Point::new(x, y + 4.3);
-    let groups = clients::requests(view.state, view.now_micros, view.is_still);
-    let width = |text: fn(&RequestGroup) -> &str| -> f32 {
+    let mut groups = clients::requests(view.state, view.now_micros, view.is_still);
+    let width = |groups: &[RequestGroup], text: fn(&RequestGroup) -> &str| -> f32 {
         let widths = groups.iter().map(|group| COUNT_FACE.width(text(group)));
         widths.map(|width| width + SIGN_PITCH + 3.0 + GROUP_GAP).sum()
     };
-    let (long, short) = (width(|group| &group.long), width(|group| &group.short));
+    if groups.len() == 2 && width(&groups, |group| &group.short) > bar.right - bar.left {
+        groups.remove(0);
+    }
+    let (long, short) = (width(&groups, |group| &group.long), width(&groups, |group| &group.short));
     let mut x = bar.left + 10.0;
     let heading_width = HEADING_FACE.width("Clients") + GROUP_GAP;
     if x + heading_width + short <= bar.right {

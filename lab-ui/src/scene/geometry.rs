@@ -178,10 +178,11 @@ impl RingLayout {
         let top = match has_meter {
             true if dense || (count > 5 && height >= 260.0) || width < 600.0 => 62.0,
             true => 8.0,
+            false if height > 400.0 => 18.0,
             false => 2.0,
         };
         // The texts are above and below the members.
-        let stacked = dense || (narrow && count > 3);
+        let stacked = dense || (narrow && count > 2);
         let text_height = if stacked { TEXT_HEIGHT } else { 0.0 };
         // `room` is the height for the circles, without the texts above and below them.
         let (top, room) = (top + text_height, bottom - top - 2.0 * text_height);

@@ -6,7 +6,7 @@
 //!  m2   x=2     [x=1  2]  [empty  3]  [x=2  3]    the small number is the entry's term
 //! ```
 
-use lab_protocol::{PicturePart, Process};
+use lab_protocol::{KeyMoment, PicturePart, Process};
 use lab_state::{LabState, MemberState};
 
 use super::{
@@ -17,6 +17,7 @@ use super::{
 use crate::{
     language::translated,
     model::{
+        gauges::Gauge,
         logs::{self, Content},
         parts,
     },
@@ -30,17 +31,38 @@ const NUMBER_FACE: Face = Face::Mono(400, FontSize(21));
 const TOP: f32 = 22.0;
 const BOTTOM: f32 = 22.0;
 
-/// Returns the height of the lanes, in pixels. The stage has no height if the page is one column.
-pub fn height(members: usize, stage_height: f32) -> f32 {
-    let rows = members.max(1) as f32;
-    let room = (stage_height * 0.38).min(stage_height - geometry::min_height(members));
-    (TOP + BOTTOM + rows * ((room - TOP - BOTTOM) / rows).clamp(27.0, 50.0)).round()
+/// Largest height of a row, in pixels.
+const MAX_ROW: f32 = 48.0;
+
+/// Beyond this height the ring grows only a little, so that the rows stay near the words.
+const MAX_RING: f32 = 460.0;
+
+/// Space below the gauges, in pixels.
+const MARGIN: f32 = 6.0;
+
+/// Returns the number of rows with keys and entries, and the space around all rows.
+fn lanes(state: &LabState) -> (f32, f32) {
+    match parts::shows(state, PicturePart::Keys) || parts::shows(state, PicturePart::Entries) {
+        true => (state.members.len() as f32, TOP + BOTTOM),
+        false => (0.0, 0.0),
+    }
+}
+
+/// Returns the height of the lanes and the gauges, in pixels. The stage has no height if the page
+/// is one column.
+pub fn height(state: &LabState, gauges: &[Gauge], stage_height: f32) -> f32 {
+    let (lanes, around) = lanes(state);
+    let (rows, around) = (lanes + gauges.len() as f32, around + MARGIN);
+    let room = (stage_height * 0.38).min(stage_height - geometry::min_height(state.members.len()));
+    let needed = around + rows * ((room - around) / rows.max(1.0)).clamp(27.0, MAX_ROW);
+    needed.max((stage_height - MAX_RING) * 0.8).round()
 }
 
 /// Returns the puts that a text names, such as `x=1`.
 fn named_puts(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '=');
-    words.filter(|word| word.contains('='))
+    let words =
+        text.split(|letter: char| !letter.is_alphanumeric() && !['=', '/'].contains(&letter));
+    words.filter(|word| word.contains(['=', '/']))
 }
 
 /// The drawing of one frame.
@@ -55,12 +77,31 @@ struct Lanes<'a> {
     picture: &'a mut Picture,
 }
 
-/// Draws the lanes. `words` is the text of the held moment, or empty.
-pub fn draw(state: &LabState, (width, height): (f32, f32), words: &str, picture: &mut Picture) {
+/// Draws the lanes, and the gauges under them.
+pub fn draw(
+    state: &LabState,
+    gauges: &[Gauge],
+    (width, height): (f32, f32),
+    held: Option<&KeyMoment>,
+    picture: &mut Picture,
+) {
     picture.clear();
+    let (count, around) = lanes(state);
+    let row = ((height - around - MARGIN) / (count + gauges.len() as f32).max(1.0)).min(MAX_ROW);
+    let (edge, top) = (if width < 520.0 { 10.0 } else { 24.0 }, around + count * row);
+    if count > 0.0 {
+        draw_lanes(state, (width, top), held.map_or("", |held| &held.text), picture);
+    }
+    let subject = held.and_then(|held| held.beside).map(|no| no.to_string());
+    let area =
+        Area { left: edge, top, right: width - edge, bottom: top + row * gauges.len() as f32 };
+    super::gauges::draw(gauges, area, &subject.unwrap_or_default(), picture);
+}
+
+fn draw_lanes(state: &LabState, (width, height): (f32, f32), words: &str, picture: &mut Picture) {
     let is_narrow = width < 520.0;
     let (edge, name_width, keys_width, min_pitch) =
-        if is_narrow { (10.0, 22.0, 40.0, 58.0) } else { (24.0, 40.0, 96.0, 86.0) };
+        if is_narrow { (10.0, 22.0, 40.0, 59.5) } else { (24.0, 40.0, 96.0, 86.0) };
     let (face, padding) = match is_narrow {
         true => (Face::Mono(700, FontSize(23)), 3.0),
         false => (Face::Mono(700, FontSize(30)), 7.0),

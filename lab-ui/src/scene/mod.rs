@@ -14,6 +14,7 @@
 pub mod callout;
 pub mod clients;
 pub mod flight;
+mod gauges;
 pub mod geometry;
 pub mod hit;
 pub mod labels;
@@ -25,6 +26,7 @@ pub mod ring;
 pub mod ring_view;
 pub mod tape;
 pub mod twins;
+mod zones;
 
 pub use geometry::Point;
 pub use palette::{Colour, Theme};

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use lab_protocol::{Fault, MemberNo, Process, TelemetryState};
+use lab_protocol::{MemberNo, Process, TelemetryState};
 use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{Role, Status};
 
@@ -32,6 +32,7 @@ const LEADER_FACE: Face = Face::Sans(400, FontSize(25));
 /// Draws the ring.
 pub fn draw(view: &RingView<'_>, labels: &mut Labels, picture: &mut Picture) {
     picture.clear();
+    super::zones::draw(view, picture);
     clients::draw_links(view, picture);
     clients::draw_bar(view, picture);
     let link_texts = flight::draw_links(view, labels, picture);
@@ -143,7 +144,7 @@ fn draw_running(
         Role::Follower if status.promotable => {
             let track = Pen::new(Colour::Line, 3.5);
             picture.shape(Shape::Circle(centre, radius + ARC_DISTANCE), Look::lined(track));
-            let clock_speed = clock_speed(view.state, no);
+            let clock_speed = view.state.clock_speed(no);
             let remaining = 1.0 - elapsed_part(member, status, view.now_micros, clock_speed);
             let arc = Shape::Arc(centre, radius + ARC_DISTANCE, 0.0, remaining);
             picture.shape(arc, Look::lined(Pen::new(term, 3.5)));
@@ -173,17 +174,6 @@ fn draw_selection(centre: Point, half: f32, picture: &mut Picture) {
         picture.shape(Shape::Line(corner, horizontal_end), look);
         picture.shape(Shape::Line(corner, vertical_end), look);
     }
-}
-
-/// Returns the speed of a member's clock, in thousandths of the real speed.
-fn clock_speed(state: &LabState, no: MemberNo) -> u32 {
-    let faults = state.faults.iter().map(|active| active.fault);
-    faults.fold(1_000, |clock_speed, fault| match fault {
-        Fault::FrozenClock { member } if member == no => 0,
-        // `min(1)` is 0 if the clock is also frozen: its speed stays 0.
-        Fault::DriftingClock { member, permille } if member == no => clock_speed.min(1) * permille,
-        _ => clock_speed,
-    })
 }
 
 /// Returns the elapsed part of the election timeout, 0 to 1: the ticks that the member reported,
@@ -367,6 +357,8 @@ fn draw_text(
                     TelemetryState::Live | TelemetryState::Lost => "no telemetry",
                 };
                 picture.text(line(2.0), text, LEADER_FACE, Colour::Muted, align);
+            } else if member.standing == Standing::Elsewhere {
+                picture.text(line(2.0), "of another cluster", LEADER_FACE, Colour::Fault, align);
             } else if status.role == Role::Learner {
                 picture.text(line(2.0), "has no vote", LEADER_FACE, Colour::Muted, align);
             } else if status.role == Role::Follower {

@@ -20,11 +20,15 @@ pub fn render(class: &ClassSummary, on_action: &Callback<Action>) -> Html {
             </label>
         };
     }
+    let copy = |_| _ = super::share::copy_address("class-link", "class-copied");
     html! {
         <details class="class" id="class">
             <summary>{format!("Class: {} connected", class.viewers)}</summary>
             <p class="sub">{"With this link, people can watch and vote, but change nothing."}</p>
-            <code class="shell" id="class-link" translate="no">{class.link.clone()}</code>
+            <img src="/api/class/link.svg" alt="The link as a QR code" />
+            <input class="field" id="class-link" readonly=true aria-label="Address" value={class.link.clone()} />
+            <button type="button" class="button" onclick={copy}>{"Copy address"}</button>
+            <p class="sub" id="class-copied" role="status"></p>
             <a class="button" href="/api/class/answers.csv" download="answers.csv">{"Save the answers as CSV"}</a>
         </details>
     }

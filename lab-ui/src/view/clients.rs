@@ -22,6 +22,8 @@ pub struct ClientsProps {
     pub members: Vec<MemberNo>,
     /// The current workload.
     pub workload: WorkloadSpec,
+    /// The key that the picture follows; empty if there is none. `None` outside the free lab.
+    pub followed_key: Option<String>,
     /// Results of single operations, newest first.
     pub results: Rc<Vec<ResultSummary>>,
     /// Why commands are disabled; `None` while they are accepted.
@@ -33,7 +35,8 @@ pub struct ClientsProps {
 /// The panel.
 #[component]
 pub fn Clients(props: &ClientsProps) -> Html {
-    let ClientsProps { members, workload, results, disabled_reason, on_action } = props;
+    let ClientsProps { members, workload, results, followed_key, disabled_reason, on_action } =
+        props;
     // The newest workload that was not empty; the switch turns it on again.
     let saved = use_state(WorkloadSpec::default);
     let runs = !workload.is_idle();
@@ -110,7 +113,8 @@ pub fn Clients(props: &ClientsProps) -> Html {
                 </span>
             </div>
             <div class="card">
-                <SingleOperation members={members.clone()} disabled_reason={*disabled_reason} serializable={shown.serializable_reads}
+                <SingleOperation members={members.clone()} is_following={followed_key.as_ref().map(|key| !key.is_empty())}
+                    disabled_reason={*disabled_reason} serializable={shown.serializable_reads}
                     on_action={on_action.clone()} />
                 <Results results={results.clone()} />
                 <hr class="split" />
@@ -132,6 +136,7 @@ pub fn Clients(props: &ClientsProps) -> Html {
 struct SingleOperationProps {
     members: Vec<MemberNo>,
     disabled_reason: Option<&'static str>,
+    is_following: Option<bool>,
     serializable: bool,
     on_action: Callback<Action>,
 }
@@ -139,7 +144,8 @@ struct SingleOperationProps {
 /// The form for a single write or read.
 #[component]
 fn SingleOperation(props: &SingleOperationProps) -> Html {
-    let SingleOperationProps { members, disabled_reason, serializable, on_action } = props;
+    let SingleOperationProps { members, is_following, disabled_reason, serializable, on_action } =
+        props;
     let key = use_state(|| "greeting".to_owned());
     let value = use_state(|| "hello".to_owned());
     let chosen_member = use_state(|| None::<MemberNo>);
@@ -176,6 +182,9 @@ fn SingleOperation(props: &SingleOperationProps) -> Html {
     let options = members.iter().map(|no| {
         html! { <option value={no.to_string()} selected={member == Some(*no)}>{no.to_string()}</option> }
     });
+    let followed = if *is_following == Some(true) { String::new() } else { (*key).clone() };
+    let is_of_workload = followed.starts_with(lab_state::subjects::WORKLOAD_PREFIX);
+    let follow = on_action.reform(move |_| Action::FollowKey(followed.clone()));
     let why = if key.is_empty() { "type a key" } else { disabled_reason.unwrap_or_default() };
     html! {
         <>
@@ -191,6 +200,11 @@ fn SingleOperation(props: &SingleOperationProps) -> Html {
                     aria-disabled={(!can_send).to_string()}>{"Write"}</button>
                 <button type="button" class="button" onclick={send(false)} title={why}
                     aria-disabled={(!can_send).to_string()}>{"Read"}</button>
+                if let Some(is_following) = is_following {
+                    <button type="button" class="button" id="follow" onclick={follow} disabled={is_of_workload}
+                        title="Shows the value of your key at each member."
+                        aria-pressed={is_following.to_string()}>{"Follow"}</button>
+                }
             </div>
         </>
     }
@@ -220,7 +234,7 @@ fn Results(props: &ResultsProps) -> Html {
                 <span class="what" translate="no">{format!("{}: {}", result.member, result.what)}</span>
                 <span class={classes!("result-word", class)}>{word}</span>
                 if result.state == OperationState::Ok {
-                    <span class="fact muted">{shortened(&result.detail)}</span>
+                    <span class="fact muted">{shortened(&crate::language::translated(&result.detail))}</span>
                 }
             </li>
         }

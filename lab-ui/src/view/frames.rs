@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     feed::page_millis,
-    model::{Store, TourSummary, clients, parts},
+    model::{Store, TourSummary, clients},
     paint::Surface,
     scene::{
         Picture, Point, Theme,
@@ -248,9 +248,9 @@ impl Inner {
         if let (Some(stage), Some(log)) = (find("#stage"), find("#log-box")) {
             let (stage_height, is_lesson) =
                 (stage.client_height() as f32, find(".with-lesson").is_some());
-            let height = match store.shown_state().is_some_and(parts::are_chosen) {
-                true => lesson_lanes::height(members, stage_height / zoom),
-                false => log_lanes::height(members, stage_height / zoom, is_lesson),
+            let height = match store.shown_state().filter(|_| store.has_chosen_parts()) {
+                Some(state) => lesson_lanes::height(state, &store.gauges(), stage_height / zoom),
+                None => log_lanes::height(members, stage_height / zoom, is_lesson),
             };
             set_length(&log, "height", height);
         }
@@ -338,9 +338,15 @@ impl Inner {
                 hovered: canvas_view.hovered_entry,
                 newest: &canvas_view.newest,
             };
-            if parts::are_chosen(state) {
-                let words = TourSummary::of(&store).held.map(|held| held.text).unwrap_or_default();
-                lesson_lanes::draw(state, view.size, &words, &mut self.picture);
+            if store.has_chosen_parts() {
+                let held = TourSummary::of(&store).held;
+                lesson_lanes::draw(
+                    state,
+                    &store.gauges(),
+                    view.size,
+                    held.as_ref(),
+                    &mut self.picture,
+                );
             } else {
                 log_lanes::draw(&view, &mut self.labels, &mut self.picture);
             }

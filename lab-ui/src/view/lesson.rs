@@ -23,6 +23,8 @@ use crate::model::{TourSummary, course::Entry, wording};
 pub struct LessonProps {
     /// The lesson.
     pub lesson: Rc<LessonState>,
+    /// Name of the run.
+    pub run: String,
     /// Its optional parts.
     pub details: Rc<Vec<LessonDetail>>,
     /// The user's position in its run.
@@ -94,7 +96,15 @@ fn Watch(props: &LessonProps) -> Html {
             }
         }
     };
-    card(lesson, "Watch".to_owned(), body, buttons)
+    let certain = props.details.iter().find_map(|detail| match detail {
+        LessonDetail::Moments(count) => Some(lesson.moments.len().max(*count as usize)),
+        _ => None,
+    });
+    let position = tour.held.as_ref().zip(certain).map(|(held, count)| {
+        let number = lesson.moments.iter().filter(|it| it.at_micros <= held.at_micros).count();
+        format!("Moment {number} of {count}")
+    });
+    card(lesson, position.unwrap_or_else(|| "Watch".to_owned()), body, buttons)
 }
 
 /// Renders the frame of the card. Its buttons stay in sight while its body scrolls.

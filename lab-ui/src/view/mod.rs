@@ -104,6 +104,8 @@ pub enum Action {
     ShowKeys(bool),
     /// Set the length of the tape, seconds.
     TapeSpan(u64),
+    /// Show the value of this key at each member; an empty text shows the logs again.
+    FollowKey(String),
     /// Type these terminal lines one after the other. Each line waits until the previous one has
     /// succeeded.
     Type(Vec<String>),

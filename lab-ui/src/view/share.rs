@@ -54,7 +54,7 @@ fn render_address(at_micros: u64, fragment: &str, is_lab: bool) -> Html {
         text.push_str(" Some programs cut an address of this length; a file is safer.");
     }
     let copy = |_: MouseEvent| {
-        copy_address();
+        copy_address("address", "copied");
     };
     html! {
         <div class="card">
@@ -66,14 +66,15 @@ fn render_address(at_micros: u64, fragment: &str, is_lab: bool) -> Html {
     }
 }
 
-/// Copies the address. The newer clipboard API is not used, because it needs HTTPS.
-fn copy_address() -> Option<()> {
+/// Copies the text of a field, and writes the result into another element. The newer clipboard API
+/// is not used, because it needs HTTPS.
+pub(super) fn copy_address(field_id: &str, result_id: &str) -> Option<()> {
     let document: HtmlDocument = web_sys::window()?.document()?.unchecked_into();
-    document.get_element_by_id("address")?.unchecked_into::<HtmlInputElement>().select();
+    document.get_element_by_id(field_id)?.unchecked_into::<HtmlInputElement>().select();
     let result = match document.exec_command("copy") {
         Ok(true) => "Copied.",
         _ => "The address is selected: copy it with the keyboard.",
     };
-    document.get_element_by_id("copied")?.set_text_content(Some(result));
+    document.get_element_by_id(result_id)?.set_text_content(Some(result));
     Some(())
 }

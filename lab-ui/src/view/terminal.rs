@@ -141,7 +141,7 @@ pub fn Terminal(props: &TerminalProps) -> Html {
         <section class="terminal" id="terminal" aria-label="Terminal">
             <details class="terminal-help">
                 <summary>{"What can be typed here"}</summary>
-                <dl>{for keys}{for named}</dl>
+                <dl tabindex="0">{for keys}{for named}</dl>
             </details>
             <div class="terminal-lines" id="terminal-lines" role="log" aria-live="polite"
                 aria-label="Lines and their output" tabindex="0" ref={log}>{for typed}</div>

@@ -223,6 +223,7 @@ fn results_are_shown_as_ok_failed_or_unknown() {
             detail: "2.1 ms".into(),
         });
         ClientsProps {
+            followed_key: None,
             members: vec![MemberNo(1)],
             workload: WorkloadSpec::default(),
             results: Rc::new(results.collect()),

@@ -14,7 +14,7 @@ use crate::model::{Connection, drill::DrillSummary};
 /// Properties of [`Top`].
 #[derive(Clone, PartialEq, Properties)]
 pub struct TopProps {
-    /// Name of the run.
+    /// Name of a recording, or the size of the free lab.
     pub run: String,
     /// Title of the lesson or scenario that the lab performs.
     pub scenario: Option<String>,

@@ -1,5 +1,6 @@
 //! Takes the lessons and drills of the course on the simulated lab, without a browser.
 
+mod by_hand;
 mod guessing;
 mod pictures;
 mod tasks;

@@ -9,8 +9,8 @@ use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
     DrillEvent, Event, Integrity, Judgement, MemberNo, Numbered, OpId, Process, Verdict,
 };
-use lab_state::LabState;
 use lab_state::terminal::{LineResult, TerminalLine};
+use lab_state::{LabState, Standing};
 
 /// Longest time without a write that is not called an outage.
 const SHORT_PAUSE_MICROS: u64 = 1_000_000;
@@ -112,6 +112,9 @@ impl Debrief {
         let restored = restored.filter(|_| restores.len() == 1 && clusters.len() == 1);
         let mut sentences: Vec<_> = self.outage().into_iter().collect();
         sentences.push(origin(state, &clusters, &restores));
+        if verdict.judgement != Judgement::Valid {
+            sentences.extend(mistakes(state).into_iter().map(|text| (text, None)));
+        }
         if lost > 0 {
             sentences.push(loss(state, lost, restored));
             sentences.extend(restored.and_then(|revision| self.better_source(revision)));
@@ -164,6 +167,32 @@ impl Debrief {
         };
         Some((text, Some(self.turn_micros)))
     }
+}
+
+/// Names the mistakes that the members show at the end.
+fn mistakes(state: &LabState) -> Vec<String> {
+    let mut texts = Vec::new();
+    let mut running = 0;
+    for (no, member) in state.current_members() {
+        let (Process::Up { .. }, Some((_, cluster)), Some(status)) =
+            (&member.process, member.id, &member.status)
+        else {
+            continue;
+        };
+        running += usize::from(member.standing == Standing::Voter);
+        if status.voters.len() == 1 && state.restored.contains_key(&cluster) {
+            texts.push(format!("{no} was restored as a cluster of one. Each restore needs `--initial-cluster` with all members."));
+        } else if member.standing == Standing::Elsewhere {
+            texts.push(format!(
+                "{no} runs with the id of another cluster, so the others refuse its messages."
+            ));
+        }
+    }
+    let voters = state.configuration.voters.len();
+    if (1..voters).contains(&running) {
+        texts.push(format!("Only {running} of the {voters} voters ran at the end. Start the others, or replace them."));
+    }
+    texts
 }
 
 /// Says where the data of the running members came from. `restores` has the revision of each

@@ -269,7 +269,7 @@ fn max_puts(scenario: &Scenario) -> Option<u64> {
         for action in actions(std::slice::from_ref(step)) {
             match action.verb() {
                 Verb::Workload { puts: 0, .. } => {}
-                Verb::Workload { .. } | Verb::Type { .. } => return None,
+                Verb::Workload { .. } | Verb::Write(_) | Verb::Type { .. } => return None,
                 Verb::Put { times, .. } => {
                     // A target can be all members, and members can be added, up to nine.
                     puts += u64::from(*times) * 9 * u64::from(step.repeat.unwrap_or(1));

@@ -188,7 +188,11 @@ impl Names {
                 self.leases.insert(name.clone());
                 self.check_target(target, false)
             }
-            Verb::LeaseTimeToLive { name, target } => {
+            Verb::Write(crate::KeyWrite { lease: None, target, .. }) => {
+                self.check_target(target, false)
+            }
+            Verb::Write(crate::KeyWrite { lease: Some(name), target, .. })
+            | Verb::LeaseTimeToLive { name, target } => {
                 if !self.leases.contains(name) {
                     return Err(format!("no lease is named `{name}` yet"));
                 }

@@ -20,6 +20,7 @@ mod compaction;
 mod effects;
 mod errands;
 mod faults;
+mod logs;
 mod other_clients;
 mod starts;
 mod terminal;
@@ -404,6 +405,7 @@ impl SimulatedLab {
     fn collect_events(&mut self) {
         for event in self.world.take_events() {
             self.state.apply(&event, true);
+            self.terminal.logs.observe(&event);
             self.events.push(event);
         }
     }

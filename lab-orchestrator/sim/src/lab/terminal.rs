@@ -43,6 +43,7 @@ pub(super) struct Terminal {
     /// The variables that the user has set.
     exported: BTreeMap<String, String>,
     snapshots: SnapshotList,
+    pub(super) logs: super::logs::MemberLogs,
 }
 
 impl SimulatedLab {
@@ -63,6 +64,10 @@ impl SimulatedLab {
                 }
             }
             Some(Typed::Print(out)) => {
+                self.show_output(TerminalOutput { id, out, errors: String::new(), code: 0 });
+            }
+            Some(Typed::Logs(member)) => {
+                let out = self.terminal.logs.of(member);
                 self.show_output(TerminalOutput { id, out, errors: String::new(), code: 0 });
             }
             Some(Typed::Export(exported)) => self.terminal.exported = exported,
@@ -107,6 +112,10 @@ impl SimulatedLab {
                 }
             };
             self.show_output(output);
+            if !self.state.has_steps {
+                // The free lab can follow a key.
+                self.report_changes(&[]);
+            }
             self.start_timer(self.now_micros() + ANSWER_MICROS, Timer::EndEffect(id, Ok(())));
         }
         self.poll_backup();
@@ -117,6 +126,7 @@ impl SimulatedLab {
         if let Some(added) = added_id(&output.out) {
             self.terminal.added_id = Some(added.to_owned());
         }
+        let output = lab_terminal::filtered(output, &self.state.terminal, &self.variables());
         self.append(Event::Said(Box::new(output)));
         self.scan_desk();
     }

@@ -215,3 +215,20 @@ fn a_shared_address_pauses_at_its_moment_and_reports_a_different_run() {
     assert!(open(&shared.replace("seed=1", "seed=2")).1.contains("differs from the shared one"));
     assert!(open("members=0").1.contains("from 1 to 9"));
 }
+
+/// A real lab cuts the links one after the other.
+#[test]
+fn the_landmark_of_a_partition_is_after_its_last_cut() {
+    use lab_protocol::{Event, Link, LinkCondition, Numbered};
+    let lab = SimulatedLab::start(LabSettings::default()).expect("a lab");
+    let (mut state, mut past) = (lab.state().clone(), Past::default());
+    past.begin(&state);
+    for (at_micros, (from, to)) in (1_000_001..).zip([(1, 2), (2, 1), (1, 3), (3, 1)]) {
+        let link = Link { from: MemberNo(from), to: MemberNo(to) };
+        let event = Event::LinkChanged { link, condition: LinkCondition::Cut };
+        let numbered = Numbered { seq: state.seq + 1, at_micros, event };
+        state.apply(&numbered, true);
+        past.add(&[numbered], &state);
+    }
+    assert_eq!(past.next_landmark(0).map(|it| it.at_micros), Some(1_000_004));
+}

@@ -1,6 +1,6 @@
 //! Scenarios and drills in the lab of a page.
 
-use lab_protocol::{Command, Event, MemberNo, Numbered};
+use lab_protocol::{Command, DrillEvent, Event, Judgement, MemberNo, Numbered};
 use lab_sim::FramedLab;
 use lab_state::{ClientFrame, ServerFrame};
 use serde_json::json;
@@ -54,6 +54,19 @@ fn play(commands: &[Command]) -> FramedLab {
 #[test]
 fn a_drill_without_a_repair_is_lost() {
     assert_eq!(is_won(&events(&mut play(&[]))), Some(false));
+}
+
+#[test]
+fn a_goal_from_the_start_says_that_all_members_must_run() {
+    let events = events(&mut play(&[Command::Restart { member: MemberNo(2) }]));
+    let mut seen = Vec::new();
+    for numbered in events {
+        if let Event::Drill(DrillEvent::Goals(goals)) = numbered.event {
+            seen.push(goals.iter().find(|goal| goal.check == "the end").expect("listed").judgement);
+        }
+    }
+    seen.dedup();
+    assert_eq!(seen, [Judgement::Unknown, Judgement::Valid]);
 }
 
 #[test]

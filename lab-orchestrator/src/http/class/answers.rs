@@ -47,6 +47,9 @@ pub(super) fn csv(room: &Room) -> String {
 
 /// Returns the choice that the run has shown to be true.
 fn true_choice(run: &LessonRun, question: usize) -> Option<u32> {
+    if let Some((_, right)) = run.transfer.filter(|(at, _)| *at == question) {
+        return Some(right);
+    }
     match run.result.as_ref()?.answers.get(question)?.was? {
         Prediction::Choice(choice) => Some(choice),
         Prediction::Skipped | Prediction::Thousandths(_) | Prediction::Member(_) => None,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use lab_protocol::{LessonBrief, LessonResult, QuestionKind};
+use lab_protocol::{LessonBrief, LessonResult, Question, QuestionKind, Transfer};
 use lab_state::{ClassSummary, LessonPlace, LessonState, QuestionVotes};
 
 /// Maximum number of connections of all viewers.
@@ -42,6 +42,8 @@ pub(super) struct LessonRun {
     /// For each viewer that was connected during the run, its choice in each question.
     pub(super) votes: BTreeMap<ViewerNo, Vec<Option<u32>>>,
     pub(super) result: Option<LessonResult>,
+    /// The position of the transfer question and of its right choice, after the run.
+    pub(super) transfer: Option<(usize, u32)>,
     has_begun: bool,
     are_votes_shown: bool,
     place: LessonPlace,
@@ -121,6 +123,10 @@ impl Room {
         if known.result.is_none() {
             known.result.clone_from(&lesson.reveal);
         }
+        if let (Some(transfer), None) = (&lesson.review.transfer, known.transfer) {
+            known.add_transfer(transfer);
+            self.has_changed = true;
+        }
     }
 
     fn open(&mut self, run: &str, brief: LessonBrief) {
@@ -132,6 +138,7 @@ impl Room {
             brief,
             votes: BTreeMap::new(),
             result: None,
+            transfer: None,
             has_begun: false,
             are_votes_shown: false,
             place: LessonPlace::Start,
@@ -148,10 +155,15 @@ impl Room {
         }
     }
 
-    /// Sets or changes a vote. Ignores it if the run has begun, or the question has no such choice.
+    /// Sets a vote. A prediction can be changed until the run begins. Of the transfer question,
+    /// only the first answer counts.
     pub(super) fn vote(&mut self, run: &str, viewer: ViewerNo, question: usize, choice: u32) {
-        let Some(run) = self.find_mut(run).filter(|run| !run.has_begun) else { return };
-        if (choice as usize) < run.choices(question).len() {
+        let Some(run) = self.find_mut(run) else { return };
+        let is_open = match run.transfer {
+            Some((at, _)) if at == question => run.attend(viewer)[at].is_none(),
+            _ => !run.has_begun,
+        };
+        if is_open && (choice as usize) < run.choices(question).len() {
             run.attend(viewer)[question] = Some(choice);
             self.has_changed = true;
         }
@@ -169,6 +181,9 @@ impl Room {
     pub(super) fn lead(&mut self, run: &str, place: LessonPlace) {
         if let Some(run) = self.find_mut(run) {
             run.place = place;
+            // The transfer question follows the answers and the explanation.
+            let is_transfer = |(at, _)| place == LessonPlace::Page(at as u32 + 1);
+            run.are_votes_shown &= !run.transfer.is_some_and(is_transfer);
             self.has_changed = true;
         }
     }
@@ -211,6 +226,14 @@ impl LessonRun {
             Some(QuestionKind::Choice(choices)) => choices,
             Some(QuestionKind::Number(_) | QuestionKind::Member) | None => &[],
         }
+    }
+
+    fn add_transfer(&mut self, Transfer { ask, choices }: &Transfer) {
+        let right = choices.iter().take_while(|choice| !choice.right).count();
+        self.transfer = Some((self.brief.questions.len(), right as u32));
+        let kind = QuestionKind::Choice(choices.iter().map(|choice| choice.say.clone()).collect());
+        self.brief.questions.push(Question { id: String::new(), ask: ask.clone(), kind });
+        self.votes.values_mut().for_each(|votes| votes.push(None));
     }
 
     /// Counts a viewer as present, and returns its votes.

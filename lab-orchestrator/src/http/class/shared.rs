@@ -1,6 +1,7 @@
 //! The class as the teacher's pages and the viewers' connections share it.
 
 use parking_lot::Mutex;
+use qrcodegen::{QrCode, QrCodeEcc};
 use tokio::sync::watch;
 
 use lab_state::ClassSummary;
@@ -33,6 +34,20 @@ impl Class {
     /// The address that viewers open.
     pub fn link(&self) -> &str {
         &self.link
+    }
+
+    /// Draws the address as a QR code, in SVG; `None` if it is too long.
+    pub(in crate::http) fn link_svg(&self) -> Option<String> {
+        let code = QrCode::encode_text(&self.link, QrCodeEcc::Low).ok()?;
+        let all = (0..code.size()).flat_map(|y| (0..code.size()).map(move |x| (x, y)));
+        let dark = all.filter(|(x, y)| code.get_module(*x, *y));
+        // A reader needs a white margin of four modules.
+        let squares: Vec<_> = dark.map(|(x, y)| format!("M{} {}h1v1h-1z", x + 4, y + 4)).collect();
+        let (side, path) = (code.size() + 8, squares.concat());
+        Some(format!(
+            "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {side} {side}'>\
+             <rect width='{side}' height='{side}' fill='#fff'/><path d='{path}'/></svg>"
+        ))
     }
 
     /// Gives the room the present state of a journal's lesson, and then uses the room. `work` also

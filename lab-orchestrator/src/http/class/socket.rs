@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::super::websocket::{
-    Closing, LAB_ENDS, OTHER_RUN, PageSocket, Received, changed, scenario_end,
+    Closing, LAB_ENDS, OTHER_RUN, PageSocket, Received, changed, lesson_so_far, scenario_end,
 };
 use super::relay::{Batch, Relay};
 use super::room::ViewerNo;
@@ -114,6 +114,9 @@ impl ViewerPage {
         let mut changes = self.attendance.class.changes();
         self.send_summary().await?;
         self.socket.greet(&mut served, false).await?;
+        for frame in lesson_so_far(&served) {
+            self.socket.send_message(Message::Binary(self.relay.encode(&frame))).await?;
+        }
         self.send_state().await?;
         loop {
             if self.window_start.elapsed() > IDLE_DEADLINE {

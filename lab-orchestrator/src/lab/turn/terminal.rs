@@ -1,12 +1,12 @@
 //! Runs the commands that are typed into the page's terminal.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use lab_protocol::{Command, CommandId, Event, MemberNo, TerminalOutput};
 use lab_terminal::{
-    Desk, LabCertificates, MAX_LINES, MemberAddresses, NodeLine, Typed, Variables, added_id,
-    check_line_before, damage_snapshot, with_causes,
+    Desk, LabCertificates, MAX_LINES, MemberAddresses, NodeLine, OUTPUT_BYTES, Typed, Variables,
+    added_id, check_line_before, damage_snapshot, filtered, with_causes,
 };
 use tokio::task::JoinSet;
 
@@ -57,8 +57,13 @@ impl Terminal {
             Some(Typed::Process(command)) => Ok(LineWork::Process(command)),
             Some(Typed::Print(out)) => {
                 let output = TerminalOutput { id, out, errors: String::new(), code: 0 };
-                lab.journal.append(Event::Said(Box::new(output)));
+                self.show(lab, output);
                 Ok(LineWork::Nothing)
+            }
+            Some(Typed::Logs(member)) => {
+                let path = lab.parts.directory.output_path(member);
+                self.lines.spawn(run_blocking(move || last_lines(id, &path)));
+                Ok(LineWork::Running)
             }
             Some(Typed::Export(exported)) => {
                 self.exported = exported;
@@ -94,8 +99,15 @@ impl Terminal {
         if let Some(added) = added_id(&output.out) {
             self.last_added_id = Some(added.to_owned());
         }
-        lab.journal.append(Event::Said(Box::new(output)));
+        self.show(lab, output);
         lab.journal.complete(Await::LineEnded(id), &Ok(()));
+    }
+
+    /// Appends the output of a line, after its filters.
+    fn show(&self, lab: &mut Context, output: TerminalOutput) {
+        let variables = self.variables(lab);
+        let output = lab.journal.with_state(|state| filtered(output, &state.terminal, &variables));
+        lab.journal.append(Event::Said(Box::new(output)));
     }
 
     /// The variables of the terminal.
@@ -144,6 +156,21 @@ async fn certificate_variables(
     let all = files.variables().into_iter().zip([has_ca, has_own, has_own]);
     let wanted = all.filter(|(_, is_wanted)| *is_wanted);
     Ok(wanted.map(|((name, path), _)| (name.to_owned(), path.display().to_string())).collect())
+}
+
+/// Returns the end of a member's output. Blocks.
+fn last_lines(id: CommandId, path: &Path) -> TerminalOutput {
+    match std::fs::read(path) {
+        Ok(bytes) => {
+            let out = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(OUTPUT_BYTES)..])
+                .into_owned();
+            TerminalOutput { id, out, errors: String::new(), code: 0 }
+        }
+        Err(error) => {
+            let errors = format!("the lab has no output of this member: {error}\n");
+            TerminalOutput { id, out: String::new(), errors, code: 1 }
+        }
+    }
 }
 
 /// Returns the running members with their data directories.

@@ -202,6 +202,9 @@ impl Story {
                     self.open.pop_front();
                 }
             }
+            Event::Identified { member, cluster, .. } => {
+                self.identified(state, at_micros, *member, *cluster)
+            }
             Event::Done { id } => self.done(state, *id, at_micros),
             Event::Refused { id, why } => {
                 self.open.retain(|(open, ..)| open != id);
@@ -311,7 +314,6 @@ impl Story {
             | Event::ChangesSeen(_)
             | Event::MemberDiscovered { .. }
             | Event::Snapshots(_)
-            | Event::Identified { .. }
             | Event::Telemetry { .. }
             | Event::Status { .. }
             | Event::TraceLost { .. }

@@ -44,7 +44,7 @@ pub const GAP_MICROS: u64 = 250_000;
 
 /// Link changes within this time after the first one are shown as one fault, because a partition
 /// cuts its links one after the other.
-const ONE_FAULT_MICROS: u64 = 400_000;
+pub(crate) const ONE_FAULT_MICROS: u64 = 400_000;
 
 /// A write with this latency is slow. The usual delay of the links is added to it.
 const SLOW_MICROS: u64 = 100_000;

@@ -12,9 +12,9 @@ use super::columns::Columns;
 use crate::lab_state::{ActiveFault, LabState, story::Story};
 use crate::socket::LAB_PROTOCOL_VERSION;
 
-/// The oldest version whose state can be read. Each later version has appended one field, whose
-/// default is the byte 0: `authentication`, then `lesson_details`.
-const OLDEST_VERSION: u32 = 10;
+/// The versions whose state can be read, each with the number of fields that were appended since.
+/// The default of each field is the byte 0.
+const READABLE: [(u32, usize); 4] = [(LAB_PROTOCOL_VERSION, 0), (12, 3), (11, 4), (10, 5)];
 
 /// A state in two encodings.
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,14 +39,9 @@ impl StateAfterGap {
 
     /// Returns the state, or `None` if neither encoding can be read.
     pub(super) fn state(&self) -> Option<LabState> {
-        let missing: Option<&[u8]> = match self.version {
-            LAB_PROTOCOL_VERSION => Some(&[]),
-            11 => Some(&[0]),
-            OLDEST_VERSION => Some(&[0, 0]),
-            _ => None,
-        };
-        if let Some(missing) = missing
-            && let Ok((state, [])) = postcard::take_from_bytes(&[&self.state, missing].concat())
+        if let Some(&(_, missing)) = READABLE.iter().find(|(version, _)| *version == self.version)
+            && let Ok((state, [])) =
+                postcard::take_from_bytes(&[self.state.clone(), vec![0; missing]].concat())
         {
             return Some(state);
         }
@@ -112,10 +107,9 @@ mod tests {
     fn a_state_of_an_older_version_is_read_completely() {
         // No event of the description sets this field.
         let state = LabState { has_steps: true, ..LabState::default() };
-        let mut gap = StateAfterGap::of(&state);
-        for version in (OLDEST_VERSION..LAB_PROTOCOL_VERSION).rev() {
-            gap.version = version;
-            gap.state.pop();
+        for (version, missing) in READABLE {
+            let mut gap = StateAfterGap { version, ..StateAfterGap::of(&state) };
+            gap.state.truncate(gap.state.len() - missing);
             assert_eq!(gap.state().as_ref(), Some(&state));
         }
     }

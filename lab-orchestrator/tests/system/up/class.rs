@@ -153,7 +153,8 @@ fn thirty_viewers_vote_and_watch_a_lesson() {
     let response = lab.get("/api/class/answers.csv");
     let (_, csv) = response.split_once("\r\n\r\n\u{feff}\"name\",").expect("a byte order mark");
     let rows: Vec<_> = csv.split_terminator("\r\n").skip(1).collect();
-    assert_eq!(rows.len(), VIEWERS as usize * lesson.brief.questions.len());
+    // The predictions, and the transfer question.
+    assert_eq!(rows.len(), VIEWERS as usize * (lesson.brief.questions.len() + 1));
     assert!(
         rows[0].starts_with("\"'=1+1\",") && csv.contains("\r\n\"Jürgen \"\"29\"\"\","),
         "{csv}"
@@ -187,6 +188,7 @@ fn a_viewer_changes_nothing_and_never_gets_the_owners_token() {
         ("POST /api/progress", json!({ "name": LESSON, "score": 1, "of": 1 })),
         ("GET /api/progress", json!(null)),
         ("GET /api/class/answers.csv", json!(null)),
+        ("GET /api/class/link.svg", json!(null)),
         ("GET /api/state", json!(null)),
         ("GET /api/events", json!(null)),
         ("GET /api/members/m1/output", json!(null)),

@@ -2,6 +2,7 @@
 //! one that was tried longest ago. The tape shows what was tried.
 
 use lab_protocol::{Command, Fault, MemberNo};
+use lab_state::LabState;
 use lab_state::tape::{FaultSpan, Tape, TapeFault};
 
 use super::{Offer, cluster::Cluster};
@@ -72,6 +73,28 @@ pub(super) fn next(cluster: &Cluster<'_>) -> Option<(&'static str, Offer)> {
             "What does it believe after a long pause?",
             Offer::command("Pause the leader", Command::Pause { member }),
         ),
+    })
+}
+
+/// Returns the experiment that shows the effect of a setting, such as `pre-vote: on`.
+pub(super) fn for_twins(state: &LabState, setting: &str) -> Option<(&'static str, Offer)> {
+    let leader = state.leader()?;
+    let (follower, _) = state.current_members().find(|(no, _)| *no != leader)?;
+    let isolate = |label, member| Offer::command(label, Command::Isolate { member });
+    let crash_two = [leader, follower].map(|member| Command::Crash { member });
+    Some(match setting.split_once(':')?.0 {
+        "pre-vote" => (
+            "Does a follower disturb it after a time alone?",
+            isolate("Isolate a follower", follower),
+        ),
+        "check-quorum" => {
+            ("Does it notice when it is cut off?", isolate("Isolate the leader", leader))
+        }
+        "members" => (
+            "Which twin survives two failures?",
+            Offer::commands("Crash two members", crash_two.into()),
+        ),
+        _ => ("How long do writes wait if it dies?", Offer::crash_leader(leader)),
     })
 }
 

@@ -1,9 +1,9 @@
 //! Describes the most important fault or change of a cluster whose leader reaches a majority.
 
 use lab_protocol::{Command, Ended, Fault, LinkCondition, MemberNo, Process};
-use lab_state::{Standing, story::join_names};
+use lab_state::{Standing, recovery::MemberRecord, story::join_names};
 
-use super::{Availability, Offer, cluster::Cluster, writes::Writes};
+use super::{Availability, Offer, OfferedAction, cluster::Cluster, writes::Writes};
 
 /// The headline mentions the removal of a member for this time.
 const REMOVAL_MICROS: u64 = 10_000_000;
@@ -28,6 +28,7 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
     waiting_at
         .and_then(|no| unreachable_endpoint(cluster, no))
         .or_else(|| old_leader(cluster))
+        .or_else(|| stray(cluster))
         .or_else(|| injected(cluster, succeed))
         .or_else(|| first(cluster))
         .or_else(|| second(cluster))
@@ -53,6 +54,36 @@ fn unreachable_endpoint(cluster: &Cluster<'_>, no: MemberNo) -> Option<Remark> {
         return None;
     };
     Some(Remark { text, offers: Offer::repair(cluster) })
+}
+
+/// Describes a process of another cluster, or the voter that is missing in its place.
+fn stray(cluster: &Cluster<'_>) -> Option<Remark> {
+    let (state, (leader, _)) = (cluster.state, cluster.leader?);
+    let strays = cluster.members(&|_, member| member.standing == Standing::Elsewhere);
+    let runs = |no: &&MemberNo| matches!(state.members[no].process, Process::Up { .. });
+    if let Some(&member) = strays.iter().find(runs) {
+        let text = format!(
+            "{member} runs with the id of another cluster, so the others refuse its messages."
+        );
+        return Some(Remark {
+            text,
+            offers: vec![Offer::command(&format!("Stop {member}"), Command::Stop { member })],
+        });
+    }
+    let mut earlier = state.recovery.cluster(state.configuration.cluster)?.members.iter();
+    let MemberRecord { no, id, .. } = earlier.find(|it| strays.contains(&it.no))?;
+    let offer = if state.configuration.voters.contains(id) {
+        let line = format!("raft-ctl --endpoints $M{} member remove {id}", leader.0);
+        Offer { label: format!("Replace {no}: first remove it"), action: OfferedAction::Type(line) }
+    } else if state.configuration.voters.len().is_multiple_of(2) {
+        Offer::command("Add a new member", Command::AddMember { learner: false })
+    } else {
+        return None;
+    };
+    Some(Remark {
+        text: format!("{no} has no data of this cluster any more."),
+        offers: vec![offer],
+    })
 }
 
 fn old_leader(cluster: &Cluster<'_>) -> Option<Remark> {

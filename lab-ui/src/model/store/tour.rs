@@ -29,12 +29,14 @@ pub struct Tour {
     has_ended: bool,
     /// The last place that a teacher has sent, or that a viewer has followed.
     class_place: LessonPlace,
+    /// The position that is kept for a reload; `None` until the one before the reload was read.
+    kept_micros: Option<u64>,
 }
 
 impl Tour {
     /// Creates a tour that leaves out the moments up to this time.
     pub fn from_time(passed_micros: u64) -> Self {
-        Self { passed_micros, ..Self::default() }
+        Self { passed_micros, kept_micros: Some(0), ..Self::default() }
     }
 
     /// Returns whether the shown moment moves.
@@ -117,6 +119,20 @@ impl Store {
             self.tour.has_ended = true;
             self.version += 1;
         }
+    }
+
+    /// Returns the position in the run if it has changed. The first call of a run continues at
+    /// `earlier`, the position before a reload.
+    pub fn position_to_keep(&mut self, earlier: impl FnOnce(&str) -> Option<u64>) -> Option<u64> {
+        let state = self.state.as_ref().filter(|it| self.may_command && it.lesson.is_some())?;
+        if self.tour.kept_micros.is_none()
+            && let Some(micros @ 1..) = earlier(&state.run)
+        {
+            self.show_now();
+            self.tour = Tour { kept_micros: Some(micros - 1), ..Tour::from_time(micros - 1) };
+        }
+        let now = if self.tour.has_ended { u64::MAX } else { self.tour.passed_micros };
+        (self.tour.kept_micros.replace(now) != Some(now)).then_some(now)
     }
 
     /// Returns a teacher's place in the run, if it has changed since the last call.

@@ -9,6 +9,7 @@ use super::{LessonProps, button, card, choice, focus, task};
 use crate::{
     course,
     model::course::Achieved,
+    reload,
     view::{Action, class, marks::explained, scenario},
 };
 
@@ -33,14 +34,34 @@ enum TransferAnswer {
 #[component]
 pub(super) fn Answers(props: &LessonProps) -> Html {
     let LessonProps { lesson, name, next, is_drill, on_action, .. } = props;
-    let position = use_state(|| 0_usize);
-    let transfer = use_state(|| TransferAnswer::Open(None));
+    let kept = |name| reload::number(&props.run, name).map(|number| number as usize);
+    let position = use_state(|| kept("page").unwrap_or(0));
+    let choices = lesson.review.transfer.as_ref().map_or(0, |question| question.choices.len());
+    let transfer = use_state(|| {
+        kept("transfer")
+            .filter(|at| *at < choices)
+            .map_or(TransferAnswer::Open(None), TransferAnswer::Checked)
+    });
     let (index, is_led) = match props.teachers_place() {
         Some(LessonPlace::Page(page)) => (page as usize, true),
         _ => (*position, false),
     };
     let is_in_drill = *is_drill;
     let lead = props.class.as_ref().filter(|class| !class.is_viewer).map(|_| on_action.clone());
+    let (run, act) = (props.run.clone(), on_action.clone());
+    let (count, can_show) = (lesson.brief.questions.len(), !is_drill && (name.is_some() || is_led));
+    // The first moment is usually before the change, and the last one after the repair.
+    let picture = lesson
+        .moments
+        .get(lesson.moments.len() / 2)
+        .map(|it| it.at_micros)
+        .filter(|_| index == count && can_show);
+    use_effect_with(index, move |index| {
+        reload::set_number(&run, "page", *index as u64);
+        if let Some(at_micros) = picture {
+            act.emit(Action::ShowMoment { at_micros, near_micros: 0 });
+        }
+    });
     // At the end of a drill, its own card has the focus first.
     use_effect_with((index, lead.is_some()), move |(index, _)| {
         if let Some(lead) = lead {
@@ -51,7 +72,7 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
         }
     });
     let Some(reveal) = &lesson.reveal else { return Html::default() };
-    let count = reveal.answers.len();
+
     let mut pages: Vec<_> = (0..count).map(Page::Answer).chain([Page::Why]).collect();
     pages.extend(lesson.review.transfer.iter().map(Page::Transfer));
     pages.extend((!is_drill).then_some(Page::End));
@@ -73,14 +94,23 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
         }
         Page::Why => ("Why".to_owned(), render_why(reveal, &props.details)),
         Page::Transfer(question) => {
-            ("One more question".to_owned(), render_transfer(question, &transfer))
+            ("One more question".to_owned(), render_transfer(props, question, &transfer))
         }
         Page::End => ("Finished".to_owned(), render_end(props, result)),
     };
     let main = match (page, *transfer) {
         (Page::Transfer(_), TransferAnswer::Open(chosen)) => {
-            let transfer = transfer.clone();
-            let check = |at| Callback::from(move |_| transfer.set(TransferAnswer::Checked(at)));
+            let (transfer, run, act) = (transfer.clone(), props.run.clone(), on_action.clone());
+            let check = |at: usize| {
+                Callback::from(move |_| {
+                    reload::set_number(&run, "transfer", at as u64);
+                    act.emit(Action::Class(ClassRequest::Vote {
+                        question: count as u32,
+                        choice: at as u32,
+                    }));
+                    transfer.set(TransferAnswer::Checked(at));
+                })
+            };
             button("check", "Check", true, chosen.map(check))
         }
         _ if is_led => html! { <p class="sub">{"Your page follows the teacher."}</p> },
@@ -201,7 +231,7 @@ fn render_why(reveal: &LessonResult, details: &[LessonDetail]) -> Html {
     let details = details.iter().filter_map(|detail| match detail {
         LessonDetail::InFact(text) => Some(section("In fact", text)),
         LessonDetail::OnEtcd(text) => Some(section("On real etcd", text)),
-        LessonDetail::Shows(_) | LessonDetail::Task(_) | LessonDetail::Hint(_) => None,
+        _ => None,
     });
     html! {
         <>
@@ -212,11 +242,20 @@ fn render_why(reveal: &LessonResult, details: &[LessonDetail]) -> Html {
     }
 }
 
-fn render_transfer(question: &Transfer, answer: &UseStateHandle<TransferAnswer>) -> Html {
+fn render_transfer(
+    props: &LessonProps,
+    question: &Transfer,
+    answer: &UseStateHandle<TransferAnswer>,
+) -> Html {
+    let index = props.lesson.brief.questions.len();
+    let votes = props.class.as_ref().and_then(|class| class.votes.get(index));
+    let bar = |at| votes.map(|votes| class::render_bar(votes, at)).unwrap_or_default();
+    let is_open = matches!(**answer, TransferAnswer::Open(_));
+    let has_reasons = !is_open && votes.is_some_and(|votes| !votes.by_choice.is_empty());
     let option = |(at, option): (usize, &lab_protocol::TransferChoice)| {
         let (is_chosen, answer) = (**answer == TransferAnswer::Open(Some(at)), answer.clone());
         let onchange = Callback::from(move |_| answer.set(TransferAnswer::Open(Some(at))));
-        choice("transfer", &option.say, is_chosen, onchange, Html::default())
+        choice("transfer", &option.say, is_chosen, onchange, bar(at))
     };
     let verdicts = |own: usize| {
         let (own, right) = (&question.choices[own], question.choices.iter().find(|it| it.right));
@@ -233,7 +272,7 @@ fn render_transfer(question: &Transfer, answer: &UseStateHandle<TransferAnswer>)
     html! {
         <fieldset data-question="transfer">
             <legend class="question">{explained(&question.ask)}</legend>
-            if let TransferAnswer::Open(_) = **answer {
+            if is_open {
                 {for question.choices.iter().enumerate().map(option)}
             }
             <div role="status">
@@ -241,6 +280,10 @@ fn render_transfer(question: &Transfer, answer: &UseStateHandle<TransferAnswer>)
                     {verdicts(own)}
                 }
             </div>
+            {props.class.as_ref().map(|class| class::render_count(class, index, &props.on_action))}
+            {for question.choices.iter().enumerate().filter(|_| has_reasons).map(|(at, it)| html! {
+                <p class="sub"><b>{it.say.clone()}</b>{bar(at)}{explained(&it.why)}</p>
+            })}
         </fieldset>
     }
 }

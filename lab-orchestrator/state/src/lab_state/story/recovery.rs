@@ -25,6 +25,24 @@ impl Story {
         }
     }
 
+    /// Adds the line for a member that starts outside the restored cluster.
+    pub(super) fn identified(
+        &mut self,
+        state: &LabState,
+        at_micros: u64,
+        member: MemberNo,
+        cluster: ClusterId,
+    ) {
+        if state.restored.contains_key(&state.configuration.cluster)
+            && !state.restored.contains_key(&cluster)
+        {
+            let text = format!(
+                "{member} runs with the id of another cluster, so the others refuse its messages."
+            );
+            self.add_line(at_micros, Tone::Fault, text);
+        }
+    }
+
     /// Adds the line for a drill's score.
     pub(super) fn scored(&mut self, at_micros: u64, score: &Score) {
         let (tone, text) = match score.won {

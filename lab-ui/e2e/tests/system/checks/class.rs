@@ -17,7 +17,7 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
     let lab_page = LabPage::open(environment, &["--class", "127.0.0.1:0"]).await?;
     let teacher = Learner { tab: &lab_page.tab, input: Input::Pointer };
-    let link = teacher.tab.text("document.querySelector('#class-link').textContent").await?;
+    let link = teacher.tab.text("document.querySelector('#class-link').value").await?;
     let mut chromium = Chromium::start(&environment.chromium).await?;
     let tab = chromium.tab().await?;
     let phone = Appearance { width: 390, height: 844, mobile: true, ..Appearance::DESKTOP };
@@ -50,6 +50,7 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
         for tab in [teacher.tab, &tab] {
             tab.wait("both cards have the same moment", &is_held, CARD, TIMEOUT).await?;
         }
+        super::lesson::reload_keeps_the_card(&tab).await?;
         let has_buttons = tab.value("document.querySelector('[data-lesson]') !== null").await?;
         ensure!(has_buttons == false, "keep the viewer from going on alone");
         teacher.activate("[data-lesson=go-on][aria-disabled=false]").await?;
@@ -59,6 +60,16 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
     tab.wait("the viewer reads the reason of its choice", &has_reason, CARD, TIMEOUT).await?;
     teacher.activate("[data-lesson=next]").await?;
     wait_for(&tab, "#explanation").await?;
+    teacher.activate("[data-lesson=next]").await?;
+    viewer.activate("[data-question=transfer] input").await?;
+    viewer.activate("[data-lesson=check][aria-disabled=false]").await?;
+    teacher.tab.wait("the last question has a vote", &has_voted, CARD, TIMEOUT).await?;
+    teacher.activate("#show-votes").await?;
+    teacher.tab.wait("its votes are shown", &format!("{bars} === '1,0,0'"), CARD, TIMEOUT).await?;
+    teacher.activate("#class summary").await?;
+    let has_code = "document.querySelector('#class img').naturalWidth > 0";
+    teacher.tab.wait("the link has a QR code", has_code, CARD, TIMEOUT).await?;
+    teacher.tab.screenshot(&environment.screenshots.join("class-link.png")).await?;
     let csv = teacher.tab.text("fetch('/api/class/answers.csv').then(it => it.text())").await?;
     let has_row = csv.lines().any(|row| row.contains("Viewer 1") && row.contains("About 1 to 3"));
     ensure!(has_row, "find the viewer's answer in: {csv}");

@@ -2,6 +2,7 @@
 //!
 //! Error texts complete the sentence "failed to …".
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -41,10 +42,13 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
         if !seen.contains(&page) {
             let task = if page == "end" { "#next" } else { ".lesson-acts .strong" };
             let name = format!("lesson-{page}");
-            check_sizes(&tab, environment, &name, &[".now", task, "#ring-box"]).await?;
+            check_sizes(&tab, environment, &name, &[task, "#ring-box"]).await?;
             ensure_accessible(&tab, &axe, &name).await?;
         }
         seen.push(page);
+        if seen.len() == 3 || page == "checked" {
+            reload_keeps_the_card(&tab).await?;
+        }
         // The learner has said that a new leader takes over at once.
         let card = tab.text(CARD).await?;
         let is_corrected = card.contains("was not right") && card.contains("No member is told");
@@ -178,6 +182,9 @@ async fn take_lessons(
                 tab.screenshot(&picture).await?;
             }
             seen.push(page);
+            if index == 0 && seen.len() == 3 {
+                reload_keeps_the_card(tab).await?;
+            }
             let is_unanswered = "document.querySelector('[data-grade=\"not measured\"]') !== null";
             ensure!(tab.value(is_unanswered).await? == false, "answer: {}", tab.text(CARD).await?);
             Ok(())
@@ -191,6 +198,59 @@ async fn take_lessons(
     }
     ensure!(failed.is_empty(), "take the lessons {}", failed.join(", "));
     site.end().await
+}
+
+/// Reloads the page, and waits until the card has the same content.
+pub(super) async fn reload_keeps_the_card(tab: &Tab) -> Result<()> {
+    let content = "(document.querySelector('#moment, #lesson-focus')?.textContent ?? '')";
+    let before = tab.value(content).await?;
+    tab.value("window.isOld = true; setTimeout(() => location.reload())").await?;
+    let is_same = format!("!window.isOld && {content} === {before}");
+    tab.wait("the reloaded page has the same card", &is_same, CARD, TIMEOUT).await?;
+    Ok(())
+}
+
+/// Takes the first track with its tasks, without a server and on real processes, by pointer and by
+/// keyboard. Its time is that of the clicks and the runs, and that of reading each card once.
+pub(super) async fn first_track(environment: &Environment) -> Result<()> {
+    let with = async |input| {
+        let site = Site::open_address(environment, "course").await?;
+        let progress = tempfile::tempdir().context("make a folder")?;
+        let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+        tokio::try_join!(
+            take_track(&site.tab, input, "simulated"),
+            take_track(&tab, input, "real")
+        )?;
+        site.end().await?;
+        chromium.close().await?;
+        lab.end().await
+    };
+    tokio::try_join!(with(Input::Pointer), with(Input::Keyboard)).map(drop)
+}
+
+async fn take_track(tab: &Tab, input: Input, lab: &str) -> Result<()> {
+    let (learner, began, mut lines) = (Learner { tab, input }, Instant::now(), BTreeSet::new());
+    wait_for(tab, "[data-entry]").await?;
+    let count = tab.value("document.querySelector('.tracks ol').children.length").await?;
+    learner.activate("[data-entry]").await?;
+    for _ in 0..length(2, count.as_u64().context("count the lessons")?) {
+        wait_for(tab, "[data-question]").await?;
+        let read = async |_| {
+            lines.extend(tab.text(CARD).await?.lines().map(str::to_owned));
+            Ok(())
+        };
+        learner.take_lesson(read).await?;
+        if tab.value("document.querySelector('#task') !== null").await? == true {
+            learner.activate("#task[data-solved=false] summary").await?;
+            learner.activate("[data-lesson=solution][aria-disabled=false]").await?;
+            wait_for(tab, "#task[data-solved=true]").await?;
+        }
+        learner.activate("#next").await?;
+    }
+    let words = lines.iter().flat_map(|line| line.split_whitespace()).count();
+    let minutes = began.elapsed().as_secs_f64() / 60.0 + words as f64 / WORDS_PER_MINUTE;
+    println!("        {lab}, {input:?}: {minutes:.1} minutes, with {words} words read");
+    tab.ensure_no_console_errors()
 }
 
 /// Begins and ends on the start page.

@@ -121,6 +121,8 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("long::site_drills::scenarios", |it| Box::pin(site_drills::scenarios(it))),
     // A leader's death is predicted, seen and explained within three minutes.
     ("long::first_lesson", |it| Box::pin(lesson::first_lesson(it))),
+    // The first track with its tasks, on both labs, by pointer and by keyboard.
+    ("long::first_track", |it| Box::pin(lesson::first_track(it))),
     // Without a server, every lesson is taken, repeated and left by pointer.
     ("long::every_lesson::pointer", |it| Box::pin(lesson::every_lesson(it))),
     // The same in German with the keyboard alone.
