@@ -5,6 +5,12 @@
 
 use web_sys::Storage;
 
+thread_local! {
+    /// The number is read only once: after a click on a link, this page still runs for a moment
+    /// under the next entry of the history.
+    static VISIT: Option<String> = read_or_begin_visit();
+}
+
 /// Returns a value, unless it is missing or empty.
 pub fn get(name: &str) -> Option<String> {
     let (storage, key) = place(name)?;
@@ -29,10 +35,14 @@ pub fn set_number(run: &str, name: &str, number: u64) {
 fn place(name: &str) -> Option<(Storage, String)> {
     // The tests of the views run without a browser.
     let window = cfg!(target_family = "wasm").then(web_sys::window)??;
-    let history = window.history().ok()?;
+    let visit = VISIT.with(Clone::clone)?;
+    Some((window.session_storage().ok()??, format!("raftlab.{visit}.{name}")))
+}
+
+fn read_or_begin_visit() -> Option<String> {
+    let history = web_sys::window()?.history().ok()?;
     if !history.state().ok()?.is_string() {
         history.replace_state(&(js_sys::Date::now() as u64).to_string().into(), "").ok()?;
     }
-    let visit = history.state().ok()?.as_string()?;
-    Some((window.session_storage().ok()??, format!("raftlab.{visit}.{name}")))
+    history.state().ok()?.as_string()
 }
