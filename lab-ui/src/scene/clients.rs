@@ -36,9 +36,21 @@ pub(super) fn draw_links(view: &RingView<'_>, picture: &mut Picture) {
             _ if ring_view::is_disturbed(view.state, condition) => {
                 let pen = Pen::dashed(Colour::Fault, 1.6, 2.0, 4.0);
                 picture.shape(Shape::Curve(curve), Look::lined(pen));
-                let at = Point::new(curve.from.x + 6.0, bar.top - 4.0);
-                let text = wording::condition(condition);
-                picture.text(at, text, flight::COUNT_FACE, Colour::Fault, Align::Start);
+                // In a narrow ring, the member's role is above the bar too.
+                let (offset, align) = match (view.layout.short, centre.x > view.layout.size.0 / 2.0)
+                {
+                    (false, _) => (6.0, Align::Start),
+                    (true, false) => (44.0, Align::Start),
+                    (true, true) => (-44.0, Align::End),
+                };
+                let at = Point::new(curve.from.x + offset, bar.top - 4.0);
+                picture.text(
+                    at,
+                    wording::condition(condition),
+                    flight::COUNT_FACE,
+                    Colour::Fault,
+                    align,
+                );
             }
             _ => {
                 let pen = Pen::dashed(Colour::Faint, 1.2, 1.2, 3.6);
