@@ -6,7 +6,9 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid,
+};
 use tempfile::TempPath;
 
 use crate::wait::wait_for;
@@ -94,9 +96,15 @@ impl Process {
         self.child.try_wait().expect("it is our child").is_none()
     }
 
-    /// Sends a signal, such as SIGTERM or SIGSTOP.
+    /// Sends a signal. After SIGSTOP, waits until the process has stopped: one of its threads
+    /// must handle the signal first, and the others can answer requests until then.
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("it is our child");
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, signal).expect("it is our child");
+        if signal == Signal::STOP {
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), options).expect("it is our child");
+        }
     }
 
     /// Kills the process, if it runs, and waits for its end.
