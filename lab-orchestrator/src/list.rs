@@ -30,6 +30,8 @@ pub enum Kind {
     Lessons,
     /// Scenarios in which a person recovers the cluster: `raft-lab drill NAME`.
     Drills,
+    /// Scenarios in which a person breaks a cluster that lacks one rule of Raft.
+    Puzzles,
     /// Recorded runs, newest first: `raft-lab replay RUN`.
     Runs,
 }
@@ -59,12 +61,13 @@ struct Listed {
     title: String,
     lesson: bool,
     drill: bool,
+    puzzle: bool,
 }
 
 impl Listed {
     fn new(file: PathBuf, scenario: Scenario) -> Self {
         let (lesson, drill) = (scenario.learn.is_some(), scenario.drill.is_some());
-        Self { file, title: scenario.title, lesson, drill }
+        Self { file, title: scenario.title, lesson, drill, puzzle: scenario.puzzle.is_some() }
     }
 }
 
@@ -97,6 +100,7 @@ pub fn list(args: &ListArgs) -> Result<()> {
         found.retain(|listed| match kind {
             Kind::Lessons => listed.lesson,
             Kind::Drills => listed.drill,
+            Kind::Puzzles => listed.puzzle,
             Kind::Scenarios | Kind::Runs => true,
         });
         if *json {
@@ -183,11 +187,12 @@ fn table_of_scenarios(found: &[Listed], kind: Kind) -> String {
     let width = found.iter().map(|listed| listed.file.display().to_string().len()).max();
     let width = width.unwrap_or(0);
     let mut text = String::new();
-    for Listed { file, title, lesson, drill } in found {
+    for Listed { file, title, lesson, drill, puzzle } in found {
         let mark = match (kind, lesson, drill) {
             (Kind::Scenarios, true, true) => "  [lesson, drill]",
             (Kind::Scenarios, true, false) => "  [lesson]",
             (Kind::Scenarios, false, true) => "  [drill]",
+            (Kind::Scenarios, ..) if *puzzle => "  [puzzle]",
             _ => "",
         };
         text.push_str(&format!("{:<width$}  {title}{mark}\n", file.display().to_string()));
@@ -195,6 +200,7 @@ fn table_of_scenarios(found: &[Listed], kind: Kind) -> String {
     let start = match kind {
         Kind::Lessons => "Take one:  raft-lab lesson",
         Kind::Drills => "Play one:  raft-lab up --drill",
+        Kind::Puzzles => "Play them on the page of `raft-lab up`. See a solution:  raft-lab run",
         Kind::Scenarios | Kind::Runs => "Run one:  raft-lab run",
     };
     if let Some(first) = found.first() {

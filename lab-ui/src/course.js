@@ -3,7 +3,9 @@
 
 const PROGRESS_KEY = "raftlab.progress";
 
-const hasServer = () => !("simulated" in document.documentElement.dataset);
+// A viewer of a class cannot use the file of the lab.
+let hasNoCourse = false;
+const hasServer = () => !hasNoCourse && !("simulated" in document.documentElement.dataset);
 
 const post = (path, body) =>
   fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body), keepalive: true });
@@ -32,11 +34,29 @@ export async function saveResult(name, score, of) {
 }
 
 export async function readServed() {
+  hasNoCourse = true;
   const { course, scenario } = await (await fetch("/api/run")).json();
+  hasNoCourse = !course;
   return course ? (scenario ?? "") : null;
 }
 
 export async function startRun(scenario, secured) {
   const response = await post("/api/run", { scenario: scenario ?? null, secured });
   if (!response.ok) throw (await response.json()).error;
+}
+
+export async function readPuzzle(name, base64) {
+  if (base64) return Uint8Array.from(atob(base64.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
+  return new Uint8Array(await (await fetch(`puzzles/${name}.toml`)).arrayBuffer());
+}
+
+export async function openPuzzleFile(event) {
+  // The worker refuses more than 32 KiB.
+  const bytes = new Uint8Array(await event.target.files[0].slice(0, 32769).arrayBuffer());
+  const base64 = btoa(String.fromCharCode(...bytes) || " ").replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  location.hash = `puzzle=own&file=${base64}`;
+}
+
+export function reportPuzzle(title, goal, moves, hints) {
+  if (hasNoCourse) post("/api/class/puzzles", { title, goal, moves: moves.split(","), hints }).catch(console.warn);
 }

@@ -22,6 +22,15 @@ extern "C" {
 
     #[wasm_bindgen(js_name = startRun)]
     fn request_run(scenario: Option<&str>, is_secured: bool) -> Promise;
+    /// Loads the bytes of a puzzle: by its name, or from the text of an address.
+    #[wasm_bindgen(js_name = readPuzzle)]
+    pub fn read_puzzle(name: &str, base64: Option<&str>) -> Promise;
+    /// Opens the address that contains the file of this `change` event.
+    #[wasm_bindgen(js_name = openPuzzleFile)]
+    pub fn open_puzzle_file(event: web_sys::Event);
+    /// Sends a solution to the teacher, if this browser is a viewer of a class.
+    #[wasm_bindgen(js_name = reportPuzzle)]
+    pub fn report_puzzle(title: &str, goal: &str, moves: &str, hints: usize);
 }
 
 /// The run that the server shows.

@@ -130,6 +130,7 @@ pub fn measure(quantity: &Quantity, counters: &RunCounters, since: &Baseline) ->
         Quantity::Acked(target) => growth(target, |member| member.acked),
         Quantity::Refused => Some(counters.cluster_growth(since, |counts| counts.refused)),
         Quantity::Unknown => Some(counters.cluster_growth(since, |counts| counts.unknown)),
+        Quantity::UnknownSeen => Some(counters.cluster_growth(since, |counts| counts.unknown_seen)),
         Quantity::Reads(target) => growth(target, |member| member.reads),
         Quantity::FailedReads(target) => growth(target, |member| member.failed_reads),
         Quantity::StaleReads(target) => growth(target, |member| member.stale_reads),

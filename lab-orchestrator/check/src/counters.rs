@@ -38,6 +38,9 @@ pub struct RunCounters {
     commit: Index,
     /// Operations that have not returned.
     open: HashMap<OpId, OpenOperation>,
+    /// Values of the open puts, and of those with an unknown outcome.
+    open_values: HashMap<OpId, String>,
+    unknown_values: BTreeSet<String>,
     /// Operations that have returned, in order of return.
     done: Vec<FinishedOperation>,
     /// Times of acknowledged writes, ascending.
@@ -61,6 +64,8 @@ pub(crate) struct ClusterCounters {
     pub(crate) refused: u64,
     /// Writes with an unknown outcome.
     pub(crate) unknown: u64,
+    /// Reads that returned the value of a put with an unknown outcome.
+    pub(crate) unknown_seen: u64,
     /// Number of times that a client connected to another member.
     pub(crate) turns: u64,
     /// Events that watches received.
@@ -153,6 +158,8 @@ impl RunCounters {
             acked: Vec::new(),
             waits: Vec::new(),
             revision: 0,
+            open_values: HashMap::new(),
+            unknown_values: BTreeSet::new(),
             leaderless_micros: 0,
             leaderless_since: Some(0),
         }
@@ -193,6 +200,9 @@ impl RunCounters {
             Event::Trace { member, traced } => self.observe_trace(*member, &traced.event),
             Event::Message(Message { link, .. }) => self.links.entry(*link).or_default().0 += 1,
             Event::Invoked { op, client, member, call } => {
+                if let Call::Put { value, .. } = call {
+                    self.open_values.insert(*op, value.clone());
+                }
                 let open = OpenOperation {
                     member: *member,
                     is_step_call: client.is_pinned(),
@@ -280,6 +290,13 @@ impl RunCounters {
             is_read,
             newest_revision,
         } = open;
+        match (self.open_values.remove(&op), outcome) {
+            (Some(value), Outcome::Info { .. }) => _ = self.unknown_values.insert(value),
+            (None, Outcome::Ok(lab_protocol::Answer { value: Some((value, _)), .. })) => {
+                self.counts.unknown_seen += u64::from(self.unknown_values.contains(value));
+            }
+            _ => {}
+        }
         let is_ok = outcome.is_ok();
         let took_micros = now.saturating_sub(since_micros);
         self.done.push(FinishedOperation { took_micros, is_write, is_read, is_ok });

@@ -34,6 +34,7 @@ mod learn;
 mod measure;
 mod nearest;
 mod only_the_lab;
+mod puzzle;
 mod quantity;
 mod span;
 mod spelling;
@@ -58,6 +59,7 @@ pub use learn::{
 pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};
 pub use nearest::{did_you_mean, nearest};
 pub use only_the_lab::OnlyTheLab;
+pub use puzzle::{Move, MoveKind, Puzzle};
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
 pub use span::{Span, TimeUnit, TimeUnitLengths};
 pub use spelling::{normal_width, usual_spelling};
@@ -73,7 +75,7 @@ use serde::{Deserialize, Serialize};
 use lab_protocol::{Endpoints, MixSpec, Shares, WorkloadSpec};
 
 /// The grammar of each kind of sentence, with its name.
-pub const GRAMMARS: [(&str, &str); 7] = [
+pub const GRAMMARS: [(&str, &str); 8] = [
     ("actions", include_str!("words/actions.txt")),
     ("faults", include_str!("words/faults.txt")),
     ("targets", include_str!("words/targets.txt")),
@@ -81,6 +83,7 @@ pub const GRAMMARS: [(&str, &str); 7] = [
     ("quantities", include_str!("words/quantities.txt")),
     ("expectations", include_str!("words/expectations.txt")),
     ("second-client", include_str!("words/second-client.txt")),
+    ("moves", include_str!("words/moves.txt")),
 ];
 
 /// A scenario file.
@@ -124,8 +127,8 @@ pub struct Scenario {
     /// The workload from the first step on; none when left out.
     #[serde(default)]
     pub workload: Option<WorkloadSettings>,
-    /// The steps, in order.
-    #[serde(rename = "step")]
+    /// The steps, in order. Only a puzzle has none.
+    #[serde(default, rename = "step")]
     pub steps: Vec<Step>,
     /// The task for a person, if the scenario is a drill.
     #[serde(default)]
@@ -133,6 +136,9 @@ pub struct Scenario {
     /// The questions for a person, if the scenario is a lesson.
     #[serde(default)]
     pub learn: Option<Learn>,
+    /// The goal and the moves, if the scenario is a puzzle.
+    #[serde(default)]
+    pub puzzle: Option<Puzzle>,
     /// Rules that must hold for the run, by name.
     #[serde(default)]
     pub checks: Checks,

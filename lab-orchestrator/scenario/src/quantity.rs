@@ -49,6 +49,8 @@ pub enum Quantity {
     Reads(Option<Target>),
     FailedReads(Option<Target>),
     StaleReads(Option<Target>),
+    /// Reads that returned the value of a put with an unknown outcome.
+    UnknownSeen,
     /// Times that a client connected to another member.
     Turns,
     /// Changes that watches received.
@@ -220,6 +222,7 @@ pub(super) const ALLOWED: &[&str] = &[
     "reads",
     "failed reads",
     "stale reads",
+    "unknown seen",
     "turns",
     "events",
     "cancelled",
@@ -283,6 +286,7 @@ pub(super) fn parse_quantity(text: &str) -> Result<Quantity, String> {
         "acked" => Ok(Quantity::Acked(optional_target()?)),
         "refused" => of_cluster(Quantity::Refused),
         "unknown" => of_cluster(Quantity::Unknown),
+        "unknown seen" => of_cluster(Quantity::UnknownSeen),
         "reads" => Ok(Quantity::Reads(optional_target()?)),
         "failed reads" => Ok(Quantity::FailedReads(optional_target()?)),
         "stale reads" => Ok(Quantity::StaleReads(optional_target()?)),
@@ -434,6 +438,7 @@ impl fmt::Display for Quantity {
             Self::Acked(target) => of("acked", target.as_ref()),
             Self::Refused => of("refused", None),
             Self::Unknown => of("unknown", None),
+            Self::UnknownSeen => of("unknown seen", None),
             Self::Reads(target) => of("reads", target.as_ref()),
             Self::FailedReads(target) => of("failed reads", target.as_ref()),
             Self::StaleReads(target) => of("stale reads", target.as_ref()),

@@ -172,7 +172,8 @@ impl Common {
         };
         let metrics = self.metrics.clone();
         let member = MemberParts::assemble(opened, &settings, clock, metrics, surroundings);
-        let member = member.map_err(|error| format!("failed to start consensus: {error}"))?;
+        let mut member = member.map_err(|error| format!("failed to start consensus: {error}"))?;
+        member.replica.allow_broken_rules();
         Ok(Running {
             member,
             last_recorded: 0,

@@ -206,6 +206,8 @@ pub(crate) struct World {
     /// Requests of the administrator without an answer.
     pending_changes: Vec<PendingChange>,
     journal: Journal,
+    /// See [`STATUS_INTERVAL_MICROS`].
+    pub(crate) status_interval_micros: u64,
     /// Log index → term, checksum and member of the first entry that was applied at this index.
     applied: BTreeMap<u64, (u64, u32, usize)>,
     /// Whether this is the world of a `SimulatedLab`, not of a random lifetime.
@@ -370,6 +372,7 @@ impl World {
             ended_processes: Vec::new(),
             pending_changes: Vec::new(),
             journal: Journal::new(settings.recorded),
+            status_interval_micros: STATUS_INTERVAL_MICROS,
             applied: BTreeMap::new(),
             is_lab: settings.is_lab,
             violation: None,
@@ -668,7 +671,7 @@ impl World {
         let is_due = leadership(last_status) != leadership(recorded_status)
             // The checks of a drill must see each configuration, also a short one.
             || (self.is_lab && last_status.voters != recorded_status.voters)
-            || (last_status.at_micros >= recorded_status.at_micros + STATUS_INTERVAL_MICROS
+            || (last_status.at_micros >= recorded_status.at_micros + self.status_interval_micros
                 && !last_status.equals_except_time(recorded_status));
         if !is_due {
             return;

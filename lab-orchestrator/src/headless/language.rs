@@ -9,7 +9,7 @@ use lab_scenario::{GRAMMARS, Scenario, list_of_checks};
 #[derive(Clone, Debug, Args)]
 pub struct LanguageArgs {
     /// Only this part: actions, faults, targets, conditions, quantities, expectations,
-    /// second-client or checks.
+    /// second-client, moves or checks.
     #[arg(value_name = "WORDS", value_parser = words())]
     pub words: Option<String>,
 }

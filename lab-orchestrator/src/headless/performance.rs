@@ -34,6 +34,10 @@ pub(super) const VARIANT_FILE: &str = "variant";
 /// File in a run's folder with the command that performs the same again.
 const COMMAND_FILE: &str = "command";
 
+/// Why a puzzle is not played with some flags.
+const ONLY_SIMULATED: &str =
+    "a puzzle has simulated members; leave out --engine, --node and --without-faults";
+
 /// Locked while a lab starts, so that parallel runs choose their ports one after the other.
 static START_LOCK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
@@ -102,6 +106,14 @@ impl Performance {
         }
     }
 
+    /// Plays the solution of a puzzle. Its members are always simulated. Blocks.
+    pub(super) fn perform_puzzle(&self, say: &mut dyn FnMut(&str)) -> Report {
+        let (began, title) = (Instant::now(), self.scenario.title.clone());
+        let verdict = lab_puzzle::perform(&self.name, &self.scenario, say);
+        let seconds = began.elapsed().as_secs_f64();
+        Report { title, play: None, seed: self.seed, seconds, run: None, verdict, score: None }
+    }
+
     /// Performs the scenario in a lab of its own, and records the run.
     ///
     /// # Errors
@@ -114,6 +126,18 @@ impl Performance {
     ) -> Result<Report> {
         let Self { file, name, variant, scenario, play, seed, second_client, .. } = self;
         let (began, seed) = (Instant::now(), *seed);
+        if scenario.puzzle.is_some() {
+            if node.engine == EngineName::Etcd || node.node.is_some() || self.without_faults {
+                return Ok(report_without_run(name, scenario, seed, ONLY_SIMULATED.into()));
+            }
+            let (puzzle, mut lines) = (self.clone(), Vec::new());
+            let played = tokio::task::spawn_blocking(move || {
+                (puzzle.perform_puzzle(&mut |line| lines.push(line.to_owned())), lines)
+            });
+            let (report, lines) = played.await.context("play the puzzle")?;
+            lines.iter().for_each(|line| say(line));
+            return Ok(report);
+        }
         let plan = plan(node, scenario, seed)?;
         if let Some(why) = why_unsuitable(&plan, scenario).await.context("start the lab")? {
             return Ok(report_without_run(name, scenario, seed, why));
@@ -277,7 +301,7 @@ pub(super) fn excluded_from_etcd(scenario: &Scenario) -> Option<String> {
     match (&scenario.not_on_etcd, &scenario.cluster.bug) {
         (Some(why), _) => Some(format!("the scenario is not for real etcd: {why}")),
         (None, Some(bug)) => Some(format!("real etcd cannot have the bug `{bug}` planted in it")),
-        (None, None) => None,
+        (None, None) => scenario.puzzle.as_ref().map(|_| ONLY_SIMULATED.into()),
     }
 }
 

@@ -165,7 +165,7 @@ fn name_of(args: &RunArgs, performance: &Performance) -> String {
 /// Judges a run that does not test a way to play a drill.
 fn outcome(args: &RunArgs, scenario: &Scenario, report: &Report) -> Outcome {
     let accepts_differences = args.is_matrix && args.node.engine == EngineName::Etcd;
-    if report.run.is_none() {
+    if report.run.is_none() && report.verdict.judgement == Judgement::Unknown {
         // The run was not performed, so it shows nothing, also in the counter-test.
         let is_explained = accepts_differences && excluded_from_etcd(scenario).is_some();
         return if is_explained { Outcome::Valid } else { Outcome::Unknown };

@@ -164,6 +164,9 @@ fn perform_seeds(
 /// The lab failed.
 fn perform(performance: &Performance, say: &mut (dyn FnMut(&str) + Send)) -> Result<Report> {
     let Performance { name, scenario, play, seed, .. } = performance;
+    if scenario.puzzle.is_some() {
+        return Ok(performance.perform_puzzle(say));
+    }
     let (began, seed) = (Instant::now(), *seed);
     let settings = match LabSettings::of_scenario(scenario, seed) {
         Ok(settings) => settings,

@@ -14,6 +14,7 @@
 mod class;
 mod lab_state;
 mod past;
+pub mod puzzle;
 mod run_file;
 mod socket;
 mod step;

@@ -1,7 +1,7 @@
 //! Joins the outline of the course, `lab-ui/course.toml`, with the titles of its scenario files.
 //!
-//! The result is `course.txt`: one line for each track, entry and merged lesson, with tabs between
-//! the fields. `lab-ui/src/model/course.rs` reads it.
+//! The result is `course.txt`: one line for each track, entry, merged lesson and puzzle, with tabs
+//! between the fields. `lab-ui/src/model/course.rs` reads it.
 
 use std::fs;
 use std::path::Path;
@@ -31,6 +31,11 @@ pub(crate) fn file() -> Result<(String, String)> {
                 text += &line(&["merged", &words(merged)]);
             }
         }
+    }
+    for path in places::puzzles()? {
+        let (name, puzzle) =
+            (path.file_stem().unwrap_or_default().to_string_lossy(), read_toml(&path)?);
+        text += &line(&["puzzle", &name, &words(&puzzle["title"]), &puzzle["level"].to_string()]);
     }
     Ok(("course.txt".to_owned(), text))
 }

@@ -69,12 +69,30 @@ pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
     } else {
         build_quickly(ONLY_FOR_THE_PAGE)?;
         say("this build is not optimised; if the lab is slow, use `cargo lab --release`");
+        build_puzzles_in_the_background()?;
         quick("raft-lab")
     };
     say("everything is built; the lab starts and prints the address of the page");
     let lab = PlainCommand::new(program, ["up"])
         .with(arguments.iter().filter(|argument| *argument != "--").cloned());
     match become_program(&lab)? {}
+}
+
+/// The worker of the puzzles would double the wait for the first page. The build stays in this
+/// process group, so Ctrl-C ends it together with the lab.
+fn build_puzzles_in_the_background() -> Result<()> {
+    let log = places::target().join("puzzles.log");
+    say(&format!("the puzzles are built in the background; see {}", log.display()));
+    let output =
+        std::fs::File::create(&log).with_context(|| format!("create {}", log.display()))?;
+    let xtask = std::env::current_exe().context("find xtask")?.display().to_string();
+    let mut build = PlainCommand::new("nice", ["-n", "19", &xtask, "puzzles"]).command();
+    build
+        .stdout(output.try_clone()?)
+        .stderr(output)
+        .spawn()
+        .map(drop)
+        .context("start the build of the puzzles")
 }
 
 /// Builds `raft-lab` with all commands, without optimisation, and becomes it.

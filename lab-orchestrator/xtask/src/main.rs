@@ -77,6 +77,8 @@ enum Task {
         #[arg(long)]
         quick: bool,
     },
+    /// Build the worker of the puzzles only.
+    Puzzles,
     /// Run `cargo test` and the tests of real processes and the browser, or only the named steps.
     #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
     Test {
@@ -142,6 +144,7 @@ fn main() -> ExitCode {
         Task::Test { long: Some(LongTests::Long { full, filter, arguments }), .. } => {
             long::run(&filter.unwrap_or_default(), full, &arguments)
         }
+        Task::Puzzles => page::build_puzzle_worker(),
         Task::Verify => verify::run(),
         Task::Tidy => verify::tidy(),
         Task::Gate { name, arguments } => long::gate(name.as_deref(), &arguments),

@@ -27,12 +27,18 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 /// The maximum size of wasm and JavaScript together, in compressed bytes.
 pub(crate) const BUDGET_BYTES: usize = 400_000;
 
+/// The program that plays the puzzles, and its largest size in compressed bytes.
+const PUZZLE_WORKER: &str = "puzzle-worker";
+const PUZZLE_WORKER_BYTES: u64 = 1_500_000;
+
 /// Static files of the page, in addition to `fonts/`.
-const STATIC: [&str; 2] = ["index.html", "boot.js"];
+const STATIC: [&str; 3] = ["index.html", "boot.js", "preview.png"];
 
 /// The files in `lab-ui/style` that make `style.css`. Later rules win.
-const STYLES: [&str; 9] =
-    ["base", "panels", "picture", "terminal", "drill", "words", "lesson", "course", "layout"];
+const STYLES: [&str; 10] = [
+    "base", "panels", "picture", "terminal", "drill", "words", "lesson", "course", "puzzle",
+    "layout",
+];
 
 /// The way in which the page is compiled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,7 +133,33 @@ pub(crate) fn compile_page(profile: Profile) -> Result<()> {
 
 /// Builds the page into `lab-orchestrator/page`.
 pub(crate) fn build() -> Result<Sizes> {
+    build_puzzle_worker()?;
     build_with(Profile::Small)
+}
+
+/// Builds the worker of the puzzles into its own folder of the page. It is always optimised.
+pub(crate) fn build_puzzle_worker() -> Result<()> {
+    let name = PUZZLE_WORKER;
+    compile(&format!("--quiet -p lab-worker --bin {name}"), Profile::Small)
+        .context("build the puzzles")?;
+    let bound = bind(name, Profile::Small)?;
+    compress([bound.join(format!("{name}_bg.wasm"))])?;
+    check_size(&bound, name, PUZZLE_WORKER_BYTES)?;
+    let folder = places::page().join(name);
+    copy_all(&bound, &folder, &mut Vec::new())?;
+    let start = format!(
+        "import init from './{name}.js';\ninit({{ module_or_path: '{name}_bg.wasm' }}).catch(reportError);\n"
+    );
+    write_changed(&folder.join("start.js"), start.as_bytes())
+}
+
+/// Checks the compressed size of a program of the worker.
+pub(crate) fn check_size(folder: &Path, name: &str, limit: u64) -> Result<()> {
+    let compressed = folder.join(format!("{name}_bg.wasm.br"));
+    let bytes = fs::metadata(&compressed).with_context(|| format!("look at {name}"))?.len();
+    say(&format!("{name} has {bytes} of {limit} bytes under brotli"));
+    anyhow::ensure!(bytes <= limit, "keep {name} within {limit} bytes");
+    Ok(())
 }
 
 /// Builds the page with a profile.
@@ -184,7 +216,7 @@ pub(crate) fn bind(name: &str, profile: Profile) -> Result<PathBuf> {
                 // `boot.js` sets the path of the wasm.
                 .omit_default_module_path(true)
                 // `worker.js` restores a copy of the memory into a new instance.
-                .reset_state_function(name.ends_with("-worker"))
+                .reset_state_function(name.ends_with("-worker") && name != PUZZLE_WORKER)
                 .generate(&bound)
         })
         .map_err(|error| anyhow!("{error:#}"))
@@ -240,7 +272,7 @@ fn style_sheet() -> Result<String> {
     STYLES.iter().map(read).collect()
 }
 
-/// Copies the static files and the fonts, and adds their names to `names`.
+/// Copies the static files, the fonts and the puzzles, and adds their names to `names`.
 fn copy_static(ui: &Path, folder: &Path, names: &mut Vec<PathBuf>) -> Result<()> {
     for name in STATIC {
         let source = ui.join(name);
@@ -249,9 +281,13 @@ fn copy_static(ui: &Path, folder: &Path, names: &mut Vec<PathBuf>) -> Result<()>
         write_changed(&folder.join(name), &bytes)?;
         names.push(PathBuf::from(name));
     }
-    let mut fonts = Vec::new();
-    copy_all(&ui.join("fonts"), &folder.join("fonts"), &mut fonts)?;
-    names.extend(fonts.into_iter().map(|name| Path::new("fonts").join(name)));
+    for (name, source) in
+        [("fonts", ui.join("fonts")), ("puzzles", places::root().join("scenarios/puzzles"))]
+    {
+        let mut files = Vec::new();
+        copy_all(&source, &folder.join(name), &mut files)?;
+        names.extend(files.into_iter().map(|file| Path::new(name).join(file)));
+    }
     Ok(())
 }
 
@@ -282,15 +318,15 @@ pub(crate) fn compress(paths: impl IntoIterator<Item = PathBuf>) -> Result<()> {
     PlainCommand::cargo("run --quiet -p compress --").with(changed).quietly().run()
 }
 
-/// Removes files of earlier builds that are no longer part of the page, except the book.
+/// Removes files of earlier builds that are no longer part of the page.
 fn remove_others(folder: &Path, names: &[PathBuf]) -> Result<()> {
     let keep: BTreeSet<PathBuf> = names
         .iter()
         .flat_map(|name| [folder.join(name), with_suffix(&folder.join(name), ".br")])
         .collect();
-    let book = folder.join("book");
+    let built_apart = ["book", PUZZLE_WORKER].map(|name| folder.join(name));
     for path in files_below(folder)? {
-        if !keep.contains(&path) && !path.starts_with(&book) {
+        if !keep.contains(&path) && !built_apart.iter().any(|it| path.starts_with(it)) {
             fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))?;
         }
     }

@@ -61,6 +61,11 @@ pub(crate) fn lessons() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("lessons"))
 }
 
+/// The puzzles, in the order in which they are played.
+pub(crate) fn puzzles() -> anyhow::Result<Vec<PathBuf>> {
+    files(&root().join("scenarios").join("puzzles"))
+}
+
 /// The drills, ordered by name.
 pub(crate) fn drills() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("drills"))

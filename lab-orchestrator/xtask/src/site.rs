@@ -54,7 +54,7 @@ pub(crate) fn build() -> Result<()> {
     let workers: Vec<_> = WORKERS.into_iter().zip(bound.collect::<Result<Vec<_>>>()?).collect();
     page::compress(workers.iter().map(|((name, _), bound)| bound.join(format!("{name}_bg.wasm"))))?;
     for ((name, limit), bound) in workers {
-        check_size(&bound, name, limit)?;
+        page::check_size(&bound, name, limit)?;
         page::copy_all(&bound, &site, &mut names)?;
     }
     for name in ["worker.js", "copies.js"] {
@@ -70,20 +70,18 @@ pub(crate) fn build() -> Result<()> {
     Ok(())
 }
 
-/// Checks the compressed size of a program of the worker.
-fn check_size(folder: &Path, name: &str, limit: u64) -> Result<()> {
-    let compressed = folder.join(format!("{name}_bg.wasm.br"));
-    let bytes = fs::metadata(&compressed).with_context(|| format!("look at {name}"))?.len();
-    say(&format!("site: {name} has {bytes} of {limit} bytes under brotli"));
-    anyhow::ensure!(bytes <= limit, "keep {name} within {limit} bytes");
-    Ok(())
-}
-
 /// Tells the page to start the simulated lab instead of connecting to a server.
 fn mark_as_simulated(site: &Path) -> Result<()> {
     let path = site.join("index.html");
     let page = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-    let marked = page.replacen("<html", "<html data-simulated", 1);
+    let mut marked = page.replacen("<html", "<html data-simulated", 1);
+    // Most services show the preview of a link only if its picture has a whole address.
+    if let Ok(url) = std::env::var("RAFTLAB_SITE_URL") {
+        marked = marked.replace(
+            "preview.png",
+            &format!("{}/preview.png", pages::escaped(url.trim().trim_end_matches('/'))),
+        );
+    }
     fs::write(&path, marked).with_context(|| format!("write {}", path.display()))?;
     // The compressed copy is out of date.
     fs::remove_file(site.join("index.html.br")).ok();

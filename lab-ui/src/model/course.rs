@@ -5,6 +5,8 @@
 pub struct Course {
     /// The tracks.
     pub tracks: Vec<Track>,
+    /// The puzzles, in order.
+    pub puzzles: Vec<Entry>,
     /// Lessons that were merged into another one, each with the name of that one.
     merged: Vec<(String, String)>,
 }
@@ -20,7 +22,7 @@ pub struct Track {
     pub entries: Vec<Entry>,
 }
 
-/// A lesson or a drill.
+/// A lesson, a drill or a puzzle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Name of its scenario file.
@@ -29,6 +31,8 @@ pub struct Entry {
     pub title: String,
     /// Whether it is a drill.
     pub is_drill: bool,
+    /// Whether it is a puzzle.
+    pub is_puzzle: bool,
     /// Difficulty, from 1 to 4.
     pub level: u32,
     /// Usual time that a learner needs.
@@ -51,7 +55,7 @@ pub struct Progress(Vec<(String, Achieved)>);
 impl Entry {
     /// Returns the address that starts it.
     pub fn link(&self) -> String {
-        format!("#scenario={}", self.name)
+        [if self.is_puzzle { "#puzzle=" } else { "#scenario=" }, &self.name].concat()
     }
 }
 
@@ -59,7 +63,7 @@ impl Course {
     /// Reads the file that `xtask` writes. Other lines are ignored.
     pub fn parse(text: &str) -> Self {
         let mut tracks: Vec<Track> = Vec::new();
-        let mut merged = Vec::new();
+        let (mut merged, mut puzzles) = (Vec::new(), Vec::new());
         for line in text.lines() {
             match (&line.split('\t').collect::<Vec<_>>()[..], tracks.last_mut()) {
                 (&["track", title, about], _) => {
@@ -69,6 +73,14 @@ impl Course {
                         entries: vec![],
                     });
                 }
+                (&["puzzle", name, title, level], _) => puzzles.push(Entry {
+                    name: name.into(),
+                    title: title.into(),
+                    is_drill: false,
+                    is_puzzle: true,
+                    level: level.parse().unwrap_or(1),
+                    minutes: 0,
+                }),
                 (&["merged", old], Some(track)) => {
                     merged.extend(track.entries.last().map(|new| (old.into(), new.name.clone())))
                 }
@@ -76,13 +88,14 @@ impl Course {
                     name: name.into(),
                     title: title.into(),
                     is_drill: kind == "drill",
+                    is_puzzle: false,
                     level: level.parse().unwrap_or(1),
                     minutes: minutes.parse().unwrap_or(0),
                 }),
                 _ => {}
             }
         }
-        Self { tracks, merged }
+        Self { tracks, puzzles, merged }
     }
 
     /// Counts the result of a merged lesson for the lesson that has replaced it.

@@ -17,6 +17,7 @@ pub mod gauges;
 pub mod headline;
 pub mod identity;
 pub mod lens;
+pub mod living;
 pub mod logs;
 pub mod moment;
 pub mod parts;

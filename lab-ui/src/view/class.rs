@@ -14,10 +14,13 @@ pub fn render(class: &ClassSummary, on_action: &Callback<Action>) -> Html {
             Action::Class(ClassRequest::Name(field.map(|it| it.value()).unwrap_or_default()))
         });
         return html! {
+            <>
             <label class="class-name"><span>{"Your name"}</span>
                 <input class="field" id="class-name" maxlength="60" autocomplete="name" {onchange}
                     placeholder={class.name.clone()} translate="no" />
             </label>
+            <a class="button" id="class-puzzles" href="#puzzles">{"Puzzles"}</a>
+            </>
         };
     }
     let copy = |_| _ = super::share::copy_address("class-link", "class-copied");

@@ -1,4 +1,4 @@
-//! The start page: the first lesson, the free lab, and all tracks of the course.
+//! The list of everything: ways to begin, all tracks of the course, and the puzzles.
 
 use yew::prelude::*;
 
@@ -8,9 +8,9 @@ use crate::{
     model::course::{Achieved, Course, Entry, Progress, Track},
 };
 
-/// Properties of [`StartPage`].
+/// Properties of the pages that show the course.
 #[derive(Clone, PartialEq, Properties)]
-pub struct StartPageProps {
+pub struct CourseProps {
     /// The course.
     pub course: Course,
     /// The user's results.
@@ -19,10 +19,10 @@ pub struct StartPageProps {
     pub problem: Option<String>,
 }
 
-/// The start page.
+/// The list of everything.
 #[component]
-pub fn StartPage(props: &StartPageProps) -> Html {
-    let StartPageProps { course, progress, problem } = props;
+pub fn CoursePage(props: &CourseProps) -> Html {
+    let CourseProps { course, progress, problem } = props;
     let (first, open) = (course.entries().next(), course.first_open(progress));
     let started = open.filter(|open| Some(*open) != first);
     let failure = course.tracks.get(1).and_then(|track| track.entries.first());
@@ -30,6 +30,11 @@ pub fn StartPage(props: &StartPageProps) -> Html {
     let drills =
         || course.tracks.last().into_iter().flat_map(|it| &it.entries).filter(|it| it.is_drill);
     let drill = drills().find(|it| progress.of(&it.name).is_none()).or(drills().next());
+    let puzzles = Track {
+        title: "Break Raft".into(),
+        about: "Puzzles with one rule off. Can you lose a write?".into(),
+        entries: course.puzzles.clone(),
+    };
     let members = match has_no_server() {
         true => {
             "The members run their real code in this browser, with simulated time, network and disks."
@@ -38,17 +43,12 @@ pub fn StartPage(props: &StartPageProps) -> Html {
     };
     html! {
         <div class="start">
-            <header class="top">
-                <Logo />
-                <span class="space"></span>
-                <a class="button book" href="book/">{"Book"}</a>
-                <Menu />
-            </header>
+            {render_top(Html::default())}
             <main>
                 if let Some(problem) = problem {
                     <p class="banner" role="alert"><b>{"The run did not start."}</b>{" "}{problem.clone()}</p>
                 }
-                <h1>{"Break a Raft cluster, and see how it recovers"}</h1>
+                <h1>{"All lessons, drills and puzzles"}</h1>
                 <p class="lead">{"Predict what a failure will do. Then watch it happen, and compare."}{" "}{members}</p>
                 <nav class="ways" aria-label="Ways to begin">
                     {started.map(|entry| render_way("continue", &entry.link(), "Continue", &entry.title))}
@@ -63,7 +63,9 @@ pub fn StartPage(props: &StartPageProps) -> Html {
                 if course.tracks.is_empty() {
                     <p role="alert">{"The course could not be loaded. Reload the page."}</p>
                 }
-                <div class="tracks">{for course.tracks.iter().map(|track| render_track(track, progress))}</div>
+                <div class="tracks">
+                    {for course.tracks.iter().chain([&puzzles]).map(|track| render_track(track, progress))}
+                </div>
                 <p class="more">
                     <a href="book/teaching.html">{"For teachers: plans, worksheets and votes in class"}</a>
                     if has_no_server() {
@@ -72,6 +74,19 @@ pub fn StartPage(props: &StartPageProps) -> Html {
                 </p>
             </main>
         </div>
+    }
+}
+
+/// Renders the top bar of a page without a lab.
+pub(super) fn render_top(crumb: Html) -> Html {
+    html! {
+        <header class="top">
+            <a class="home" href="#start"><Logo /></a>
+            {crumb}
+            <span class="space"></span>
+            <a class="button book" href="book/">{"Book"}</a>
+            <Menu />
+        </header>
     }
 }
 
@@ -88,13 +103,17 @@ fn render_track(track: &Track, progress: &Progress) -> Html {
     let Track { title, about, entries } = track;
     let done = entries.iter().filter(|entry| progress.of(&entry.name).is_some()).count();
     let minutes: u32 = entries.iter().map(|entry| entry.minutes).sum();
+    let summary = match minutes {
+        0 => format!("{done} of {} done", entries.len()),
+        _ => format!("{done} of {} done, {minutes} minutes in all", entries.len()),
+    };
     html! {
         <section class="track card">
             <h2>{title.clone()}</h2>
             <p class="sub">{about.clone()}</p>
             <p class="track-progress">
                 <progress value={done.to_string()} max={entries.len().to_string()} aria-hidden="true" />
-                {format!("{done} of {} done, {minutes} minutes in all", entries.len())}
+                {summary}
             </p>
             <ol>{for entries.iter().map(|entry| render_entry(entry, progress.of(&entry.name)))}</ol>
         </section>
@@ -102,15 +121,16 @@ fn render_track(track: &Track, progress: &Progress) -> Html {
 }
 
 fn render_entry(entry: &Entry, result: Option<Achieved>) -> Html {
-    let Entry { name, title, is_drill, level, minutes } = entry;
+    let Entry { name, title, is_drill, is_puzzle, level, minutes } = entry;
     let facts = match result {
-        Some(Achieved { score, .. }) if *is_drill => format!("won, {score} points"),
+        Some(Achieved { score, .. }) if *is_drill || *is_puzzle => format!("won, {score} points"),
         Some(Achieved { score, of }) => format!("done, {score} of {of} right"),
+        None if *is_puzzle => format!("level {level}"),
         None => format!("level {level}, {minutes} min"),
     };
     html! {
         <li class={result.map(|_| "done")}>
-            <a href={entry.link()} data-entry={name.clone()}>
+            <a href={entry.link()} data-entry={(!is_puzzle).then(|| name.clone())}>
                 <span class="entry-title">{title.clone()}</span>
                 if *is_drill {
                     <span class="entry-kind">{"Drill"}</span>

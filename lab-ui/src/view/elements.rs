@@ -10,6 +10,21 @@ pub(super) fn find(selector: &str) -> Option<HtmlElement> {
     web_sys::window()?.document()?.query_selector(selector).ok()??.dyn_into().ok()
 }
 
+/// Returns the attribute `data-do` of the element that was clicked, or of an element around it.
+pub(super) fn clicked(event: &web_sys::MouseEvent) -> Option<String> {
+    let target: web_sys::Element = event.target()?.unchecked_into();
+    target.closest("[data-do]").ok()??.get_attribute("data-do")
+}
+
+/// Calls a function once, after this time.
+pub(super) fn after(millis: i32, callback: yew::Callback<()>) {
+    let call = wasm_bindgen::closure::Closure::once_into_js(move || callback.emit(()));
+    // Fails only while the window closes.
+    web_sys::window().map(|it| {
+        it.set_timeout_with_callback_and_timeout_and_arguments_0(call.unchecked_ref(), millis)
+    });
+}
+
 /// Gives the focus to the first element that matches a selector.
 pub(crate) fn focus(selector: &str) {
     if let Some(element) = find(selector) {

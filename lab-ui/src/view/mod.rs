@@ -5,6 +5,7 @@
 //! unfinished input.
 
 pub mod backups;
+mod board;
 pub mod branches;
 pub mod break_panel;
 pub mod callout;
@@ -15,6 +16,7 @@ pub mod drill;
 pub(crate) mod elements;
 pub mod faults;
 pub mod frames;
+pub mod home;
 pub mod keys;
 pub mod legend;
 pub mod lesson;
@@ -22,6 +24,7 @@ pub mod links;
 pub mod marks;
 pub mod menu;
 pub mod now;
+pub mod puzzle;
 pub mod recording;
 pub mod recovery;
 pub mod right;

@@ -1,11 +1,11 @@
 //! Planted bugs: deliberate bugs for tests. A test activates a bug and expects that a check detects
 //! it.
 //!
-//! Only `raft-node-training`, a build of the node for tests, can activate them, one at a time. In
-//! `raft-node` the function [`ActiveBug::has`] returns `false` at compile time, so the program
-//! contains neither their names nor their code; a test checks this.
+//! Most bugs need the feature `training`, which `raft-node-training` has. Without it
+//! [`ActiveBug::has`] returns `false` at compile time. The bugs of [`BROKEN_RULES`] are also in every
+//! simulated lab, for its puzzles. `raft-node` contains neither the names nor the code of any bug.
 //!
-//! The code of each bug is in a file `planted.rs` beside the module that it breaks. The module
+//! The code of each bug is in a module `planted` beside the module that it breaks. The module
 //! itself only calls `planted::…` at the place where the bug takes effect.
 
 /// A bug that can be planted. Each breaks one guarantee, and one check must detect it.
@@ -82,7 +82,36 @@ pub enum PlantedBug {
     RestoreLowersRevision,
     /// A member that has lost its disk returns under its old id.
     WipedMemberJoins,
+    /// A candidate leads with its own vote alone.
+    OwnVoteWins,
+    /// A member votes for several candidates in one term.
+    VoteTwice,
+    /// The term is written to disk, but not the vote.
+    VoteForgotten,
+    /// A member votes for a candidate whose log is older than its own.
+    AnyLogWins,
+    /// A follower appends entries without comparing the term of the entry before them.
+    PreviousEntryUnchecked,
+    /// A leader takes a command that was sent again for a new one.
+    ResendTakenAsNew,
 }
+
+/// The bugs that switch one rule of Raft off, with their names. They need no feature, but a call of
+/// `Replica::allow_broken_rules`.
+pub const BROKEN_RULES: [(&str, PlantedBug); 12] = [
+    ("own-vote-wins", PlantedBug::OwnVoteWins),
+    ("vote-twice", PlantedBug::VoteTwice),
+    ("vote-forgotten", PlantedBug::VoteForgotten),
+    ("any-log-wins", PlantedBug::AnyLogWins),
+    ("previous-entry-unchecked", PlantedBug::PreviousEntryUnchecked),
+    ("promise-before-fsync", PlantedBug::PromiseBeforeFsync),
+    ("old-term-committed", PlantedBug::OldTermCommitted),
+    ("reads-unchecked", PlantedBug::ReadsUnchecked),
+    ("lease-based-reads", PlantedBug::LeaseBasedReads),
+    ("naive-configuration-swap", PlantedBug::NaiveConfigurationSwap),
+    ("lease-not-extended", PlantedBug::LeaseNotExtended),
+    ("resend-taken-as-new", PlantedBug::ResendTakenAsNew),
+];
 
 /// The planted bug of this process, if any.
 #[derive(Clone, Copy, Default)]
@@ -99,6 +128,11 @@ impl ActiveBug {
     /// Plants a bug. This has no effect in `raft-node`.
     pub const fn new(bug: Option<PlantedBug>) -> Self {
         Self(bug)
+    }
+
+    /// The bug, with or without the feature `training`.
+    pub(crate) fn chosen(self) -> Option<PlantedBug> {
+        self.0
     }
 
     /// Whether this bug is planted.

@@ -42,7 +42,11 @@ fn check_variant(scenario: &Scenario, found: &mut Complaints) {
     if scenario.level.is_some_and(|level| !(1..=4).contains(&level)) {
         found.add("level", "a level is 1, 2, 3 or 4");
     }
-    if scenario.steps.is_empty() {
+    if let Some(puzzle) = &scenario.puzzle {
+        for (words, why) in puzzle.complaints(scenario) {
+            found.add(&words, why);
+        }
+    } else if scenario.steps.is_empty() {
         found.add("step", "a scenario has at least one [[step]]");
     }
     let checks = scenario.checks.names();

@@ -208,8 +208,8 @@ fn cannot_fail(scenario: &Scenario) -> Vec<Lint> {
 
 /// Returns a warning for each check of operations that the scenario never performs.
 fn cannot_hold(scenario: &Scenario) -> Vec<Lint> {
-    // In a drill, a person can perform these operations.
-    if scenario.drill.is_some() {
+    // In a drill or a puzzle, a person can perform these operations.
+    if scenario.drill.is_some() || scenario.puzzle.is_some() {
         return Vec::new();
     }
     let has_action = |matches: fn(&Verb) -> bool| {

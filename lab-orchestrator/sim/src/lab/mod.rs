@@ -14,6 +14,7 @@
 //! that is not simulated, such as a limit of open files. They are refused, with the reason.
 
 mod backups;
+mod by_moves;
 mod client_links;
 mod clients;
 mod compaction;
@@ -31,6 +32,7 @@ use std::fmt;
 use lab_core::{PlannedErrand, decide};
 use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo, Numbered, OpId, ReadBack};
 use lab_state::LabState;
+use node_core::consensus::driver::MESSAGE_BYTES;
 use node_core::settings::MemberSettings;
 use node_core::training::ActiveBug;
 use node_protocol::{ClusterId, MemberId};
@@ -83,6 +85,9 @@ pub struct LabSettings {
     pub flags: Vec<String>,
     /// The bug that is planted in all members.
     pub planted: ActiveBug,
+    /// Whether a person follows single messages, as in a puzzle. Then a message has at most one
+    /// entry, and every change of a status is reported.
+    pub is_detailed: bool,
 }
 
 impl Default for LabSettings {
@@ -109,6 +114,7 @@ impl Default for LabSettings {
             strict_reconfig_check,
             flags: Vec::new(),
             planted: ActiveBug::default(),
+            is_detailed: false,
         }
     }
 }
@@ -116,24 +122,20 @@ impl Default for LabSettings {
 /// Returns the planted bug with this name, as `raft-node-training --break` takes it.
 ///
 /// # Errors
-/// This program has no such bug. Without the feature `training` it has none.
-#[cfg(all(feature = "training", not(target_family = "wasm")))]
+/// This program has no such bug. Without the feature `training` it has only those of the puzzles.
 pub fn planted_bug(name: &str) -> Result<ActiveBug, SimulationError> {
+    #[cfg(all(feature = "training", not(target_family = "wasm")))]
     let bug = clap::ValueEnum::from_str(name, false).map_err(|_| format!("no bug `{name}`"))?;
+    #[cfg(not(all(feature = "training", not(target_family = "wasm"))))]
+    let Some((_, bug)) = node_core::training::BROKEN_RULES.into_iter().find(|it| it.0 == name)
+    else {
+        return Err(format!(
+            "this program has no planted bug `{name}`; `cargo run --release -p raft-lab \
+             --features training -- run --simulated FILE` has all"
+        )
+        .into());
+    };
     Ok(ActiveBug::new(Some(bug)))
-}
-
-/// Returns why the bug with this name cannot be planted.
-///
-/// # Errors
-/// Always: only a program that is built with the feature `training` has planted bugs.
-#[cfg(not(all(feature = "training", not(target_family = "wasm"))))]
-pub fn planted_bug(name: &str) -> Result<ActiveBug, SimulationError> {
-    Err(format!(
-        "this program has no planted bugs, such as `{name}`; `cargo run --release -p \
-         raft-lab --features training -- run --simulated FILE` has them"
-    )
-    .into())
 }
 
 /// Whether an effect has happened.
@@ -562,16 +564,17 @@ fn index_of(member: MemberNo) -> usize {
 
 /// Creates the world of a lab. No member has data yet.
 fn new_world(settings: &LabSettings) -> World {
-    let LabSettings { seed, members, .. } = *settings;
+    let LabSettings { seed, members, is_detailed, .. } = *settings;
     let settings = WorldSettings {
         seed,
-        token: format!("simulated-{seed}"),
+        token: cluster_token(seed),
         members: usize::from(members),
         joiners: usize::from(MAX_MEMBERS.saturating_sub(members)),
         // All other settings come from the flags of each start.
         member: MemberSettings {
             check_quorum: settings.check_quorum,
             planted: settings.planted,
+            message_bytes: if is_detailed { 0 } else { MESSAGE_BYTES },
             ..MemberSettings::default()
         },
         flush_late_micros: 1_000_000,
@@ -579,5 +582,13 @@ fn new_world(settings: &LabSettings) -> World {
         is_lab: true,
     };
     let random = ChaCha8Rng::seed_from_u64(seed);
-    World::empty(settings, Clients::none(), random)
+    let mut world = World::empty(settings, Clients::none(), random);
+    if is_detailed {
+        world.status_interval_micros = 0;
+    }
+    world
+}
+
+fn cluster_token(seed: u64) -> String {
+    format!("simulated-{seed}")
 }

@@ -74,6 +74,16 @@ impl World {
         }
     }
 
+    /// Makes the next attempt of each missing connection now.
+    pub(crate) fn connect_now(&mut self) {
+        for from in 0..self.members.len() {
+            let missing = self.members[from].connections.iter().filter(|(_, it)| it.to.is_none());
+            for peer in missing.map(|(peer, _)| *peer).collect::<Vec<_>>() {
+                self.connect_later(from, peer, 0);
+            }
+        }
+    }
+
     fn connect_later(&mut self, from: usize, peer: MemberId, delay_micros: u64) {
         let at = self.arrival_time(delay_micros);
         if let Some(connection) = self.members[from].connections.get_mut(&peer) {

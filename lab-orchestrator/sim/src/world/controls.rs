@@ -3,6 +3,7 @@
 use lab_protocol::{Ended, MemberPlan, Numbered, Process, TelemetryState};
 use node_core::cluster::Member as ClusterMember;
 use node_core::inbox::Input;
+use node_core::member::MemberParts;
 use node_core::shared::Shared;
 use node_core::storage::MemoryDisk;
 use node_protocol::MemberId;
@@ -25,6 +26,21 @@ impl World {
     pub(crate) fn shared(&self, member_index: usize) -> Option<&Shared> {
         let member = &self.members[member_index];
         member.running.as_ref().filter(|_| !member.paused).map(|running| running.shared())
+    }
+
+    /// The parts of a member that runs.
+    pub(crate) fn parts(&self, member_index: usize) -> Option<&MemberParts> {
+        self.members.get(member_index)?.running.as_ref().map(|running| &running.member)
+    }
+
+    /// Lets each leader send a heartbeat, and each member take a step.
+    pub(crate) fn send_heartbeats(&mut self) {
+        for member_index in 0..self.members.len() {
+            if let Some(running) = &mut self.members[member_index].running {
+                running.member.replica.send_heartbeat();
+                self.wake(member_index);
+            }
+        }
     }
 
     /// Takes the events that were not taken yet.

@@ -111,6 +111,11 @@ impl World {
         }
     }
 
+    /// The content of a held message.
+    pub(crate) fn held_packet(&self, number: u64) -> Option<&Packet> {
+        self.held_messages.get(&number).map(|held| &held.packet)
+    }
+
     /// Releases, drops or duplicates a held message.
     pub(crate) fn order_held(&mut self, number: u64, order: HeldOrder) {
         match order {

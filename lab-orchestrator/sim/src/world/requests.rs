@@ -123,6 +123,11 @@ impl World {
         Ok((hash.hash, hash.compact_revision.0))
     }
 
+    /// Reads all keys of a member that runs, without asking any other member.
+    pub(crate) fn local_keys(&self, member_index: usize) -> Option<ReadBack> {
+        read_back(self.members[member_index].running.as_ref()?, member_index).ok()
+    }
+
     /// Stops waiting for the result of a request.
     pub(crate) fn cancel_request(&mut self, id: RequestId) {
         self.requests.open.remove(&id);

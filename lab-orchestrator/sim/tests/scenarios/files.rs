@@ -19,14 +19,15 @@ pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios")
 }
 
-/// Returns the paths of all scenario files, relative to [`folder`] and sorted.
+/// Returns the paths of all scenario files, relative to [`folder`] and sorted. `lab-puzzle` tests
+/// the puzzles.
 pub(crate) fn all() -> Vec<String> {
     let (mut files, mut folders) = (Vec::new(), vec![String::new()]);
     while let Some(below) = folders.pop() {
         for entry in fs::read_dir(folder().join(&below)).expect("the repository has scenarios") {
             let entry = entry.expect("the folder can be read");
             let path = format!("{below}{}", entry.file_name().display());
-            if entry.path().is_dir() {
+            if entry.path().is_dir() && path != "puzzles" {
                 folders.push(path + "/");
             } else if path.ends_with(".toml") {
                 files.push(path);

@@ -232,6 +232,11 @@ fn find_in_scenario(bug: PlantedBug, file: &str, invalid: &[&str]) -> Result<(),
 
 fn every_bug_has_a_test() -> Result<(), Failed> {
     let mut found: BTreeSet<_> = SEARCHES.iter().map(|search| name(search.bug)).collect();
+    // `lab-puzzle` tests that each of these has a puzzle, which a check judges.
+    for (listed, bug) in node_core::training::BROKEN_RULES {
+        assert_eq!(listed, name(bug));
+        found.insert(name(bug));
+    }
     found.extend(IN_STORIES.iter().map(|(bug, ..)| name(*bug)));
     found.extend(IN_SCENARIOS.iter().map(|(bug, ..)| name(*bug)));
     for file in files::all() {

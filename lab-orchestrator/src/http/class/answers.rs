@@ -11,6 +11,7 @@ const COLUMNS: [&str; 8] =
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Returns one row for each run, each viewer that was present, and each question with choices.
+/// A row for each solved puzzle follows.
 pub(super) fn csv(room: &Room) -> String {
     let mut text = String::from(BYTE_ORDER_MARK);
     push_row(&mut text, COLUMNS);
@@ -40,6 +41,17 @@ pub(super) fn csv(room: &Room) -> String {
                     [name, lesson, ask, words(*vote), words(happened), result, &run.run, &number];
                 push_row(&mut text, row);
             }
+        }
+    }
+    for (number, viewer) in &room.viewers {
+        for (title, solved) in &viewer.puzzles {
+            let moves: Vec<_> = solved.moves.iter().map(ToString::to_string).collect();
+            let effort = format!("moves: {}, hints: {}", moves.len(), solved.hints);
+            let (moves, number) = (moves.join(", "), number.0.to_string());
+            push_row(
+                &mut text,
+                [&viewer.name, title, &solved.goal, &moves, &effort, "solved", "", &number],
+            );
         }
     }
     text

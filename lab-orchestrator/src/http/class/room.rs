@@ -19,6 +19,8 @@ const MAX_NAME_CHARS: usize = 60;
 
 /// Maximum number of runs whose votes are kept; the oldest is dropped first.
 const MAX_RUNS: usize = 200;
+/// Maximum number of solved puzzles of one viewer.
+const MAX_PUZZLES: usize = 40;
 
 /// The number of a viewer, from 1, in the order of their first connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,7 +32,20 @@ pub(super) struct Viewer {
     identity: String,
     /// Empty if the viewer has given none.
     pub(super) name: String,
+    /// The shortest solution of each puzzle, by its title.
+    pub(super) puzzles: BTreeMap<String, SolvedPuzzle>,
     connections: u32,
+}
+
+/// A solution, as the viewer's browser reports it.
+#[derive(Debug, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SolvedPuzzle {
+    title: String,
+    pub(super) goal: String,
+    pub(super) moves: Vec<lab_scenario::Move>,
+    /// Number of hints that were shown.
+    pub(super) hints: u8,
 }
 
 /// One run of a lesson.
@@ -66,11 +81,7 @@ impl Room {
         if self.viewers.values().map(|viewer| viewer.connections).sum::<u32>() >= MAX_CONNECTIONS {
             return Err("the class is full");
         }
-        let known = self.viewers.iter().find(|(_, viewer)| viewer.identity == identity);
-        let number = match known {
-            Some((number, _)) => *number,
-            None => self.add_viewer(identity)?,
-        };
+        let number = self.find_or_add_viewer(identity)?;
         let viewer = self.viewers.get_mut(&number).expect("it was found or added");
         if viewer.connections >= MAX_CONNECTIONS_OF_VIEWER {
             return Err("this browser shows the class in too many tabs; close one");
@@ -80,7 +91,24 @@ impl Room {
         Ok(number)
     }
 
-    fn add_viewer(&mut self, identity: &str) -> Result<ViewerNo, &'static str> {
+    /// Keeps a viewer's solution unless it has a shorter one, or returns why it is refused.
+    pub(super) fn solve(&mut self, identity: &str, new: SolvedPuzzle) -> Result<(), &'static str> {
+        let number = self.find_or_add_viewer(identity)?;
+        let puzzles = &mut self.viewers.get_mut(&number).expect("it was found or added").puzzles;
+        match puzzles.get(&new.title) {
+            Some(old) if old.moves.len() <= new.moves.len() => {}
+            None if puzzles.len() >= MAX_PUZZLES => {
+                return Err("a class keeps 40 puzzles of a viewer");
+            }
+            _ => drop(puzzles.insert(new.title.clone(), new)),
+        }
+        Ok(())
+    }
+
+    fn find_or_add_viewer(&mut self, identity: &str) -> Result<ViewerNo, &'static str> {
+        if let Some((number, _)) = self.viewers.iter().find(|(_, it)| it.identity == identity) {
+            return Ok(*number);
+        }
         if self.viewers.len() >= MAX_VIEWERS {
             self.forget_silent_viewers();
         }
@@ -88,7 +116,12 @@ impl Room {
             return Err("the class is full");
         }
         self.last_number += 1;
-        let viewer = Viewer { identity: identity.to_owned(), name: String::new(), connections: 0 };
+        let viewer = Viewer {
+            identity: identity.to_owned(),
+            name: String::new(),
+            puzzles: BTreeMap::new(),
+            connections: 0,
+        };
         self.viewers.insert(ViewerNo(self.last_number), viewer);
         Ok(ViewerNo(self.last_number))
     }
@@ -98,7 +131,10 @@ impl Room {
         let Self { viewers, runs, .. } = self;
         viewers.retain(|number, viewer| {
             let mut votes = runs.iter().filter_map(|run| run.votes.get(number)).flatten();
-            viewer.connections > 0 || !viewer.name.is_empty() || votes.any(Option::is_some)
+            viewer.connections > 0
+                || !viewer.name.is_empty()
+                || !viewer.puzzles.is_empty()
+                || votes.any(Option::is_some)
         });
         for run in runs {
             run.votes.retain(|number, _| viewers.contains_key(number));

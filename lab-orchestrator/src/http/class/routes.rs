@@ -6,8 +6,8 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State, WebSocketUpgrade};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::Response;
-use axum::routing::{any, get};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{any, get, post};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -36,6 +36,7 @@ pub(super) fn routes(state: ClassState) -> Router {
         .route("/api/session", get(responses::signed_in).post(sign_in))
         .route("/api/run", get(run).post(refuse))
         .route("/api/socket", get(upgrade))
+        .route("/api/class/puzzles", post(solve))
         .route("/api/{*rest}", any(refuse))
         .fallback(get(assets::asset))
         .layer(DefaultBodyLimit::max(MAX_MESSAGE_BYTES))
@@ -59,6 +60,22 @@ async fn sign_in(
 /// `GET /api/run`.
 async fn run(State(state): State<Arc<ClassState>>) -> Response {
     describe_run(false, &state.relays.borrow().served)
+}
+
+/// `POST /api/class/puzzles`: a viewer has solved a puzzle.
+async fn solve(State(state): State<Arc<ClassState>>, headers: HeaderMap, body: Bytes) -> Response {
+    let (Some(identity), Ok(solved)) =
+        (state.session.identity(&headers), serde_json::from_slice(&body))
+    else {
+        return error_response(
+            StatusCode::BAD_REQUEST,
+            "send title, goal, moves and hints, with the cookies of POST /api/session",
+        );
+    };
+    match state.class.room.lock().solve(identity, solved) {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err(why) => error_response(StatusCode::CONFLICT, why),
+    }
 }
 
 /// `GET /api/socket`.

@@ -14,7 +14,7 @@ use crate::places;
 pub(super) type Areas = Vec<(String, Vec<Entry>)>;
 
 /// The areas of Rust source, each with its folder or file.
-const RUST: [(&str, &str); 13] = [
+const RUST: [(&str, &str); 15] = [
     ("view", "lab-ui/src/view"),
     ("model", "lab-ui/src/model"),
     ("page", "lab-ui/src"),
@@ -28,10 +28,13 @@ const RUST: [(&str, &str); 13] = [
     ("lab", "lab-orchestrator/sim/src/lab"),
     ("lab", "lab-orchestrator/src/lab"),
     ("lab", "lab-orchestrator/src/http/stall.rs"),
+    ("puzzles", "lab-orchestrator/puzzle/src/game"),
+    ("puzzles", "lab-orchestrator/puzzle/src/session.rs"),
 ];
 
 /// Files of which only some literals are shown: area, file, and the code before each literal.
-const CALLS: [(&str, &str, &str); 5] = [
+const CALLS: [(&str, &str, &str); 6] = [
+    ("puzzles", "lab-orchestrator/puzzle/src/twins.rs", "let text = format!(\""),
     ("glossary", "lab-ui/src/language/glossary.js", "translate(\""),
     ("story", "node/core/src/replica/mod.rs", "campaign(\""),
     ("story", "node/core/src/replica/first_election.rs", "campaign(\""),
@@ -41,7 +44,7 @@ const CALLS: [(&str, &str, &str); 5] = [
 
 /// The keys of `course.toml` and of scenario files whose texts the page shows.
 const SHOWN_KEYS: &str = "title about say hook explain misconception try ask measured why brief \
-    hints debrief unit hint in_fact on_etcd";
+    hints debrief unit hint in_fact on_etcd rule harm further";
 
 /// Tables of a scenario file whose steps the page does not show.
 const HIDDEN_TABLES: [&str; 3] = ["on_etcd", "covers", "checks"];
@@ -69,6 +72,9 @@ pub(super) fn areas() -> Result<Areas> {
         for path in paths {
             found.add(&scenario_area(kind, &path), &path, &shown_texts(&path)?);
         }
+    }
+    for path in places::puzzles()? {
+        found.add("puzzles", &path, &shown_texts(&path)?);
     }
     Ok(found.areas)
 }
@@ -144,6 +150,8 @@ fn collect(key: &str, value: &Value, texts: &mut Vec<String>) {
         }
         Value::Array(values) => values.iter().for_each(|value| collect(key, value, texts)),
         Value::Object(table) if !HIDDEN_TABLES.contains(&key) => {
+            // The goal of a lesson's task is a condition, but that of a puzzle is a text.
+            texts.extend(value["goal"].as_str().filter(|_| key == "puzzle").map(str::to_owned));
             // The steps of a drill's wrong ways are only for tests.
             let shown = table.iter().filter(|(inner, _)| key != "wrong" || *inner != "step");
             shown.for_each(|(key, value)| collect(key, value, texts));

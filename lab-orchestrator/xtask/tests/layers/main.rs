@@ -42,7 +42,7 @@ const LAYERS: [(&str, &[&[&str]]); 4] = [
 ];
 
 /// Folders whose code gets time, randomness, files and the network only as arguments.
-const PURE: [&str; 10] = [
+const PURE: [&str; 11] = [
     "node/core/src",
     "node/protocol/src",
     "lab-orchestrator/protocol/src",
@@ -51,6 +51,7 @@ const PURE: [&str; 10] = [
     "lab-orchestrator/scenario/src",
     "lab-orchestrator/runner/src",
     "lab-orchestrator/check/src",
+    "lab-orchestrator/puzzle/src",
     "lab-ui/src/model",
     "lab-ui/src/scene",
 ];
@@ -136,4 +137,11 @@ fn every_source_file_is_short_and_begins_with_a_description() {
         }
     }
     assert_none(&complaints);
+}
+
+/// Such a call would link the bugs of the puzzles into `raft-node`.
+#[test]
+fn no_part_of_a_member_allows_broken_rules() {
+    let uses = |source: &sources::Source| source.code().matches("allow_broken_rules").count();
+    assert_eq!(sources::read("node").iter().map(uses).sum::<usize>(), 1, "only its definition");
 }

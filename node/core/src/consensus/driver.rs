@@ -348,6 +348,11 @@ impl Driver {
         }
     }
 
+    /// Sends a heartbeat now, if this member leads.
+    pub fn send_heartbeat(&mut self) {
+        self.raw.ping();
+    }
+
     /// Starts a leadership transfer.
     pub fn transfer_leader(&mut self, to: MemberId) {
         self.raw.transfer_leader(to.0);

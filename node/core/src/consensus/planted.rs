@@ -1,7 +1,7 @@
 //! Changes of the Raft node that planted bugs need. Only the files `planted.rs` of other modules
 //! call these methods, so `raft-node` does not contain them.
 
-use raft::eraftpb::Entry;
+use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{ReadOnlyOption, StateRole};
 
 use super::Driver;
@@ -24,6 +24,43 @@ impl Driver {
             self.raw.raft.become_candidate();
             self.raw.raft.become_leader();
             self.update_state();
+        }
+    }
+
+    /// A candidate becomes leader without waiting for votes.
+    pub(crate) fn win_with_own_vote(&mut self) {
+        if self.raw.raft.state == StateRole::Candidate && self.last() == self.persisted() {
+            self.raw.raft.become_leader();
+            self.raw.raft.bcast_append();
+            self.update_state();
+        }
+    }
+
+    /// Gives the vote of this term to the sender of a request, unless its log is too old.
+    pub(crate) fn vote_again(&mut self, request: &Message) {
+        let raft = &mut self.raw.raft;
+        if request.msg_type == MessageType::MsgRequestVote
+            && request.term == raft.term
+            && raft.raft_log.is_up_to_date(request.index, request.log_term)
+        {
+            raft.vote = request.from;
+        }
+    }
+
+    /// Makes the log of a candidate look as new as this member's.
+    pub(crate) fn ignore_age_of_log(&self, request: &mut Message) {
+        if let MessageType::MsgRequestVote | MessageType::MsgRequestPreVote = request.msg_type {
+            let log = &self.raw.raft.raft_log;
+            (request.index, request.log_term) = (log.last_index(), log.last_term());
+        }
+    }
+
+    /// Makes new entries fit behind any entry that has the right index.
+    pub(crate) fn ignore_previous_term(&self, append: &mut Message) {
+        if append.msg_type == MessageType::MsgAppend
+            && let Ok(term @ 1..) = self.raw.raft.raft_log.term(append.index)
+        {
+            append.log_term = term;
         }
     }
 

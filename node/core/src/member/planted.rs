@@ -11,9 +11,7 @@ pub(super) fn on_start(shared: &Shared, driver: &mut Driver) {
     if shared.planted.has(PlantedBug::CheckQuorumOff) {
         driver.ignore_lost_quorum();
     }
-    if shared.planted.has(PlantedBug::LeaseBasedReads) {
-        driver.read_by_lease();
-    }
+
     if shared.planted.has(PlantedBug::AppliedForgotten) {
         shared.status.set_applied(Index(0));
     }

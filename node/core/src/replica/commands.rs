@@ -108,7 +108,10 @@ impl Replica {
         let logged = self.unapplied_commands(&to_propose);
         let mut batch = Vec::new();
         let mut batch_bytes = 0;
-        for Forwarded { again, command } in to_propose {
+        for Forwarded { again, mut command } in to_propose {
+            if again {
+                planted::at(self, planted::Point::BeforeResent(&mut command));
+            }
             let Some(id) = Command::id_of(&command) else { continue };
             // Every member would skip a second entry with this command.
             if again && logged.contains(&id) {
@@ -214,7 +217,7 @@ impl Replica {
             self.driver.propose(vec![command.clone()]);
             return;
         };
-        planted::before_change(self);
+        planted::at(self, planted::Point::BeforeChange);
         let checked = self.shared.membership.read().check(&change);
         if let Some(error) = checked.err().or_else(|| self.refusal(&change)) {
             let refused = MemberChange::Refused(change.member(), error);

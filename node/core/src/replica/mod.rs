@@ -182,6 +182,7 @@ pub struct Replica {
     last_sync_duration: Duration,
     slowness: Slowness,
     stall: Stall,
+    broken_rules: planted::Hook,
     /// Number of ticks since the process started.
     ticks: u64,
     /// The status that was published last.
@@ -226,6 +227,7 @@ impl Replica {
             last_sync_duration: Duration::ZERO,
             slowness: Slowness::default(),
             stall: Stall::default(),
+            broken_rules: planted::hook_of_this_build(),
             ticks: 0,
             published: None,
             published_at_micros: 0,
@@ -274,6 +276,18 @@ impl Replica {
         self.send();
         self.publish(tick);
         Ok(result)
+    }
+
+    /// The Raft node.
+    pub fn driver(&self) -> &Driver {
+        &self.driver
+    }
+
+    /// Lets a leader send a heartbeat in its next step, although its clock stands still.
+    pub fn send_heartbeat(&mut self) {
+        if !self.is_paused() {
+            self.driver.send_heartbeat();
+        }
     }
 
     /// Keeps an input until the pause ends. If too many wait, those that can be repeated are dropped.
@@ -452,11 +466,12 @@ impl Replica {
         }
     }
 
-    fn handle_message(&mut self, message: Message) -> Result<(), Fatal> {
+    fn handle_message(&mut self, mut message: Message) -> Result<(), Fatal> {
+        planted::at(self, planted::Point::BeforeMessage(&mut message));
         let (from, kind) = (message.from, message.get_msg_type());
         match self.driver.receive(message) {
             Ok(()) => {
-                planted::on_message(self);
+                planted::at(self, planted::Point::AfterMessage);
                 Ok(())
             }
             Err(lost @ MessageError::LostEntries { .. }) => Err(Fatal::LostEntries(lost)),

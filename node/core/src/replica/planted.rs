@@ -1,18 +1,19 @@
 //! Planted bugs of the replica. Each function does nothing, or returns `false` or 0, if its bug is
 //! not active. `raft-node` does not contain the code of the bugs.
 
+mod rules;
+
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{DeleteRangeResponse, PutResponse, ResponseHeader};
 use node_protocol::Revision;
-use raft::eraftpb::{Message, MessageType};
 
-use super::{Replica, packets};
+use super::Replica;
 use crate::cluster::ChangeError;
-use crate::consensus::Ready;
 use crate::consensus::pending::Answer;
 use crate::kv::{Command, KvError, Op, Response};
 use crate::log_writer::LogWrite;
 use crate::training::PlantedBug;
+pub(super) use rules::{Hook, Point, at, hook_of_this_build};
 
 /// Time by which a lease expires too early, in microseconds.
 const LEASE_EARLY_MICROS: u64 = 6_000_000;
@@ -26,13 +27,6 @@ pub(super) fn on_peer_lost(replica: &mut Replica) {
     }
 }
 
-/// Commits entries of earlier terms by counting their replicas.
-pub(super) fn on_message(replica: &mut Replica) {
-    if replica.shared.planted.has(PlantedBug::OldTermCommitted) {
-        replica.driver.commit_by_counting();
-    }
-}
-
 /// Makes a pre-candidate the leader without votes.
 pub(super) fn on_tick(replica: &mut Replica) {
     if replica.shared.planted.has(PlantedBug::WinWithoutMajority) {
@@ -40,15 +34,12 @@ pub(super) fn on_tick(replica: &mut Replica) {
     }
 }
 
-/// Replaces the uncommitted entries of earlier leaders, or revokes all leases.
+/// Replaces the uncommitted entries of earlier leaders.
 pub(super) fn on_elected(replica: &mut Replica) {
     if replica.shared.planted.has(PlantedBug::LeaderForgetsTail) {
         replica.driver.forget_tail();
     }
-    if replica.shared.planted.has(PlantedBug::LeaseNotExtended) {
-        let leases = replica.shared.store.read().lease_ttls().map(|(id, _)| id).collect();
-        replica.propose_revokes(leases);
-    }
+    at(replica, Point::Elected);
 }
 
 /// Refuses all waiting commands.
@@ -68,13 +59,9 @@ pub(super) fn reads_after_removal(replica: &Replica) -> bool {
         && shared.membership.read().is_removed(shared.member)
 }
 
-/// Answers reads without a confirmation by a quorum, or gives all rounds of reads one context.
+/// Gives all rounds of reads one context.
 pub(super) fn before_reads(replica: &mut Replica) {
-    if replica.shared.planted.has(PlantedBug::ReadsUnchecked) && replica.leader().is_some() {
-        for read in replica.reads.take() {
-            read.send(Ok(())).ok();
-        }
-    }
+    at(replica, Point::BeforeReads);
     if replica.shared.planted.has(PlantedBug::ReadContextReused) {
         replica.reads.reuse_context();
     }
@@ -86,18 +73,9 @@ pub(super) fn delays_reads(replica: &Replica) -> bool {
         && replica.connected.len() + 1 < replica.driver.conf_state().voters.len()
 }
 
-/// Sends messages before the fsync on which they depend.
-pub(super) fn before_fsync(replica: &mut Replica, ready: &mut Ready) {
-    if replica.shared.planted.has(PlantedBug::PromiseBeforeFsync) {
-        // raft-rs panics if a member is elected before its log is synced.
-        let is_promise = |it: &mut Message| it.get_msg_type() != MessageType::MsgRequestVote;
-        replica.outgoing.extend(packets(ready.send_after.extract_if(.., is_promise).collect()));
-        replica.send();
-    }
-}
-
 /// Leaves out of a write: term and vote, the installed snapshot, or everything.
-pub(super) fn before_write(replica: &Replica, write: &mut LogWrite) {
+pub(super) fn before_write(replica: &mut Replica, write: &mut LogWrite) {
+    at(replica, Point::BeforeWrite(write));
     if replica.shared.planted.has(PlantedBug::VoteNotPersisted)
         && let Some(hard_state) = &mut write.hard_state
     {
@@ -133,13 +111,6 @@ pub(super) fn answers_early(replica: &Replica, command: &Bytes) -> bool {
 pub(super) fn before_append(replica: &Replica, batch: &[Bytes]) {
     if replica.shared.planted.has(PlantedBug::AcknowledgeBeforeCommit) {
         acknowledge(replica, batch);
-    }
-}
-
-/// Allows a configuration change while another is in progress.
-pub(super) fn before_change(replica: &mut Replica) {
-    if replica.shared.planted.has(PlantedBug::NaiveConfigurationSwap) {
-        replica.driver.forget_pending_change();
     }
 }
 

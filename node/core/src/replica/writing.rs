@@ -136,7 +136,7 @@ impl Replica {
 
     /// Processes an output whose snapshot, if it has one, is installed.
     pub(super) fn finish(&mut self, mut ready: Ready) {
-        planted::before_fsync(self, &mut ready);
+        planted::at(self, planted::Point::BeforeFsync(&mut ready));
         let (early, late) = (take(&mut ready.send_first), take(&mut ready.send_after));
         let committed = take(&mut ready.apply);
         let LogChange { first, has_vote, truncated } = self.driver.advance(ready);
@@ -203,8 +203,8 @@ impl Replica {
             hard_state: Some(log.hard_state().clone()),
             ..pending.write
         };
-        planted::before_write(self, &mut write);
         self.writes.commit = log.hard_state().commit;
+        planted::before_write(self, &mut write);
         self.writes.began_at_micros = self.shared.clock.real_micros();
         self.writes.running = Some((self.driver.mark(), pending));
         self.send();

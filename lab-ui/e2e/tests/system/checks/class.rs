@@ -70,7 +70,13 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
     let has_code = "document.querySelector('#class img').naturalWidth > 0";
     teacher.tab.wait("the link has a QR code", has_code, CARD, TIMEOUT).await?;
     teacher.tab.screenshot(&environment.screenshots.join("class-link.png")).await?;
-    let csv = teacher.tab.text("fetch('/api/class/answers.csv').then(it => it.text())").await?;
+    viewer.activate("#class-puzzles").await?;
+    super::puzzles::win(&viewer, "timeout m2, timeout m3").await?;
+    let csv = "fetch('/api/class/answers.csv').then(it => it.text())";
+    let is_solved =
+        format!("{csv}.then(it => /Viewer 1.*timeout m2, timeout m3.*solved/.test(it))");
+    teacher.tab.wait("the table has the viewer's puzzle", &is_solved, csv, TIMEOUT).await?;
+    let csv = teacher.tab.text(csv).await?;
     let has_row = csv.lines().any(|row| row.contains("Viewer 1") && row.contains("About 1 to 3"));
     ensure!(has_row, "find the viewer's answer in: {csv}");
     tab.ensure_no_console_errors()?;

@@ -281,6 +281,7 @@ async fn open_start_page(
     let tab = chromium.tab().await?;
     tab.set_appearance(Appearance::DESKTOP).await?;
     tab.open(&lab.url).await?;
+    Learner { tab: &tab, input: Input::Pointer }.activate(".more [href='#course']").await?;
     let has_course = "document.querySelector('[data-entry]') !== null";
     tab.wait("the start page has the course", has_course, TEXT, TIMEOUT).await?;
     Ok((lab, chromium, tab))

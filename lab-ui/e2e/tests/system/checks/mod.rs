@@ -9,6 +9,7 @@ mod injected;
 mod language;
 mod lesson;
 mod members;
+mod puzzles;
 mod recording;
 mod recovery;
 mod released;
@@ -81,6 +82,16 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("lesson_numbers", |it| Box::pin(lesson::numbers(it))),
     // A viewer votes on the teacher's lesson; the votes are hidden until shown.
     ("class", |it| Box::pin(class::class(it))),
+    // The start page's leader is crashed and a puzzle is won by pointer, on real processes.
+    ("puzzle_pointer", |it| Box::pin(puzzles::by_pointer(it))),
+    // A puzzle is won by keyboard; its link gives the same run in a new browser, also offline.
+    ("puzzle_shared", |it| Box::pin(puzzles::shared(it))),
+    // A puzzle is won by touch on a phone; a teacher's file opens, or names its mistake.
+    ("puzzle_phone", |it| Box::pin(puzzles::on_a_phone(it))),
+    // Every puzzle is won in German, with no missing text and no accessibility violation.
+    ("long::puzzles::german", |it| Box::pin(puzzles::all_in_german(it))),
+    // A move or an undo is shown within 200 ms, and the start page's leader within 2 s.
+    ("long::puzzles::speed", |it| Box::pin(puzzles::speed(it))),
     // A reload in the middle of a fault loses nothing.
     ("reload", |it| Box::pin(faults::reload(it))),
     // The pause of writes on the tape equals the journal's within 50 ms.

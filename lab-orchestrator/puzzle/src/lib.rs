@@ -1,0 +1,18 @@
+//! Plays puzzles on the simulated lab.
+//!
+//! ```text
+//!  move ─► commands ─► SimulatedLab, until nothing more happens ─► events ─┬─► checks: won?
+//!                                                                          └─► story, board
+//! ```
+//!
+//! The members' clocks stand still, except in the move `wait`. A game depends only on its file and
+//! its moves. So an undo, a shared link and the twin with the rule on all play the moves again.
+
+mod game;
+mod session;
+mod twins;
+mod verdict;
+
+pub use game::{Game, Rule};
+pub use session::PuzzleSession;
+pub use verdict::perform;
