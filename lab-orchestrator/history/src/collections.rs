@@ -19,6 +19,7 @@ use clojure_reader::edn::Edn;
 use lab_protocol::Judgement;
 
 use crate::Finding;
+use crate::edn::word;
 use crate::entry::InputError;
 use crate::graph::Graph;
 use crate::operations::{End, Kind, Operation, Operations};
@@ -32,6 +33,8 @@ struct Object<'a> {
     added: BTreeMap<Value<'a>, Vec<usize>>,
     /// For each element, an operation that failed to add it.
     failed: BTreeMap<Value<'a>, usize>,
+    /// For each transaction, the elements that it appends to this list, in order.
+    appended: BTreeMap<usize, Vec<Value<'a>>>,
     reads: Vec<Read<'a>>,
 }
 
@@ -88,10 +91,9 @@ pub(crate) fn judge(operations: &Operations<'_>) -> Result<Finding, InputError> 
     let mut order = Order::of(all);
     order.add_operations_seen_by_reads(objects.values());
     for object in objects.values() {
-        let ordered =
-            object.versions(operations).and_then(|versions| order.add_versions(object, &versions));
-        if let Err(violation) = ordered {
-            return finding(Judgement::Invalid, violation);
+        match object.versions(operations) {
+            Ok(versions) => order.add_versions(object, &versions),
+            Err(violation) => return finding(Judgement::Invalid, violation),
         }
     }
     if let Some(violation) = order.violation() {
@@ -134,19 +136,25 @@ fn objects<'a>(
             let cause = format!("lists have :txn, but no `:{}`", operation.f);
             return Err(operation.input_error(cause));
         }
-        let mut own_appends: BTreeMap<Value<'a>, usize> = BTreeMap::new();
+
         let value = if let End::Ok(answer) = operation.end { answer } else { operation.argument };
-        for step in sequence(value).unwrap_or(&[]) {
+        let steps = sequence(value)
+            .ok_or_else(|| operation.completion_error(format!("{value} is no list of steps")))?;
+        for step in steps {
             match sequence(step).unwrap_or(&[]) {
-                [Edn::Key(f), key, element] if f == "append" => {
-                    objects.entry(key).or_default().add(element, position, operation.end);
-                    *own_appends.entry(key).or_default() += 1;
+                [f, key, element] if word(f).as_deref() == Some("append") => {
+                    let object = objects.entry(key).or_default();
+                    object.add(element, position, operation.end);
+                    object.appended.entry(position).or_default().push(element);
                 }
-                [Edn::Key(f), key, found] if f == "r" => {
+                [f, ..] if matches!(word(f).as_deref(), Some("w" | "write" | "read")) => {
+                    return Err(operation.input_error("this is the model `rw-register` or `multi-register`, which the lab cannot judge"));
+                }
+                [f, key, found] if word(f).as_deref() == Some("r") => {
                     let object = objects.entry(key).or_default();
                     if let End::Ok(_) = operation.end {
                         let found = elements(operation, found)?;
-                        let own_appends = own_appends.get(key).copied().unwrap_or_default();
+                        let own_appends = object.appended.get(&position).map_or(0, Vec::len);
                         object.reads.push(Read { operation: position, found, own_appends });
                     }
                 }
@@ -173,6 +181,7 @@ fn sequence<'a>(value: Value<'a>) -> Option<&'a [Edn<'a>]> {
 fn elements<'a>(operation: &Operation<'_>, found: Value<'a>) -> Result<Vec<Value<'a>>, InputError> {
     match found {
         Edn::Nil => Ok(Vec::new()),
+Edn::Int(_) => Err(operation.completion_error("a read finds a number: this is the model `counter` or `rw-register`, which the lab cannot judge")),
         Edn::Set(elements) => Ok(elements.iter().collect()),
         Edn::Vector(elements) | Edn::List(elements) => Ok(elements.iter().collect()),
         other => {
@@ -213,6 +222,7 @@ impl<'a> Object<'a> {
                 return Err((because, vec![short.operation, long.operation]));
             }
         }
+        self.reads.iter().try_for_each(|read| self.check_transactions(read, all))?;
         let mut versions = vec![Version { length: 0, adders: BTreeSet::new() }];
         let mut known = BTreeSet::new();
         for read in reads {
@@ -236,6 +246,37 @@ impl<'a> Object<'a> {
             }
         }
         Ok(versions)
+    }
+
+    /// Checks that a read of a list ends with the earlier appends of its own transaction, and has
+    /// those of each other transaction together and in order.
+    fn check_transactions(&self, read: &Read<'a>, all: &[Operation<'_>]) -> Result<(), Violation> {
+        let reader = || all[read.operation].describe();
+        let own = self.appended.get(&read.operation).map_or(&[][..], |it| &it[..read.own_appends]);
+        let Some(mut rest) = read.found.strip_suffix(own) else {
+            return Err((
+                format!("{} did not find its own appends at the end", reader()),
+                vec![read.operation],
+            ));
+        };
+        while let Some(adder) = rest.first().map(|element| self.added[element][0])
+            && let Some(appended) = self.appended.get(&adder)
+        {
+            let wrong = match rest.strip_prefix(&appended[..]) {
+                _ if adder == read.operation => "a later append of",
+                Some(later) => {
+                    rest = later;
+                    continue;
+                }
+                None if appended.starts_with(rest) => "only a part of",
+                None => "another order than that of",
+            };
+            return Err((
+                format!("{} found {wrong} {}", reader(), all[adder].describe()),
+                vec![adder, read.operation],
+            ));
+        }
+        Ok(())
     }
 
     /// Checks that a read found no element twice, and only elements that an operation may have
@@ -323,26 +364,22 @@ impl<'a> Order<'a> {
     }
 
     /// Orders the operations on one object by its versions.
-    fn add_versions(&mut self, object: &Object<'_>, versions: &[Version]) -> Result<(), Violation> {
+    fn add_versions(&mut self, object: &Object<'_>, versions: &[Version]) {
         if object.reads.is_empty() {
-            return Ok(());
+            return;
         }
         let last = versions.last().expect("the empty version is there");
         let found: BTreeSet<_> = object.reads.iter().flat_map(|read| &read.found).collect();
         let not_found = object.added.iter().filter(|(element, _)| !found.contains(element));
         let adders =
             not_found.map(|(_, adders)| adders[0]).filter(|adder| self.happened.contains(adder));
-        // These operations happened, but no read found all their elements. Those in `partly_read`
-        // also added elements of the last version; those in `unread` came after that version.
-        let (partly_read, unread): (BTreeSet<usize>, BTreeSet<usize>) =
-            adders.partition(|adder| last.adders.contains(adder));
+        // These operations happened after the last version that was read.
+        let unread: BTreeSet<usize> = adders.filter(|adder| !last.adders.contains(adder)).collect();
         let mut readers: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
         for read in &object.reads {
             readers.entry(read.found.len() - read.own_appends).or_default().insert(read.operation);
         }
-        if let (Some(&adder), Some(readers)) = (partly_read.first(), readers.get(&last.length)) {
-            return Err(self.partial_read(adder, *readers.first().expect("it has a reader")));
-        }
+
         let mut last_end = None;
         for (position, version) in versions.iter().enumerate() {
             let begin = self.add_moment(Moment::Begin);
@@ -372,20 +409,6 @@ impl<'a> Order<'a> {
         for adder in unread {
             self.graph.add_arrow(last_end.expect("there is a version"), adder);
         }
-        // Each remaining read found only some elements of a transaction.
-        if let Some((length, readers)) = readers.pop_first() {
-            let reader = *readers.first().expect("it has a reader");
-            let partly_read = versions.iter().find(|version| version.length > length);
-            let adder = partly_read.and_then(|version| version.adders.first());
-            return Err(self.partial_read(*adder.expect("a longer version has an adder"), reader));
-        }
-        Ok(())
-    }
-
-    /// Describes a read that found only some elements of a transaction.
-    fn partial_read(&self, adder: usize, reader: usize) -> Violation {
-        let (adding, reading) = (self.all[adder].describe(), self.all[reader].describe());
-        (format!("{reading} found only a part of {adding}"), vec![adder, reader])
     }
 
     /// Returns a cycle of operations, as a violation; `None` if all operations have an order.

@@ -69,7 +69,7 @@ fn input_error(line: usize, error: &Error) -> InputError {
         Code::HashMapDuplicateKey => "a map has a key twice".into(),
         Code::SetDuplicateKey => "a set has an element twice".into(),
         Code::InvalidNumber => "this is not a number".into(),
-        code => format!("this is not EDN ({code:?})"),
+        code => format!("this is neither EDN nor JSON ({code:?})"),
     };
     InputError::at(error.line.map_or(line, |line_in_value| line + line_in_value - 1), cause)
 }
@@ -117,42 +117,48 @@ impl Forms<'_> {
 
 /// Reads one entry; `None` if it does not belong to a client.
 fn entry(line: usize, mut value: Edn<'_>) -> Result<Option<Entry<'_>>, InputError> {
-    // Newer Jepsen writes `#jepsen.history.Op{…}`.
-    let untagged = match &mut value {
-        Edn::Tagged(_, inside) => Some(std::mem::replace(inside.as_mut(), Edn::Nil)),
-        _ => None,
-    };
-    let mut value = untagged.unwrap_or(value);
     let Edn::Map(fields) = &mut value else {
         let cause = "this is no history: expected a map such as {:type :invoke, :f :read, …}";
         return Err(InputError::at(line, cause));
     };
-    let mut take = |name: &'static str| fields.remove(&Edn::key(name));
+    let mut take = |name: &'static str| {
+        fields.remove(&Edn::key(name)).or_else(|| fields.remove(&Edn::Str(name.into())))
+    };
     let missing = |name: &str| InputError::at(line, format!("the entry has no `:{name}`"));
-    let process = match take("process").ok_or_else(|| missing("process"))? {
-        Edn::Int(process) => process,
-        Edn::Key(_) => return Ok(None),
+    let process = match &take("process").ok_or_else(|| missing("process"))? {
+        Edn::Int(process) => process.to_string(),
+        Edn::Str(name) if name.trim_start_matches(':') != "nemesis" => name.to_string(),
+        Edn::Key(_) | Edn::Str(_) => return Ok(None),
         other => {
             let cause = format!("`:process` is {other}, but must be a number");
             return Err(InputError::at(line, cause));
         }
     };
     let entry_type = take("type").ok_or_else(|| missing("type"))?;
-    let f = take("f").ok_or_else(|| missing("f"))?;
     let value = take("value").unwrap_or(Edn::Nil);
+    // Elle needs no function, because all its operations are transactions.
+    let has_steps =
+        matches!(&value, Edn::Vector(steps) if steps.iter().all(|it| matches!(it, Edn::Vector(_))));
+    let f = take("f").or(has_steps.then(|| Edn::key("txn"))).ok_or_else(|| missing("f"))?;
     Ok(Some(Entry {
         line,
         process,
         entry_type: read_type(line, &entry_type)?,
         f: function_name(line, &f)?,
-        key: take("key"),
+        key: take("key").filter(|key| *key != Edn::Nil),
         value,
     }))
 }
 
+/// Returns a keyword in lower case. JSON has strings in place of keywords.
+pub(crate) fn word(value: &Edn<'_>) -> Option<String> {
+    let (Edn::Key(name) | Edn::Str(name)) = value else { return None };
+    Some(name.trim_start_matches(':').to_lowercase())
+}
+
 /// Reads the type of an entry.
 pub(crate) fn read_type(line: usize, value: &Edn<'_>) -> Result<EntryType, InputError> {
-    let entry_type = if let Edn::Key(name) = value { EntryType::named(name) } else { None };
+    let entry_type = word(value).and_then(|name| EntryType::named(&name));
     entry_type.ok_or_else(|| {
         InputError::at(line, format!("{value} is none of :invoke, :ok, :fail and :info"))
     })
@@ -160,8 +166,6 @@ pub(crate) fn read_type(line: usize, value: &Edn<'_>) -> Result<EntryType, Input
 
 /// Reads the function of an entry.
 pub(crate) fn function_name(line: usize, value: &Edn<'_>) -> Result<String, InputError> {
-    match value {
-        Edn::Key(name) => Ok(name.to_string()),
-        other => Err(InputError::at(line, format!("the function {other} is not a keyword"))),
-    }
+    word(value)
+        .ok_or_else(|| InputError::at(line, format!("the function {value} is not a keyword")))
 }

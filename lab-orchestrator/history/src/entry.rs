@@ -10,7 +10,7 @@ pub(crate) struct Entry<'a> {
     /// Line of the file, from 1.
     pub(crate) line: usize,
     /// The client, which has one operation at a time.
-    pub(crate) process: i64,
+    pub(crate) process: String,
     pub(crate) entry_type: EntryType,
     /// The function, such as `read`.
     pub(crate) f: String,

@@ -1,7 +1,7 @@
 //! Judges a file with the history of a cluster's clients. Another tool may have written the file.
 //!
 //! ```text
-//!  EDN: Jepsen, Porcupine ──► edn ─┐
+//!  EDN and JSON ────────────► edn ─┐
 //!  lines of Jepsen's log ───► log ─┴► operations ─► registers ─► search ─┐
 //!                                         │                              ├─► Verdict
 //!                                         └───────► collections ─► graph ┤
@@ -11,7 +11,7 @@
 //! The kind of the file is recognised by its content. A history of another tool has no revisions,
 //! so this package has to find an order of its operations:
 //!
-//! - **Registers**: a search for an order, one key after the other. The problem is NP-complete, so
+//! - **Registers and locks**: a search for an order, key by key. The problem is NP-complete, so
 //!   the search has a limit of steps. If it reaches the limit, the result of the key is *unknown*.
 //! - **Sets and lists**: each read says which elements came before it, so the order follows from
 //!   the reads. The check finds a violation in the reads themselves, or as a cycle in the graph of
@@ -31,8 +31,10 @@ mod operations;
 mod recorded;
 mod registers;
 mod search;
+mod text;
 
 pub use entry::InputError;
+pub use text::decode;
 
 use lab_protocol::{CheckResult, Judgement, Verdict};
 
@@ -48,7 +50,9 @@ pub fn judge(name: &str, text: &str) -> Result<Verdict, InputError> {
     if recorded::is_recorded(text) {
         return Ok(Verdict::of(name, recorded::checks(text)?));
     }
-    let entries = if log::is_log(text) { log::entries(text)? } else { edn::entries(text)? };
+    let is_log = log::is_log(text);
+    let plain = if is_log { log::operations(text)? } else { text::plain_edn(text, 1)? };
+    let entries = if is_log { log::entries(&plain)? } else { edn::entries(&plain)? };
     Ok(Verdict::of(name, vec![check(&entries)?]))
 }
 
@@ -56,7 +60,7 @@ pub fn judge(name: &str, text: &str) -> Result<Verdict, InputError> {
 fn check(entries: &[Entry<'_>]) -> Result<CheckResult, InputError> {
     let operations = Operations::of(entries)?;
     let (check, rule, finding) = match operations.kind {
-        Kind::Registers => (
+        Kind::Registers | Kind::VersionedRegisters | Kind::Locks => (
             "linearizable",
             "operations happen in one order that agrees with real time",
             registers::judge(&operations)?,

@@ -1,8 +1,9 @@
-//! Histories in the log of a Jepsen test, as Porcupine's examples have them.
+//! Histories in the log of a Jepsen or Maelstrom test, and in their `history.txt`.
 //!
 //! ```text
 //! INFO  jepsen.util - 0  :invoke  :write  3
-//! INFO  jepsen.util - 0  :ok      :write  3
+//! INFO  [jepsen worker 0] jepsen.print: 0  :ok  :write  3
+//! 1  :invoke  :read  nil
 //! ```
 //!
 //! All other lines of the log are skipped.
@@ -10,14 +11,18 @@
 use clojure_reader::edn::Edn;
 
 use crate::edn::{Forms, function_name, read_type};
-use crate::entry::{Entry, InputError};
-
-/// Name of the logger that writes the operations.
-const LOGGER: &str = "jepsen.util";
+use crate::entry::{Entry, EntryType, InputError};
+use crate::text::plain_edn;
 
 /// Returns whether the text is a log with a history.
 pub(crate) fn is_log(text: &str) -> bool {
     text.lines().any(|line| operation(line).is_some())
+}
+
+/// Returns the operations in plain EDN, each in its line. All other lines become empty.
+pub(crate) fn operations(text: &str) -> Result<String, InputError> {
+    let plain = |(number, line)| Ok(plain_edn(operation(line).unwrap_or_default(), number)? + "\n");
+    (1..).zip(text.lines()).map(plain).collect()
 }
 
 /// Reads the entries of all clients.
@@ -33,13 +38,16 @@ pub(crate) fn entries(text: &str) -> Result<Vec<Entry<'_>>, InputError> {
 
 /// Returns the part of a line that begins with the number of a client.
 fn operation(line: &str) -> Option<&str> {
-    if line.trim_start().starts_with(['{', '[', '(']) {
+    if line.trim_start().starts_with(['{', '[', '(', ';']) {
         return None;
     }
-    let (_, rest) = line.split_once(LOGGER)?;
-    let rest = rest.trim_start().trim_start_matches('-').trim_start();
-    let (process, _) = rest.split_once(char::is_whitespace)?;
-    process.parse::<i64>().is_ok().then_some(rest)
+    // The logger has had both names.
+    let logged = ["jepsen.util", "jepsen.print"].iter().find_map(|logger| line.split_once(logger));
+    let rest = logged.map_or(line, |(_, rest)| rest).trim_start().trim_start_matches(['-', ':']);
+    let mut words = rest.split_whitespace();
+    words.next()?.parse::<i64>().ok()?;
+    let entry_type = words.next()?.strip_prefix(':')?;
+    (logged.is_some() || EntryType::named(entry_type).is_some()).then_some(rest)
 }
 
 fn entry(line: usize, text: &str) -> Result<Entry<'_>, InputError> {
@@ -55,5 +63,5 @@ fn entry(line: usize, text: &str) -> Result<Entry<'_>, InputError> {
     let entry_type = read_type(line, &next("type")?)?;
     let f = function_name(line, &next("function")?)?;
     let value = next("value")?;
-    Ok(Entry { line, process, entry_type, f, key: None, value })
+    Ok(Entry { line, process: process.to_string(), entry_type, f, key: None, value })
 }

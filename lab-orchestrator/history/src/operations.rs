@@ -42,6 +42,9 @@ pub(crate) enum End<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Registers,
+    /// Each value is `[version value]`, as in Jepsen's test of etcd.
+    VersionedRegisters,
+    Locks,
     Sets,
     Lists,
 }
@@ -58,13 +61,26 @@ impl<'a> Operations<'a> {
         let pairs = pairs(entries)?;
         let invocations = || pairs.iter().map(|(position, _)| &entries[*position]);
         let has = |f| invocations().any(|entry| entry.f == f);
+        // An invocation does not know its version yet.
+        let lacks_version = |value| matches!(pair(value), Some([Edn::Nil, _]));
+        let has_versions = invocations().all(|it| lacks_version(&it.value));
+        let has_keys_and_versions =
+            invocations().all(|it| pair(&it.value).is_some_and(|[_, it]| lacks_version(it)));
         let kind = match (has("txn"), has("add")) {
             (true, _) => Kind::Lists,
             (false, true) => Kind::Sets,
+            _ if has("acquire") || has("release") => Kind::Locks,
+            _ if (has("read") || has("write")) && (has_versions || has_keys_and_versions) => {
+                Kind::VersionedRegisters
+            }
             (false, false) => Kind::Registers,
         };
         // Jepsen's `independent` tests have the key in the value: `[key value]`.
-        let key_in_value = kind != Kind::Lists && invocations().any(has_key_in_value);
+        let key_in_value = match kind {
+            Kind::Lists => false,
+            Kind::VersionedRegisters => !has_versions,
+            Kind::Registers | Kind::Locks | Kind::Sets => invocations().any(has_key_in_value),
+        };
         let key_and_value = |entry: &'a Entry<'a>| match (&entry.key, &entry.value) {
             (Some(key), value) => Ok((key, value)),
             (None, Edn::Vector(pair)) if key_in_value && pair.len() == 2 => {
@@ -105,20 +121,25 @@ impl<'a> Operations<'a> {
     }
 }
 
+/// Returns the parts of a vector of two values.
+pub(crate) fn pair<'a>(value: &'a Edn<'a>) -> Option<&'a [Edn<'a>; 2]> {
+    if let Edn::Vector(parts) = value { parts[..].try_into().ok() } else { None }
+}
+
 /// Returns the positions of the invocation and the completion of each operation.
 ///
 /// A client can begin an operation although its previous one has no completion. The outcome of the
 /// previous one is then unknown.
 fn pairs(entries: &[Entry<'_>]) -> Result<Vec<(usize, Option<usize>)>, InputError> {
     let mut pairs: Vec<(usize, Option<usize>)> = Vec::new();
-    let mut open: HashMap<i64, usize> = HashMap::new();
+    let mut open: HashMap<&str, usize> = HashMap::new();
     for (position, entry) in entries.iter().enumerate() {
         if entry.entry_type == EntryType::Invoke {
-            open.insert(entry.process, pairs.len());
+            open.insert(&entry.process, pairs.len());
             pairs.push((position, None));
             continue;
         }
-        let Some(operation) = open.remove(&entry.process) else {
+        let Some(operation) = open.remove(&*entry.process) else {
             let cause =
                 format!("client {} has no open operation that could end here", entry.process);
             return Err(InputError::at(entry.line, cause));
@@ -141,7 +162,7 @@ fn pairs(entries: &[Entry<'_>]) -> Result<Vec<(usize, Option<usize>)>, InputErro
 fn has_key_in_value(entry: &Entry<'_>) -> bool {
     let Edn::Vector(pair) = &entry.value else { return false };
     match entry.f.as_str() {
-        "read" => matches!(&pair[..], [_, Edn::Nil]),
+        "read" | "acquire" | "release" => matches!(&pair[..], [_, Edn::Nil]),
         "cas" => matches!(&pair[..], [_, Edn::Vector(_)]),
         _ => false,
     }

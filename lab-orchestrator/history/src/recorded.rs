@@ -24,10 +24,10 @@ use serde_json::{Map, Value, json};
 
 use crate::entry::{EntryType, InputError};
 
-/// Returns whether the text is JSON lines.
+/// Returns whether the first line has the fields that only the lab writes.
 pub(crate) fn is_recorded(text: &str) -> bool {
-    let inside = text.trim_start().strip_prefix('{').map(str::trim_start);
-    inside.is_some_and(|inside| inside.starts_with('"'))
+    let first = text.trim_start().lines().next().unwrap_or_default();
+    first.starts_with('{') && ["\"op\"", "\"time_micros\""].iter().all(|name| first.contains(name))
 }
 
 /// Judges the history of a run. Each check gives one result.

@@ -2,7 +2,7 @@
 //!
 //! A register begins without a value. Its operations are Jepsen's `read`, `write` and `cas`, and
 //! `get`, `put` and `append` of Porcupine's key-value store, where a missing key reads as an empty
-//! string.
+//! string. A lock is a register that `acquire` sets and `release` clears.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,8 @@ use lab_protocol::Judgement;
 
 use crate::Finding;
 use crate::entry::InputError;
-use crate::operations::{End, Operation, Operations, shortened};
-use crate::search::{Effect, SearchResult, Step, search};
+use crate::operations::{End, Kind, Operation, Operations, pair, shortened};
+use crate::search::{Effect, SearchResult, Step, Update, search};
 
 /// Maximum number of nodes that the search visits for one key: some seconds of work, and at most a
 /// few hundred megabytes.
@@ -32,7 +32,12 @@ pub(crate) fn judge(operations: &Operations<'_>) -> Result<Finding, InputError> 
     let mut registers: BTreeMap<&Edn<'_>, Register<'_>> = BTreeMap::new();
     for operation in &operations.all {
         let register = registers.entry(operation.key).or_default();
-        let Some(effect) = effect(operation)? else { continue };
+        let effect = match operations.kind {
+            Kind::Locks => Some(lock_effect(operation)?),
+            Kind::VersionedRegisters => versioned_effect(operation)?,
+            _ => effect(operation)?,
+        };
+        let Some(effect) = effect else { continue };
         if let End::Fail = operation.end {
             register.failed.push((operation, effect));
         } else {
@@ -54,14 +59,57 @@ pub(crate) fn judge(operations: &Operations<'_>) -> Result<Finding, InputError> 
             }
         }
     }
-    let counted = format!("{writes} writes and {reads} reads of {} registers", registers.len());
+    let count = registers.len();
+    let (counted, is_too_few) = match operations.kind {
+        Kind::Locks => (format!("{writes} operations on {count} locks"), writes < 2),
+        _ => (
+            format!("{writes} writes and {reads} reads of {count} registers"),
+            writes == 0 || reads == 0,
+        ),
+    };
     Ok(match undecided {
         Some(finding) => finding,
-        None if writes == 0 || reads == 0 => {
+        None if is_too_few => {
             Finding::of(Judgement::Unknown, format!("{counted} do not show an order"))
         }
         None => Finding::of(Judgement::Valid, format!("{counted} in one order")),
     })
+}
+
+fn lock_effect(operation: &Operation<'_>) -> Result<Effect, InputError> {
+    let held = || Some("a holder".to_owned());
+    match (operation.f, operation.argument) {
+        ("acquire", Edn::Nil) => Ok(Effect::Cas(None, held())),
+        ("release", Edn::Nil) => Ok(Effect::Cas(held(), None)),
+        _ => Err(operation.input_error(
+            "locks have :acquire and :release without a value; name a lock in `:key`",
+        )),
+    }
+}
+
+fn versioned_effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputError> {
+    let wrong = || {
+        operation.completion_error("a register with versions has :read and :write [version value], and :cas [version [old new]]")
+    };
+    let [_, argument] = pair(operation.argument).ok_or_else(wrong)?;
+    let answer = match operation.end {
+        End::Ok(answer) => Some(pair(answer).ok_or_else(wrong)?),
+        End::Fail | End::Unknown => None,
+    };
+    let version = if let Some([Edn::Int(version), _]) = answer { Some(*version) } else { None };
+    let update = |old: Option<&Edn<'_>>, new: &Edn<'_>| {
+        Effect::Update(Update { version, old: old.map(Edn::to_string), new: new.to_string() })
+    };
+    Ok(Some(match (operation.f, answer, pair(argument)) {
+        ("read", None, _) => return Ok(None),
+        ("read", Some([Edn::Nil | Edn::Int(0), Edn::Nil]), _) => Effect::Read(None),
+        ("read", Some([Edn::Int(version), value]), _) => {
+            Effect::Read(Some(format!("[{version} {value}]")))
+        }
+        ("write", ..) => update(None, argument),
+        ("cas", _, Some([old, new])) => update(Some(old), new),
+        _ => return Err(wrong()),
+    }))
 }
 
 /// Returns the effect of an operation; `None` for a read without a result.
@@ -90,10 +138,15 @@ fn effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputError> {
             let cause = format!("`:append` to a register needs a string, found {other}");
             return Err(operation.input_error(cause));
         }
+        ("transfer", _) => {
+            return Err(
+                operation.input_error("this is the model `bank`, which the lab cannot judge")
+            );
+        }
         (other, _) => {
             let cause = format!(
                 "`:{other}` is unknown; registers have :read, :write, :cas, :get, :put and \
-                 :append, sets :add and :read, lists :txn"
+                 :append, locks :acquire and :release, sets :add and :read, lists :txn"
             );
             return Err(operation.input_error(cause));
         }
@@ -113,7 +166,9 @@ impl Register<'_> {
                 read.iter().any(|value| value.starts_with(new.as_str()))
             }
             Effect::Append(text) => read.iter().any(|value| value.contains(text.as_str())),
-            Effect::Write(None) | Effect::Cas(_, None) | Effect::Read(_) => true,
+            Effect::Write(None) | Effect::Cas(_, None) | Effect::Read(_) | Effect::Update(_) => {
+                true
+            }
         };
         let kept =
             self.steps.iter().filter(|(_, step)| step.until != usize::MAX || may_be_read(step));
@@ -146,7 +201,7 @@ impl Register<'_> {
         let failed = self.failed.iter().map(|(_, effect)| effect);
         let all = || self.steps.iter().map(|(_, step)| &step.effect).chain(failed.clone());
         let written: BTreeSet<&str> = all().filter_map(new_value).collect();
-        if all().any(|effect| matches!(effect, Effect::Append(_))) {
+        if all().any(|effect| matches!(effect, Effect::Append(_) | Effect::Update(_))) {
             return None;
         }
         let read: BTreeSet<&str> =
@@ -201,6 +256,12 @@ impl Register<'_> {
         let can_write = |effect: &Effect| match effect {
             Effect::Write(new) | Effect::Cas(_, new) => new.as_deref() == value,
             Effect::Append(text) => value.is_some_and(|value| value.ends_with(text.as_str())),
+            Effect::Update(Update { version, new, .. }) => value.is_some_and(|value| {
+                value.ends_with(&format!(
+                    "{} {new}]",
+                    version.map(|it| format!("[{it}")).unwrap_or_default()
+                ))
+            }),
             Effect::Read(_) => false,
         };
         let mut before = self.steps.iter().rev().filter(|(_, step)| step.from < until);
@@ -212,7 +273,7 @@ impl Register<'_> {
 fn found_value(step: &Step) -> Option<&str> {
     match &step.effect {
         Effect::Read(value) | Effect::Cas(value, _) => value.as_deref(),
-        Effect::Write(_) | Effect::Append(_) => None,
+        Effect::Write(_) | Effect::Append(_) | Effect::Update(_) => None,
     }
 }
 
@@ -220,7 +281,7 @@ fn found_value(step: &Step) -> Option<&str> {
 fn new_value(effect: &Effect) -> Option<&str> {
     match effect {
         Effect::Write(value) | Effect::Cas(_, value) => value.as_deref(),
-        Effect::Read(_) | Effect::Append(_) => None,
+        Effect::Read(_) | Effect::Append(_) | Effect::Update(_) => None,
     }
 }
 

@@ -25,6 +25,30 @@ pub(crate) enum Effect {
     Cas(Option<String>, Option<String>),
     /// It added text at the end of the value.
     Append(String),
+    /// It made the next version of a register whose values are `[version value]`.
+    Update(Update),
+}
+
+/// A write to a register with versions.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Update {
+    /// The version that it made, if its answer says so.
+    pub(crate) version: Option<i64>,
+    /// The value that a compare-and-set requires.
+    pub(crate) old: Option<String>,
+    pub(crate) new: String,
+}
+
+impl Update {
+    /// Returns the next value of the register; `None` if the update cannot happen now.
+    fn after(&self, before: Option<&str>) -> Option<String> {
+        let (version, value) =
+            before.unwrap_or("[0 nil]")[1..].strip_suffix(']')?.split_once(' ')?;
+        let next = version.parse::<i64>().ok()? + 1;
+        let fits = self.version.is_none_or(|it| it == next)
+            && self.old.as_ref().is_none_or(|it| it == value);
+        fits.then(|| format!("[{next} {}]", self.new))
+    }
 }
 
 /// An operation that happened or may have happened.
@@ -70,6 +94,7 @@ enum NumberedEffect<'a> {
     Write(u32),
     Cas(u32, u32),
     Append(&'a str),
+    Update(&'a Update),
 }
 
 /// All values of the search, each with a number. Number 0 stands for a register without a value.
@@ -103,6 +128,7 @@ impl Values {
                 NumberedEffect::Cas(self.number(old.as_deref()), self.number(new.as_deref()))
             }
             Effect::Append(text) => NumberedEffect::Append(text),
+            Effect::Update(update) => NumberedEffect::Update(update),
         }
     }
 }
@@ -317,6 +343,10 @@ impl Search<'_> {
         match self.effects[step] {
             NumberedEffect::Read(found) => (found == value).then_some(value),
             NumberedEffect::Write(new) => Some(new),
+            NumberedEffect::Update(update) => {
+                let after = update.after(self.values.texts[value as usize].as_deref())?;
+                Some(self.values.number(Some(&after)))
+            }
             NumberedEffect::Cas(old, new) => (old == value).then_some(new),
             NumberedEffect::Append(text) => {
                 let before = self.values.texts[value as usize].as_deref().unwrap_or_default();

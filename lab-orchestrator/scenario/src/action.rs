@@ -210,8 +210,11 @@ impl FromStr for Action {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let verb =
-            parse_verb(&usual_spelling(text)).map_err(|why| format!("in `{text}`: {why}"))?;
+        let usual = usual_spelling(text);
+        if !usual.starts_with("type ") {
+            crate::spelling::check_depth(&usual)?;
+        }
+        let verb = parse_verb(&usual).map_err(|why| format!("in `{text}`: {why}"))?;
         Ok(Self { text: text.trim().to_owned(), verb })
     }
 }

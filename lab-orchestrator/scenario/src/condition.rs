@@ -132,6 +132,7 @@ impl FromStr for Condition {
         let written = text.trim();
         let text = usual_spelling(written);
         let text = text.as_str();
+        crate::spelling::check_depth(text)?;
         let wrong = || {
             let near = suggestion(text).map(|near| format!("did you mean `{near}`? "));
             let near = near.unwrap_or_default();

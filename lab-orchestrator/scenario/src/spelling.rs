@@ -78,6 +78,18 @@ pub(super) fn is_full_width(word: &str) -> bool {
     word.chars().any(|letter| normal_width(letter) != letter)
 }
 
+/// Refuses a sentence that is nested so deeply that its parser would need too much stack or time.
+pub(crate) fn check_depth(sentence: &str) -> Result<(), String> {
+    let nests =
+        |word: &&str| ["not", "and", "for", "-"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    match sentence.split_whitespace().filter(nests).nth(64) {
+        None => Ok(()),
+        Some(_) => {
+            Err("a sentence has the words `not`, `and`, `for` and `-` at most 64 times".into())
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

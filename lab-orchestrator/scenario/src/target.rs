@@ -124,6 +124,7 @@ impl FromStr for Target {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if let Some((these, without)) = text.rsplit_once(" - ") {
+            crate::spelling::check_depth(text)?;
             let (these, without) = (these.parse()?, without.parse()?);
             return Ok(Self::Without(Box::new(these), Box::new(without)));
         }

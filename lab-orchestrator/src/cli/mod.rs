@@ -12,7 +12,10 @@ mod verdict;
 
 pub use credentials::{ClusterAccess, CredentialFlags};
 pub use options::{NodeChoice, draw_seed};
-pub use outcome::Outcome;
+pub use outcome::{Judged, Outcome};
 pub use progress::ProgressLine;
 pub use signals::{Signalled, signalled};
-pub use verdict::{judgement_word, print_score, print_verdict, table, wants_json};
+pub use verdict::{
+    judgement_word, print_json, print_line, print_score, print_verdict, printable, table,
+    wants_json,
+};

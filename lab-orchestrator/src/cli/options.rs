@@ -78,5 +78,6 @@ impl NodeChoice {
 /// Draws the seed for a run that was started without one.
 #[expect(clippy::disallowed_methods, reason = "all other random choices come from this seed")]
 pub fn draw_seed() -> u64 {
-    rand::random()
+    // Readers of JSON round numbers from 2^53 on, and `--seeds` counts up from this one.
+    rand::random::<u64>() >> 12
 }

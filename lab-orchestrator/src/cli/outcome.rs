@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use lab_protocol::Judgement;
+use lab_protocol::{Judgement, Verdict};
 
 /// The result of a command that judges a run. The order is from the best to the worst result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,6 +15,21 @@ pub enum Outcome {
     Invalid,
     /// Exit code 3: the lab failed, so there is no verdict.
     LabFailed,
+}
+
+/// The end of a command that judges one run.
+#[derive(Clone, Debug)]
+pub struct Judged {
+    /// It gives the exit code.
+    pub outcome: Outcome,
+    /// The checks, for the JUnit file.
+    pub verdict: Verdict,
+}
+
+impl From<Verdict> for Judged {
+    fn from(verdict: Verdict) -> Self {
+        Self { outcome: verdict.judgement.into(), verdict }
+    }
 }
 
 impl From<Judgement> for Outcome {

@@ -1,6 +1,6 @@
 //! Verdicts and scores on a terminal.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write as _};
 
 use lab_protocol::{CheckResult, Judgement, Score, Verdict};
 
@@ -25,23 +25,26 @@ pub fn table(verdict: &Verdict, width: usize, colour: bool) -> String {
     let text_width = width.saturating_sub(margin).max(MIN_TEXT_WIDTH);
     let mut text = String::new();
     for check in &verdict.checks {
-        for (line, words) in wrap(&check.because, text_width).into_iter().enumerate() {
+        for (line, words) in wrap(&printable(&check.because), text_width).into_iter().enumerate() {
             if line == 0 {
                 let word = judgement_cell(check, colour);
-                text.push_str(&format!("  {word}{:<name_width$}  {words}\n", check.check));
+                text.push_str(&format!(
+                    "  {word}{:<name_width$}  {words}\n",
+                    printable(&check.check)
+                ));
             } else {
                 text.push_str(&format!("{:margin$}{words}\n", ""));
             }
         }
     }
-    let scenario = &verdict.scenario;
+    let scenario = printable(&verdict.scenario);
     text.push_str(&format!("  {} {scenario}\n", judgement_word(verdict.judgement)));
     text
 }
 
 /// Prints a score as wide as the terminal.
 pub fn print_score(score: &Score) {
-    println!("{}", score_text(score, terminal_width()));
+    print_line(&printable(&score_text(score, terminal_width())));
 }
 
 /// Writes a score: won or lost, the points taken off with their reasons, and the debrief.
@@ -64,7 +67,28 @@ fn score_text(score: &Score, width: usize) -> String {
 
 /// Prints the table of a verdict as wide as the terminal.
 pub fn print_verdict(verdict: &Verdict) {
-    println!("{}", table(verdict, terminal_width(), wants_colour()));
+    print_line(&table(verdict, terminal_width(), wants_colour()));
+}
+
+/// Prints a line. A closed pipe does not change the exit code, which has the verdict.
+pub fn print_line(line: &str) {
+    if let Err(error) = writeln!(std::io::stdout(), "{line}")
+        && error.kind() != std::io::ErrorKind::BrokenPipe
+    {
+        eprintln!("raft-lab: failed to print the result: {error}");
+    }
+}
+
+/// Prints a result as JSON.
+pub fn print_json(result: &impl serde::Serialize) {
+    print_line(&serde_json::to_string_pretty(result).expect("results have only texts as keys"));
+}
+
+/// Replaces the characters that would control a terminal, or that XML forbids.
+pub fn printable(text: &str) -> String {
+    let is_unsafe =
+        |it: char| it.is_control() && !"\n\t".contains(it) || "\u{fffe}\u{ffff}".contains(it);
+    text.replace(is_unsafe, "\u{fffd}")
 }
 
 /// Returns the judgement as a cell that is 9 characters wide.

@@ -50,12 +50,16 @@ pub struct RunArgs {
     pub second_client: bool,
     /// Perform the scenarios on simulated members: the same code, with simulated time, network and
     /// disks. A run takes about a second and is not recorded.
-    #[arg(long, conflicts_with_all = ["runs", "junit", "second_client"])]
+    #[arg(long, conflicts_with_all = ["runs", "second_client"])]
     pub simulated: bool,
     /// Number of seeds with which each scenario is performed, from `--seed` on.
     #[arg(long, value_name = "COUNT", default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..))]
     pub seeds: u32,
+    /// Perform only part K of N, such as 2/4. The N parts of the same command have each variant
+    /// with each seed once. Give --seed too, so that all parts count from the same seed.
+    #[arg(long, value_name = "K/N", default_value = "1/1", value_parser = shard, conflicts_with = "grade")]
+    pub shard: (u32, u32),
     /// Number of runs performed in parallel; more than there are cores seldom helps. With more than
     /// one, a line is printed for each run, in place of its steps and its report.
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "simulated",
@@ -86,7 +90,35 @@ pub struct RunArgs {
     pub is_matrix: bool,
 }
 
+fn shard(text: &str) -> Result<(u32, u32), &'static str> {
+    let numbers = text
+        .split_once('/')
+        .and_then(|(k, n)| Some((k.trim().parse().ok()?, n.trim().parse().ok()?)));
+    numbers
+        .filter(|(part, parts)| (1..=*parts).contains(part))
+        .ok_or("write K/N with K from 1 to N, such as 2/4")
+}
+
 impl RunArgs {
+    /// Returns each of these runs with its seeds in this shard. The ways to play a drill are compared
+    /// with each other, so they have the same seeds.
+    pub(super) fn with_seeds<'a>(
+        &self,
+        all: &'a [Performance],
+    ) -> impl Iterator<Item = (&'a Performance, impl ExactSizeIterator<Item = u64> + use<'a>)> + use<'a>
+    {
+        let (part, parts, seeds) = (u64::from(self.shard.0), u64::from(self.shard.1), self.seeds);
+        let variants = (0..).zip(all.chunk_by(|a, b| (&a.file, &a.name) == (&b.file, &b.name)));
+        let runs =
+            variants.flat_map(|(position, ways)| ways.iter().map(move |way| (position, way)));
+        runs.map(move |(position, first): (u64, _)| {
+            let skipped = (part - 1 + parts - position * u64::from(seeds) % parts) % parts;
+            let offsets = (0..seeds).skip(skipped as usize).step_by(parts as usize);
+            (first, offsets.map(move |offset| first.seed.wrapping_add(offset.into())))
+        })
+        .filter(|(_, seeds)| seeds.len() > 0)
+    }
+
     /// Whether each way to play a drill must end as its file says.
     pub(super) fn tests_drills(&self) -> bool {
         self.every_way || self.both_ways
@@ -117,6 +149,8 @@ pub(super) fn files(args: &RunArgs) -> Result<Vec<PathBuf>> {
             let path = entry.context("list scenarios")?.path();
             if path.extension().is_some_and(|extension| extension == "toml") {
                 found.push(path);
+            } else if path.is_dir() {
+                eprintln!("left out: the folder {}; name it to perform its files", path.display());
             }
         }
         anyhow::ensure!(!found.is_empty(), "find scenarios (*.toml) in {}", path.display());

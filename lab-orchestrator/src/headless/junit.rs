@@ -4,17 +4,21 @@
 //! cases with the same names. So no two cases have the same pair of names. The seed is not part of
 //! the class name, because it is usually different in each run: a check must be the same case in
 //! every nightly run.
+//!
+//! The file has a failure or an error exactly if the exit code is not 0.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use lab_protocol::{CheckResult, Judgement};
+use clap::Args;
+use lab_protocol::{CheckResult, Judgement, Verdict};
 use quick_junit::{NonSuccessKind, Property, TestCase, TestCaseStatus, TestSuite};
 
 use super::Report;
+use crate::cli::{Judged, Outcome, printable};
 
 /// Name of the case for a run without a verdict.
 const NO_VERDICT: &str = "the lab";
@@ -24,12 +28,43 @@ const UNREAD: &str = "the scenario file";
 
 /// A run, for which the JUnit file has a suite.
 pub(super) enum JUnitRun<'a> {
-    /// It was judged.
-    Judged { name: &'a str, report: &'a Report },
+    /// It was judged. The outcome can differ from the verdict: a drill's wrong way must lose.
+    Judged { name: &'a str, report: &'a Report, outcome: Outcome },
+    /// The only run of a command, or why it has no verdict.
+    Only { name: &'a str, result: Result<&'a Judged, &'a str> },
     /// It has no verdict, because the lab failed.
     Failed { name: &'a str, seed: u64, why: &'a str },
     /// It was never performed, because its file could not be read.
     Unread { file: &'a Path, why: &'a str },
+}
+
+/// The options of a command that judges one run, with `--junit`.
+#[derive(Debug, Args)]
+#[command(about = None, long_about = None)]
+pub struct WithJUnit<T: Args> {
+    #[command(flatten)]
+    args: T,
+    /// Also write the result to this file as JUnit XML, with a case for each check.
+    #[arg(long, value_name = "FILE", global = true)]
+    junit: Option<PathBuf>,
+}
+
+impl<T: Args> WithJUnit<T> {
+    /// Runs the command, and writes its result or its error to the file.
+    ///
+    /// # Errors
+    /// The command failed, or the file cannot be written.
+    pub async fn run(
+        self,
+        name: &str,
+        command: impl AsyncFnOnce(T) -> Result<Judged>,
+    ) -> Result<std::process::ExitCode> {
+        let file = JUnitFile::prepare(self.junit.as_deref())?;
+        let judged = Box::pin(command(self.args)).await;
+        let why = judged.as_ref().map_err(|error| format!("the lab failed to {error:#}"));
+        file.write(&[JUnitRun::Only { name, result: why.as_deref().map_err(String::as_str) }])?;
+        Ok(judged?.outcome.into())
+    }
 }
 
 /// The JUnit file that a command writes; `None` if the user did not ask for one.
@@ -37,22 +72,21 @@ pub(super) enum JUnitRun<'a> {
 pub(super) struct JUnitFile(Option<PathBuf>);
 
 impl JUnitFile {
-    /// Creates the folder of the file if it is missing, and tries to open the file, so that a wrong
-    /// path is an error before the first run and not after the last.
+    /// Writes a file that reports an unfinished command. So a wrong path is an error before the
+    /// first run, and a command that is killed does not leave the result of an earlier one.
     ///
     /// Errors: it cannot be written.
     pub(super) fn prepare(path: Option<&Path>) -> Result<Self> {
         if let Some(path) = path {
             let folder = path.parent().unwrap_or(path);
             fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
-            let is_new = !path.exists();
-            let opened = OpenOptions::new().create(true).append(true).open(path);
-            opened.with_context(|| format!("write {}", path.display()))?;
-            if is_new {
-                fs::remove_file(path).with_context(|| format!("write {}", path.display()))?;
-            }
         }
-        Ok(Self(path.map(Path::to_owned)))
+        let file = Self(path.map(Path::to_owned));
+        file.write(&[JUnitRun::Only {
+            name: "raft-lab",
+            result: Err("the command was ended before it had a result; its output says more"),
+        }])?;
+        Ok(file)
     }
 
     /// Writes the file.
@@ -60,8 +94,8 @@ impl JUnitFile {
     /// Errors: it cannot be written.
     pub(super) fn write(&self, runs: &[JUnitRun<'_>]) -> Result<()> {
         let Some(path) = &self.0 else { return Ok(()) };
-        let file = File::create(path).with_context(|| format!("make {}", path.display()))?;
-        document(runs).serialize(file).with_context(|| format!("write {}", path.display()))
+        let text = document(runs).to_string().context("write XML")?;
+        fs::write(path, printable(&text)).with_context(|| format!("write {}", path.display()))
     }
 }
 
@@ -85,7 +119,8 @@ fn document(runs: &[JUnitRun<'_>]) -> quick_junit::Report {
     let (mut suites, mut classes) = (Names::default(), Names::default());
     for run in runs {
         let (name, seed) = match run {
-            JUnitRun::Judged { name, report } => ((*name).to_owned(), Some(report.seed)),
+            JUnitRun::Only { name, .. } => ((*name).to_owned(), None),
+            JUnitRun::Judged { name, report, .. } => ((*name).to_owned(), Some(report.seed)),
             JUnitRun::Failed { name, seed, why: _ } => ((*name).to_owned(), Some(*seed)),
             JUnitRun::Unread { file, why: _ } => (file.display().to_string(), None),
         };
@@ -96,17 +131,17 @@ fn document(runs: &[JUnitRun<'_>]) -> quick_junit::Report {
             suite.add_property(Property::new("seed", seed.to_string()));
         }
         match run {
-            JUnitRun::Judged { report, .. } => {
+            JUnitRun::Only { result: Ok(Judged { verdict, outcome }), .. } => {
+                add_cases(&mut suite, verdict, *outcome, &class)
+            }
+            JUnitRun::Judged { report, outcome, .. } => {
                 suite.set_time(Duration::from_secs_f64(report.seconds.max(0.0)));
                 if let Some(folder) = &report.run {
                     suite.add_property(Property::new("run", folder.display().to_string()));
                 }
-                let mut names = Names::default();
-                for check in &report.verdict.checks {
-                    suite.add_test_case(judged_case(check, names.unique(&check.check), &class));
-                }
+                add_cases(&mut suite, &report.verdict, *outcome, &class);
             }
-            JUnitRun::Failed { why, .. } => {
+            JUnitRun::Failed { why, .. } | JUnitRun::Only { result: Err(why), .. } => {
                 suite.add_test_case(error_case(NO_VERDICT, &class, why));
             }
             JUnitRun::Unread { why, .. } => {
@@ -118,9 +153,36 @@ fn document(runs: &[JUnitRun<'_>]) -> quick_junit::Report {
     document
 }
 
-fn judged_case(check: &CheckResult, name: String, class: &str) -> TestCase {
+fn add_cases(suite: &mut TestSuite, verdict: &Verdict, outcome: Outcome, class: &str) {
+    let mut names = Names::default();
+    for check in &verdict.checks {
+        suite.add_test_case(judged_case(check, names.unique(&check.check), class, outcome));
+    }
+    if outcome != verdict.judgement.into() || verdict.checks.is_empty() {
+        let (judgement, how) = match outcome {
+            Outcome::Valid => (Judgement::Valid, "as the command or the file expects"),
+            Outcome::Invalid => (Judgement::Invalid, "but the command expects another end"),
+            Outcome::Unknown | Outcome::LabFailed => {
+                (Judgement::Unknown, "but the command could not finish")
+            }
+        };
+        let (check, because) =
+            (names.unique("the expected end"), format!("the run is {}, {how}", verdict.judgement));
+        let expected = CheckResult {
+            guards: check.clone(),
+            check: check.clone(),
+            judgement,
+            because,
+            evidence: Vec::new(),
+        };
+        suite.add_test_case(judged_case(&expected, check, class, outcome));
+    }
+}
+
+fn judged_case(check: &CheckResult, name: String, class: &str, outcome: Outcome) -> TestCase {
     let mut status = match check.judgement {
         Judgement::Valid => TestCaseStatus::success(),
+        _ if outcome == Outcome::Valid => TestCaseStatus::skipped(),
         Judgement::Invalid => TestCaseStatus::non_success(NonSuccessKind::Failure),
         // An error and not a failure: the run shows nothing about the cluster.
         Judgement::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
@@ -144,7 +206,6 @@ fn error_case(name: &str, class: &str, why: &str) -> TestCase {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::Verdict;
 
     use super::*;
 
@@ -172,14 +233,14 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let path = temporary.path().join("reports/nightly/scenarios.xml");
         JUnitFile::prepare(Some(&path)).unwrap();
-        assert!(path.parent().unwrap().is_dir() && !path.exists());
+
         let folder = path.parent().unwrap();
         let error = JUnitFile::prepare(Some(folder)).expect_err("a folder");
         assert!(error.to_string().contains("nightly"), "{error}");
-        // The last report is kept until a new one is written.
+        // A command that was killed once left the green file of an earlier run.
         fs::write(&path, "old").unwrap();
         JUnitFile::prepare(Some(&path)).unwrap();
-        assert_eq!(fs::read_to_string(&path).unwrap(), "old");
+        assert!(fs::read_to_string(&path).unwrap().contains("errors=\"1\""));
         JUnitFile::prepare(None).unwrap().write(&[]).unwrap();
     }
 
@@ -193,7 +254,9 @@ mod tests {
                 ("linearizable", Judgement::Unknown),
             ],
         );
-        let text = document(&[JUnitRun::Judged { name: "s", report: &report }]).to_string();
+        let text =
+            document(&[JUnitRun::Judged { name: "s", report: &report, outcome: Outcome::Invalid }])
+                .to_string();
         let text = text.expect("XML");
         for part in [
             "tests=\"3\"",
@@ -213,9 +276,9 @@ mod tests {
         let (one, other) = (report(7, &twice), report(8, &twice));
         let file = Path::new("b.toml");
         let document = document(&[
-            JUnitRun::Judged { name: "s [x]", report: &one },
-            JUnitRun::Judged { name: "s [x]", report: &other },
-            JUnitRun::Judged { name: "s [x]", report: &other },
+            JUnitRun::Judged { name: "s [x]", report: &one, outcome: Outcome::Valid },
+            JUnitRun::Judged { name: "s [x]", report: &other, outcome: Outcome::Valid },
+            JUnitRun::Judged { name: "s [x]", report: &other, outcome: Outcome::Valid },
             JUnitRun::Failed { name: "s [x]", seed: 9, why: "start the lab" },
             JUnitRun::Unread { file, why: "b.toml:1:2: no key" },
         ]);

@@ -204,7 +204,7 @@ impl Performance {
 }
 
 /// Returns the command that performs a scenario again with the same choices.
-fn command_to_repeat(performance: &Performance, node: &NodeChoice) -> String {
+pub(super) fn command_to_repeat(performance: &Performance, node: &NodeChoice) -> String {
     let Performance { file, name: _, variant, scenario, play, seed, .. } = performance;
     let NodeChoice { engine, etcd, node, node_args } = node;
     let mut words: Vec<OsString> = vec!["raft-lab".into()];

@@ -7,7 +7,7 @@ use clap::Args;
 use lab_protocol::{Event, Verdict};
 
 use super::performance::{SCENARIO_FILE, VARIANT_FILE, write_report};
-use crate::cli::{Outcome, print_verdict, wants_json};
+use crate::cli::{Judged, Outcome, print_json, print_verdict, wants_json};
 use crate::record;
 use crate::scenario::{read_scenario, scenario_warnings};
 
@@ -21,7 +21,7 @@ pub fn judge_recording(
     run: &Path,
     other: Option<&Path>,
     (json, report): (bool, bool),
-) -> Result<Outcome> {
+) -> Result<Judged> {
     let shown = run.display();
     anyhow::ensure!(
         run.is_dir(),
@@ -55,11 +55,11 @@ pub fn judge_recording(
         eprintln!("report: {}", page.display());
     }
     if wants_json(json) {
-        println!("{}", serde_json::to_string_pretty(&verdict).context("write the verdict")?);
+        print_json(&verdict);
     } else {
         print_verdict(&verdict);
     }
-    Ok(verdict.judgement.into())
+    Ok(verdict.into())
 }
 
 /// Check scenario files without performing them.

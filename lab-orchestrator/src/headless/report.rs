@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use lab_protocol::{Score, Verdict};
 use serde::Serialize;
 
-use crate::cli::{print_score, print_verdict};
+use crate::cli::{Outcome, print_score, print_verdict};
 
 /// The report of one performed scenario.
 #[derive(Clone, Debug, Serialize)]
@@ -24,6 +24,17 @@ pub struct Report {
     pub verdict: Verdict,
     /// Points, if it is a drill.
     pub score: Option<Score>,
+}
+
+/// A run that has ended.
+pub(super) struct FinishedRun {
+    /// Name in the JUnit file and for a grader.
+    pub(super) name: String,
+    pub(super) seed: u64,
+    /// The report, or why there is none.
+    pub(super) report: Result<Report, String>,
+    /// Its share in the exit code.
+    pub(super) outcome: Outcome,
 }
 
 impl Report {

@@ -15,19 +15,11 @@ use super::args::{RunArgs, files, runs_of};
 use super::grade::{GradeFile, Grader};
 use super::junit::{JUnitFile, JUnitRun};
 use super::performance::{Performance, all_runs, excluded_from_etcd};
+use super::report::FinishedRun;
 use super::ways::{best_points, describe_test, drill_outcome};
 use super::{Report, lines, simulated};
-use crate::cli::{Outcome, Signalled, wants_json};
+use crate::cli::{Outcome, Signalled, print_json, printable, wants_json};
 use crate::engine::EngineName;
-
-/// A run on real processes that has ended.
-struct FinishedRun {
-    /// Name in the JUnit file and for a grader.
-    name: String,
-    seed: u64,
-    /// The report, or why there is none.
-    report: Result<Report, String>,
-}
 
 /// Performs every file and prints its report. A signal ends the lab in order, without a verdict.
 ///
@@ -47,52 +39,55 @@ async fn perform_all(args: &RunArgs, grades: &GradeFile) -> Result<Outcome> {
     let json = wants_json(args.json);
     let junit = JUnitFile::prepare(args.junit.as_deref())?;
     let performances = all_runs(&files(args)?, &junit, |file| runs_of(args, file))?;
-    if args.simulated {
-        let names: Vec<_> = performances.iter().map(Performance::label).collect();
-        let (worst, reports) =
-            simulated::run(performances, args.seeds, json, args.tests_drills()).await?;
-        // With a file for a grader, there is one seed, so each name has one report.
-        let graded = names.iter().zip(&reports).map(|(name, report)| (name.as_str(), Ok(report)));
-        grades.write(&graded.collect::<Vec<_>>())?;
-        return Ok(worst);
-    }
-    let (worst, runs) = perform_on_processes(args, &performances).await;
+    anyhow::ensure!(
+        args.with_seeds(&performances).next().is_some(),
+        "find a run for this --shard: there are more parts than runs"
+    );
+    let runs = if args.simulated {
+        simulated::run(args.clone(), performances).await?
+    } else {
+        // A missing program is reported before the first run.
+        for Performance { scenario, seed, .. } in
+            performances.iter().filter(|it| it.scenario.puzzle.is_none())
+        {
+            if scenario.cluster.training || scenario.cluster.bug.is_some() {
+                crate::scenario::plan(&args.node, scenario, *seed)?;
+            }
+        }
+        perform_on_processes(args, &performances).await
+    };
     let reports: Vec<_> = runs.iter().filter_map(|run| run.report.as_ref().ok()).collect();
     if args.is_brief() || args.without_faults {
         eprintln!("{}", lines::summary(runs.len(), &reports, args.without_faults));
     }
     if json {
-        println!("{}", serde_json::to_string_pretty(&reports).context("write the reports")?);
+        print_json(&reports);
     }
     let graded = runs.iter().map(|run| (&*run.name, run.report.as_ref().map_err(String::as_str)));
     grades.write(&graded.collect::<Vec<_>>())?;
-    let suites = runs.iter().map(|FinishedRun { name, seed, report }| match report {
-        Ok(report) => JUnitRun::Judged { name, report },
+    let suites = runs.iter().map(|FinishedRun { name, seed, report, outcome }| match report {
+        Ok(report) => JUnitRun::Judged { name, report, outcome: *outcome },
         Err(why) => JUnitRun::Failed { name, seed: *seed, why },
     });
     junit.write(&suites.collect::<Vec<_>>()).context("write the reports as JUnit's XML")?;
-    Ok(worst)
+    Ok(runs.iter().map(|run| run.outcome).max().unwrap_or(Outcome::Unknown))
 }
 
-/// Performs each run with each seed, until a signal comes. Returns the worst outcome, and the runs
+/// Performs each run with each seed, until a signal comes. Returns the runs
 /// in the order in which they began.
-async fn perform_on_processes(
-    args: &RunArgs,
-    performances: &[Performance],
-) -> (Outcome, Vec<FinishedRun>) {
-    let seeds = u64::from(args.seeds);
-    let bar = args.is_brief().then(|| lines::progress_bar(performances.len() as u64 * seeds));
-    let all = performances.iter().flat_map(|first| {
-        (0..seeds)
-            .map(|offset| Performance { seed: first.seed.wrapping_add(offset), ..first.clone() })
-    });
+async fn perform_on_processes(args: &RunArgs, performances: &[Performance]) -> Vec<FinishedRun> {
+    let count = args.with_seeds(performances).map(|(_, seeds)| seeds.len() as u64).sum();
+    let bar = args.is_brief().then(|| lines::progress_bar(count));
+    let all = args
+        .with_seeds(performances)
+        .flat_map(|(first, seeds)| seeds.map(|seed| Performance { seed, ..first.clone() }));
     let mut results = futures_util::stream::iter(all)
         .map(|performance| async {
             let report = perform_and_print(args, &performance, bar.as_ref()).await;
             (performance, report)
         })
         .buffered(usize::from(args.jobs));
-    let (mut worst, mut runs) = (Outcome::Valid, Vec::new());
+    let mut runs = Vec::new();
     // For each seed, the points of the current drill's best solution, which is played first.
     let mut best = BTreeMap::new();
     // One line for each way in which a drill was tested.
@@ -101,18 +96,18 @@ async fn perform_on_processes(
         let Performance { name, scenario, play, seed, .. } = &performance;
         let best = best.entry(*seed).or_default();
         *best = best_points(play, report.as_ref().ok(), *best);
-        worst = worst.max(match &report {
-            Ok(report) if args.tests_drills() && scenario.drill.is_some() => {
+        let outcome = match &report {
+            Ok(report) if args.tests_drills() && report.play.is_some() => {
                 let outcome = drill_outcome(scenario, play, report, *best);
                 tested.push(describe_test(name, play, report, outcome));
                 outcome
             }
             Ok(report) => outcome(args, scenario, report),
             Err(_) => Outcome::LabFailed,
-        });
+        };
         let is_signalled = report.as_ref().is_err_and(anyhow::Error::is::<Signalled>);
         let report = report.map_err(|error| format!("the lab failed to {error:#}"));
-        runs.push(FinishedRun { name: name_of(args, &performance), seed: *seed, report });
+        runs.push(FinishedRun { name: name_of(args, &performance), seed: *seed, report, outcome });
         if is_signalled {
             break;
         }
@@ -121,7 +116,7 @@ async fn perform_on_processes(
     if !tested.is_empty() {
         eprintln!("{}", tested.join("\n"));
     }
-    (worst, runs)
+    runs
 }
 
 /// Performs one run. With a progress bar, prints one line; without one, the steps and the report.
@@ -134,7 +129,7 @@ async fn perform_and_print(
     let is_verbose = bar.is_none();
     let mut say = |line: &str| {
         if is_verbose {
-            eprintln!("{line}");
+            eprintln!("{}", printable(line));
         }
     };
     say(&format!("{name}: {}", scenario.title));
@@ -142,7 +137,7 @@ async fn perform_and_print(
     match (bar, &report) {
         (Some(bar), _) => {
             let line = lines::line(&name_of(args, performance), *seed, &report);
-            bar.suspend(|| eprintln!("{line}"));
+            bar.suspend(|| eprintln!("{}", printable(&line)));
             bar.inc(1);
         }
         (None, Ok(_)) if wants_json(args.json) => {}
@@ -246,7 +241,8 @@ mod tests {
     async fn a_program_that_is_not_etcd_is_a_failure_of_the_lab() {
         let args = args("matrix leader-failure --engine etcd --etcd false");
         let performances = runs_of(&args, &args.files[0]).expect("a built-in scenario");
-        let (worst, runs) = perform_on_processes(&args, &performances).await;
+        let runs = perform_on_processes(&args, &performances).await;
+let worst = runs.iter().map(|run| run.outcome).max().expect("a run");
         assert_eq!(worst, Outcome::LabFailed);
         let why = runs[0].report.as_ref().expect_err("no report");
         assert!(why.contains("false is not etcd"), "{why}");

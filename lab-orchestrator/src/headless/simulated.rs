@@ -1,8 +1,6 @@
 //! `raft-lab run --simulated`: performs scenarios on simulated members, with many seeds.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -11,74 +9,78 @@ use anyhow::{Context, Result};
 use lab_protocol::Judgement;
 use lab_sim::{LabSettings, NoVerdict, Player, ScenarioLab, ScenarioRun};
 
-use super::Report;
-use super::performance::{Performance, report_without_run};
+use super::performance::{Performance, command_to_repeat, report_without_run};
+use super::report::FinishedRun;
 use super::ways::{best_points, describe_test, drill_outcome};
-use crate::cli::{Outcome, Signalled, signalled};
+use super::{Report, RunArgs};
+use crate::cli::{Outcome, Signalled, print_line, printable, signalled, wants_json};
 
-/// Performs each scenario with a number of seeds, and prints the results. With one seed it prints
-/// the whole report. With `tests_drills`, each way to play a drill must end as its file says.
-/// Also returns the report of each scenario and seed.
+/// Performs each scenario with its seeds. For a terminal it prints the report of a single seed, or a
+/// summary of several.
 ///
 /// # Errors
 /// The lab failed, or [`Signalled`]. A scenario that needs something that is not simulated has an
 /// unknown verdict.
-pub(super) async fn run(
-    performances: Vec<Performance>,
-    seeds: u32,
-    json: bool,
-    tests_drills: bool,
-) -> Result<(Outcome, Vec<Report>)> {
+pub(super) async fn run(args: RunArgs, performances: Vec<Performance>) -> Result<Vec<FinishedRun>> {
     let stop = Arc::new(AtomicBool::new(false));
     let _stop_at_end = StopAtEnd(stop.clone());
-    let all = tokio::task::spawn_blocking(move || {
-        let (mut worst, mut reports) = (Outcome::Valid, Vec::new());
-        // For each seed in turn, the points of the best solution of the current drill.
-        let mut best = Vec::new();
-        for performance in performances {
-            let earlier = reports.len();
-            let summary = perform_seeds(&performance, seeds, &stop, &mut reports)?;
-            if !json && seeds > 1 {
-                println!("{summary}");
-            } else if let (false, Some(report)) = (json, reports.last()) {
-                report.print();
+    let all =
+        tokio::task::spawn_blocking(move || {
+            let mut runs = Vec::new();
+            // For each seed, the points of the best solution of the current drill.
+            let mut best = BTreeMap::new();
+            for (first, seeds) in args.with_seeds(&performances) {
+                let mut reports = Vec::new();
+                for seed in seeds.take_while(|_| !stop.load(Ordering::Relaxed)) {
+                    let mut say = |line: &str| {
+                        if args.seeds == 1 {
+                            eprintln!("{}", printable(line));
+                        }
+                    };
+                    let report = perform(&Performance { seed, ..first.clone() }, &mut say);
+                    reports.push(report.with_context(|| {
+                        format!("perform {} on simulated members", first.label())
+                    })?);
+                }
+                match (wants_json(args.json), args.seeds) {
+                    (true, 1) => {}
+                    (false, 1) => reports.iter().for_each(Report::print),
+                    (true, _) => eprintln!("{}", summary(&args, first, &reports)),
+                    (false, _) => print_line(&summary(&args, first, &reports)),
+                }
+                for report in reports {
+                    let outcome = match args.tests_drills() && first.scenario.drill.is_some() {
+                        true => judge_way(first, &report, best.entry(report.seed).or_default()),
+                        false => report.verdict.judgement.into(),
+                    };
+                    runs.push(FinishedRun {
+                        name: first.label(),
+                        seed: report.seed,
+                        report: Ok(report),
+                        outcome,
+                    });
+                }
             }
-            worst = worst.max(match tests_drills && performance.scenario.drill.is_some() {
-                true => judge_way(&performance, &reports[earlier..], &mut best),
-                false => summary.worst(),
-            });
-        }
-        if json {
-            println!("{}", serde_json::to_string_pretty(&reports).context("write the reports")?);
-        }
-        anyhow::Ok((worst, reports))
-    });
+            anyhow::Ok(runs)
+        });
     tokio::select! {
         result = all => result.context("perform the scenarios")?,
         () = signalled() => Err(Signalled.into()),
     }
 }
 
-/// Judges the runs of one way to play a drill, and prints a line for each seed.
-fn judge_way(
-    performance: &Performance,
-    reports: &[Report],
-    best: &mut Vec<Option<u32>>,
-) -> Outcome {
+/// Judges one way to play a drill, and prints a line.
+fn judge_way(performance: &Performance, report: &Report, best: &mut Option<u32>) -> Outcome {
     let Performance { name, scenario, play, .. } = performance;
-    best.resize(reports.len(), None);
-    let judge = |(report, best): (&Report, &mut Option<u32>)| {
-        // A way that is not simulated was not played, so it was not lost.
-        let is_played = report.play.is_some();
-        *best = best_points(play, is_played.then_some(report), *best);
-        if !is_played {
-            return Outcome::Unknown;
-        }
-        let outcome = drill_outcome(scenario, play, report, *best);
-        eprintln!("{} (seed {})", describe_test(name, play, report, outcome), report.seed);
-        outcome
-    };
-    reports.iter().zip(best).map(judge).max().unwrap_or(Outcome::Valid)
+    // A way that is not simulated was not played, so it was not lost.
+    let is_played = report.play.is_some();
+    *best = best_points(play, is_played.then_some(report), *best);
+    if !is_played {
+        return Outcome::Unknown;
+    }
+    let outcome = drill_outcome(scenario, play, report, *best);
+    eprintln!("{} (seed {})", describe_test(name, play, report, outcome), report.seed);
+    outcome
 }
 
 /// Dropping it ends the runs: the next seed is not performed.
@@ -90,72 +92,26 @@ impl Drop for StopAtEnd {
     }
 }
 
-/// Results of a scenario with several seeds.
-#[derive(Debug)]
-struct Summary {
-    name: String,
-    file: PathBuf,
-    /// For each judgement the number of runs, and the first seed and reason.
-    judgements: BTreeMap<Judgement, (u32, u64, String)>,
-    seconds: f64,
-}
-
-impl Summary {
-    fn worst(&self) -> Outcome {
-        self.judgements.keys().next_back().map_or(Outcome::Valid, |judgement| (*judgement).into())
-    }
-}
-
-impl fmt::Display for Summary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counts =
-            self.judgements.iter().map(|(judgement, (runs, ..))| format!("{runs} {judgement}"));
-        let counts = counts.collect::<Vec<_>>().join(", ");
-        write!(f, "{}: {counts} ({:.1} s)", self.name, self.seconds)?;
-        for (judgement, (_, seed, why)) in &self.judgements {
-            if *judgement != Judgement::Valid {
-                let file = self.file.display();
-                write!(f, "\n  {judgement}: {why}")?;
-                write!(f, "\n  repeat it: raft-lab run --simulated {file} --seed {seed}")?;
-            }
+/// Counts the runs with each judgement. The first invalid and the first unknown one get their reason,
+/// and the command that repeats them.
+fn summary(args: &RunArgs, first: &Performance, reports: &[Report]) -> String {
+    let (mut counts, mut details) = (Vec::new(), String::new());
+    for judgement in [Judgement::Valid, Judgement::Unknown, Judgement::Invalid] {
+        let mut judged = reports.iter().filter(|report| report.verdict.judgement == judgement);
+        let Some(Report { verdict, seed, .. }) = judged.next() else { continue };
+        counts.push(format!("{} {judgement}", 1 + judged.count()));
+        let worst = verdict.checks.iter().find(|check| check.judgement == judgement);
+        if let Some(check) = worst.filter(|_| judgement != Judgement::Valid) {
+            let command =
+                command_to_repeat(&Performance { seed: *seed, ..first.clone() }, &args.node);
+            details += &format!(
+                "\n  {judgement}: {}: {}\n  repeat it: {command} --simulated",
+                check.check, check.because
+            );
         }
-        Ok(())
     }
-}
-
-fn perform_seeds(
-    performance: &Performance,
-    seeds: u32,
-    stop: &AtomicBool,
-    reports: &mut Vec<Report>,
-) -> Result<Summary> {
-    let began = Instant::now();
-    let name = performance.label();
-    let mut judgements = BTreeMap::new();
-    for seed in (performance.seed..).take(seeds as usize) {
-        if stop.load(Ordering::Relaxed) {
-            break;
-        }
-        let mut say = |line: &str| {
-            if seeds == 1 {
-                eprintln!("{line}");
-            }
-        };
-        let performance = Performance { seed, ..performance.clone() };
-        let report = perform(&performance, &mut say)
-            .with_context(|| format!("perform {name} on simulated members"))?;
-        let judgement = report.verdict.judgement;
-        let first = || {
-            let checks = &report.verdict.checks;
-            let worst = checks.iter().find(|check| check.judgement == judgement);
-            let why = worst.map(|check| format!("{}: {}", check.check, check.because));
-            (0, seed, why.unwrap_or_default())
-        };
-        judgements.entry(judgement).or_insert_with(first).0 += 1;
-        reports.push(report);
-    }
-    let (file, seconds) = (performance.file.clone(), began.elapsed().as_secs_f64());
-    Ok(Summary { name, file, judgements, seconds })
+    let seconds: f64 = reports.iter().map(|report| report.seconds).sum();
+    printable(&format!("{}: {} ({seconds:.1} s){details}", first.label(), counts.join(", ")))
 }
 
 /// Performs a scenario on simulated members.

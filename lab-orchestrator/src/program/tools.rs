@@ -8,8 +8,9 @@ use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
 
 use crate::bench::{self, BenchArgs, CurvesArgs};
+use crate::cli::{Judged, print_line};
 use crate::doctor::{self, DoctorArgs};
-use crate::headless::{self, CheckFileArgs, LanguageArgs, RunArgs};
+use crate::headless::{self, CheckFileArgs, LanguageArgs, RunArgs, WithJUnit};
 use crate::list;
 use crate::scenario::{BuiltIn, Group};
 use crate::trials::{self, CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
@@ -31,19 +32,19 @@ pub(super) enum Tool {
     #[command(alias = "validate")]
     CheckFile(CheckFileArgs),
     /// Judge a recorded run again, or a history of Jepsen or Porcupine.
-    Check(Check),
+    Check(WithJUnit<Check>),
     /// Print the words of scenario files: actions, conditions, checks and more.
     Language(LanguageArgs),
     /// Print the JSON Schema of scenario files, for editors.
     Schema,
     /// Inject random faults for a given time, and judge the cluster in windows.
-    Soak(SoakArgs),
+    Soak(WithJUnit<SoakArgs>),
     /// Crash members at every failpoint and cut their power, under load.
-    Crash(CrashArgs),
+    Crash(WithJUnit<CrashArgs>),
     /// Crash all members at once under load, again and again.
-    CrashAll(CrashAllArgs),
+    CrashAll(WithJUnit<CrashAllArgs>),
     /// Test one guarantee by a long run of one kind of load.
-    Prove(ProveArgs),
+    Prove(WithJUnit<ProveArgs>),
     /// Measure the speed of puts and reads, also compared with real etcd.
     Bench(BenchArgs),
     /// Measure how fsync, round trips and memory affect a cluster.
@@ -60,7 +61,7 @@ pub(super) enum Tool {
 #[derive(Debug, Args)]
 pub(super) struct Check {
     /// Folder of a run, `last`, or a file with the history of any cluster's clients: Jepsen's EDN or log,
-    /// Porcupine's form, or the `history.jsonl` of a run. Registers, sets and lists are judged.
+    /// the same in JSON, or the `history.jsonl` of a run. Registers, locks, sets and lists are judged.
     run: PathBuf,
     /// Judge by this scenario instead of the one that was performed.
     #[arg(long, value_name = "FILE")]
@@ -71,6 +72,16 @@ pub(super) struct Check {
     /// Print the verdict as JSON (also when the output is not a terminal).
     #[arg(long)]
     json: bool,
+}
+
+impl Check {
+    fn judge(self) -> Result<Judged> {
+        let Self { run, scenario, report, json } = self;
+        if scenario.is_none() && !report && run.is_file() {
+            return headless::judge_history(&run, json);
+        }
+        headless::judge_recording(&list::run_folder(run)?, scenario.as_deref(), (json, report))
+    }
 }
 
 impl Tool {
@@ -102,20 +113,13 @@ impl Tool {
                     .into());
             }
             Self::CheckFile(args) => return Ok(headless::check_files(&args).into()),
-            Self::Check(Check { run, scenario: None, report: false, json }) if run.is_file() => {
-                return Ok(headless::judge_history(&run, json)?.into());
-            }
-            Self::Check(Check { run, scenario, report, json }) => {
-                let run = list::run_folder(run)?;
-                let judged = headless::judge_recording(&run, scenario.as_deref(), (json, report));
-                return Ok(judged?.into());
-            }
-            Self::Language(args) => print!("{}", headless::language(&args)),
-            Self::Schema => println!("{}", headless::schema()?),
-            Self::Soak(args) => return Ok(Box::pin(trials::soak(args)).await?.into()),
-            Self::Crash(args) => return Ok(trials::crash(args).await?.into()),
-            Self::CrashAll(args) => return Ok(trials::crash_all(args).await?.into()),
-            Self::Prove(args) => return Ok(trials::prove(args).await?.into()),
+            Self::Check(args) => return args.run("check", async |check| check.judge()).await,
+            Self::Language(args) => print_line(headless::language(&args).trim_end()),
+            Self::Schema => print_line(&headless::schema()?),
+            Self::Soak(args) => return args.run("soak", trials::soak).await,
+            Self::Crash(args) => return args.run("crash", trials::crash).await,
+            Self::CrashAll(args) => return args.run("crash-all", trials::crash_all).await,
+            Self::Prove(args) => return args.run("prove", trials::prove).await,
             Self::Bench(args) => return bench::bench(args).await,
             Self::Curves(args) => return bench::curves(args).await,
             Self::Doctor(args) => return doctor::doctor(&args),

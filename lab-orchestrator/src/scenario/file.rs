@@ -1,10 +1,14 @@
 //! Reads a scenario from a file or from the built-in ones. `lab-scenario` checks the content.
 
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use lab_scenario::{FileMistakes, Place, Scenario, check_file};
 
 use super::embedded::{BuiltIn, NameError};
+
+/// Maximum size of a scenario file.
+const MAX_SCENARIO_MIB: u64 = 1;
 
 /// Why a scenario file cannot be performed.
 #[derive(Debug, thiserror::Error)]
@@ -50,13 +54,24 @@ pub fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileEr
     Ok(check_file(&path, &bytes)?.warnings)
 }
 
+/// Reads a file or a pipe, unless it is larger than the limit.
+pub fn read_at_most(path: &Path, max_mib: u64) -> io::Result<Vec<u8>> {
+    let (file, limit, mut bytes) = (std::fs::File::open(path)?, max_mib << 20, Vec::new());
+    if file.metadata()?.len() > limit
+        || file.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit
+    {
+        return Err(io::Error::other(format!("it is larger than the limit of {max_mib} MiB")));
+    }
+    Ok(bytes)
+}
+
 /// Returns the path and the content of a scenario file or of a built-in scenario.
 pub fn read_bytes(argument: &Path) -> Result<(PathBuf, Vec<u8>), FileError> {
     let path = argument.to_owned();
     match BuiltIn::meant_by(argument, None) {
         Some(Ok(built_in)) => Ok((built_in.path(), built_in.bytes())),
         Some(Err(source)) if !path.is_dir() => Err(FileError::Unnamed { argument: path, source }),
-        Some(Err(_)) | None => match std::fs::read(&path) {
+        Some(Err(_)) | None => match read_at_most(&path, MAX_SCENARIO_MIB) {
             Ok(bytes) => Ok((path, bytes)),
             Err(source) => Err(FileError::Unreadable { path, source }),
         },

@@ -8,7 +8,9 @@ mod file;
 mod plan;
 
 pub use embedded::{BuiltIn, FOLDER, Group, NameError};
-pub use file::{FileError, read_built_in, read_bytes, read_scenario, scenario_warnings};
+pub use file::{
+    FileError, read_at_most, read_built_in, read_bytes, read_scenario, scenario_warnings,
+};
 pub use lab_runner::{Play, Progress, Runner};
 pub use lab_scenario::Place;
 pub use plan::{held_back, plan};

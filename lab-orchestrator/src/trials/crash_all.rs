@@ -13,7 +13,9 @@ use lab_scenario::Condition;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use crate::cli::{NodeChoice, Outcome, Signalled, draw_seed, print_verdict, signalled, wants_json};
+use crate::cli::{
+    Judged, NodeChoice, Signalled, draw_seed, print_json, print_verdict, signalled, wants_json,
+};
 use crate::lab::{Lab, LabPlan};
 use crate::session::{ActionError, Session};
 use crate::workload;
@@ -51,7 +53,7 @@ pub struct CrashAllArgs {
 
 /// Runs the rounds, prints a line for each, and the verdict. Stops at the first round that is not
 /// valid.
-pub async fn crash_all(args: CrashAllArgs) -> Result<Outcome> {
+pub async fn crash_all(args: CrashAllArgs) -> Result<Judged> {
     let seed = args.seed.unwrap_or_else(draw_seed);
     let node_args: Vec<OsString> = args.node.node_args.clone();
     let plan = LabPlan {
@@ -69,11 +71,11 @@ pub async fn crash_all(args: CrashAllArgs) -> Result<Outcome> {
     lab.shutdown().await;
     let verdict = performed?;
     if wants_json(args.json) {
-        println!("{}", serde_json::to_string_pretty(&verdict).context("write the verdict")?);
+        print_json(&verdict);
     } else {
         print_verdict(&verdict);
     }
-    Ok(verdict.judgement.into())
+    Ok(verdict.into())
 }
 
 /// Crashes the cluster in each round and judges it. Returns the first verdict that is not valid, or

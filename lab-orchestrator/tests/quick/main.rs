@@ -2,6 +2,7 @@
 //! real processes.
 
 mod anywhere;
+mod ci;
 mod command;
 mod course;
 mod engines;

@@ -225,8 +225,8 @@ fn an_error_names_its_line_and_cause() {
         &STALE.replace(":invoke, :f :read", ":ok, :f :read"),
         "line 6: client 1 has no open",
     );
-    check_error("{\"type\":\"invoke\"}", "line 1: the line has no `op`");
-    check_error("{\"type\":\"done\"}", "line 1: `type` is none of");
+    check_error("{\"type\":\"invoke\"}", "line 1: the entry has no `:process`");
+    check_error(r#"{"type":"done","op":1,"time_micros":1}"#, "line 1: `type` is none of");
 }
 
 /// Returns four lines of the lab's `history.jsonl`: a put and a read of the same key. `more` is an
@@ -260,4 +260,58 @@ fn a_violation_is_unknown_if_the_run_may_have_replaced_its_cluster() {
     check(&several, Unknown, "several clusters answered", &[]);
     let one = recorded(1, "k", 3, 3, &named("1f")) + &recorded(3, "j", 2, 2, "");
     check(&one, Invalid, "happened at revision 2", &[1, 2, 5, 6]);
+}
+
+#[test]
+fn every_form_and_encoding_gives_the_same_verdict() {
+    let forms = [
+        "P\t:T\t:F\tV\tan \"error",
+        "2026-03-02 10:15:21,137\tinfo\t[jepsen worker P] jepsen.util: P\t:T\t:F\tV",
+        "info [2026-03-02 10:15:21,137] jepsen worker P - jepsen.print P   :T :F V",
+        "#jepsen.history.Op{:process P :type :T :f :F :value V :x [##Inf 1.5M \"\\u00e9\" 18446744073709551615]}",
+        r#"{"process":P,"type":"T","f":"F","value":V,"key":null,"error":"é\/\ud83d\ude00; [","time":1.5e-3}"#,
+        r#"{ "process" : "client P", "type": ":T", "f": "F", "value": V },"#,
+    ];
+    let entries = ["0 invoke write 1", "0 ok write 1", "1 invoke read nil", "1 ok read nil"];
+    for form in forms {
+        let line = |entry: &str| {
+            "PTFV"
+                .chars()
+                .zip(entry.split(' '))
+                .fold(form.to_owned(), |line, (name, value)| line.replace(name, value))
+        };
+        let mut text = entries.map(line).join("\n");
+        if form.starts_with('{') {
+            text = text.replace("nil", "null");
+        }
+        if form.ends_with(',') {
+            text = format!("[{}]", text.trim_end_matches(','));
+        }
+        let marked = format!("\u{feff}{text}").replace('\n', "\r\n");
+        for bytes in [
+            text.replace('\n', "\r").into_bytes(),
+            text.chars().map(|letter| letter as u8).collect(),
+            text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        ] {
+            check(
+                &lab_history::decode(bytes),
+                Invalid,
+                "no order explains :read nil",
+                &[1, 2, 3, 4],
+            );
+        }
+    }
+    check(&LISTS.replace(":f :txn", ""), Valid, "2 lists", &[]);
+}
+
+#[test]
+fn deep_values_and_other_models_are_refused_by_name() {
+    check_error(
+        &format!("{STALE}{}", "[".repeat(200_000)),
+        "line 8: a value is inside more than 100",
+    );
+    check_error("0 :invoke :transfer {}", "`bank`");
+    check_error("0 :invoke :txn [[:w :x 1]]", "`rw-register`");
+    check_error("0 :invoke :add 1\n1 :invoke :read nil\n1 :ok :read 1", "`counter`");
 }

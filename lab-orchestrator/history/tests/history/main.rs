@@ -1,4 +1,5 @@
 //! Tests of reading and judging histories.
 
+mod all_orders;
 mod forms;
 mod one_verdict;

@@ -33,13 +33,22 @@ pub(super) fn convert(text: &str, mistakes: &mut Vec<TextMistake>) -> Option<Sce
         mistakes.push((0, "this file is empty, or all its lines are comments".to_owned()));
         return None;
     }
+    // Earlier versions printed seeds up to 2^64, but the numbers of TOML end at 2^63.
+    let mut shortened = text.to_owned();
+    let seed = positions.get_ref().get("seed").and_then(|seed| {
+        let number: u64 = text[seed.span()].replace('_', "").parse().ok()?;
+        shortened.replace_range(seed.span(), &format!("{:<1$}", 0, seed.span().len()));
+        Some(number)
+    });
     let positions = DeValue::Table(positions.into_inner());
-    let mut root = Value::Table(toml::from_str::<Table>(text).ok()?);
+    let table = toml::from_str::<Table>(&shortened)
+        .map_err(|error| add_syntax_errors(text, &[error], mistakes));
+    let mut root = Value::Table(table.ok()?);
     // For each path with a wrong value, the number of placeholders that were tried.
     let mut tries: BTreeMap<Vec<String>, usize> = BTreeMap::new();
     for _ in 0..MAX_CONVERSIONS {
-        let error = match serde_path_to_error::deserialize(root.clone()) {
-            Ok(scenario) => return Some(scenario),
+        let error = match serde_path_to_error::deserialize::<_, Scenario>(root.clone()) {
+            Ok(scenario) => return Some(Scenario { seed: seed.or(scenario.seed), ..scenario }),
             Err(error) => error,
         };
         let mut path: Vec<_> = error.path().iter().map(name).collect();

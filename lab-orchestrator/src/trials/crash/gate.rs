@@ -19,7 +19,7 @@ use super::accounts::AccountClient;
 use super::ledger::Ledger;
 use super::life::{Life, MIN_PUTS};
 use super::points::points_of;
-use crate::cli::{Outcome, ProgressLine, Signalled, draw_seed, signalled};
+use crate::cli::{Judged, Outcome, ProgressLine, Signalled, draw_seed, print_line, signalled};
 use crate::lab::{Lab, LabPlan};
 use crate::record::Recorder;
 use crate::security::{ROOT, Security, credentials};
@@ -104,7 +104,7 @@ struct Failure {
 }
 
 /// Runs the clusters, shows their progress, and prints the report. Stops at the first failure.
-pub async fn crash(args: CrashArgs) -> Result<Outcome> {
+pub async fn crash(args: CrashArgs) -> Result<Judged> {
     let program = match args.node {
         Some(path) => path,
         None => std::env::current_exe()
@@ -178,32 +178,49 @@ pub async fn crash(args: CrashArgs) -> Result<Outcome> {
     // The folder is empty if no cluster failed, and does not exist if no cluster was started.
     std::fs::remove_dir(&shared.folder).ok();
     let ledger = shared.ledger.lock();
-    println!("{}", ledger.report(began.elapsed()));
+    print_line(&ledger.report(began.elapsed()));
     if interrupted && failures.is_empty() {
         return Err(Signalled.into());
     }
     let worst = failures.iter().map(|failure| failure.outcome).max();
     if let Some(worst) = worst {
-        println!("failed; seed {seed}; the files are in {}", shared.folder.display());
-        return Ok(worst);
+        return Ok(conclude(
+            worst,
+            format!("failed; seed {seed}; the files are in {}", shared.folder.display()),
+        ));
     }
     let missed = ledger.missed();
     if !missed.is_empty() {
-        println!(
+        let why = format!(
             "no process ended at {}, so these failpoints are not tested; seed {seed}",
             missed.join(", ")
         );
-        return Ok(Outcome::Invalid);
+        return Ok(conclude(Outcome::Invalid, why));
     }
     if shared.users && ledger.allowed_to_users.min(ledger.refused_to_users) == 0 {
-        println!("too few calls of users were answered, so they are not tested; seed {seed}");
-        return Ok(Outcome::Unknown);
+        let why =
+            format!("too few calls of users were answered, so they are not tested; seed {seed}");
+        return Ok(conclude(Outcome::Unknown, why));
     }
-    println!(
+    let why = format!(
         "valid: no acknowledged write lost, all members equal, every member started again; seed \
          {seed}"
     );
-    Ok(Outcome::Valid)
+    Ok(conclude(Outcome::Valid, why))
+}
+
+/// Prints the last line, and returns it as the only check.
+fn conclude(outcome: Outcome, because: String) -> Judged {
+    use lab_protocol::{CheckResult, Judgement, Verdict};
+    print_line(&because);
+    let judgement = match outcome {
+        Outcome::Valid => Judgement::Valid,
+        Outcome::Invalid => Judgement::Invalid,
+        Outcome::Unknown | Outcome::LabFailed => Judgement::Unknown,
+    };
+    let (check, guards) = ("crashes".into(), "no crash loses an acknowledged write".into());
+    let result = CheckResult { check, guards, judgement, because, evidence: Vec::new() };
+    Judged { outcome, verdict: Verdict::of("crash", vec![result]) }
 }
 
 /// Runs one cluster after another until all work is done.

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Args, Subcommand};
-use lab_protocol::{Judgement, Verdict};
+use lab_protocol::Verdict;
 use serde::Serialize;
 
 use super::cluster::{Owner, ProofCluster};
@@ -15,8 +15,8 @@ use super::leases::{self, LeasesArgs};
 use super::rule::Rule;
 use super::watchers::{self, WatchersArgs};
 use crate::cli::{
-    ClusterAccess, Outcome, ProgressLine, Signalled, draw_seed, print_verdict, signalled,
-    wants_json,
+    ClusterAccess, Judged, Outcome, ProgressLine, Signalled, draw_seed, print_json, print_verdict,
+    signalled, wants_json,
 };
 
 /// Test one guarantee by a long run of one kind of load.
@@ -108,7 +108,7 @@ struct LeftOut {
 ///
 /// # Errors
 /// The lab failed, or a signal ended the run. In both cases there is no verdict.
-pub async fn prove(args: ProveArgs) -> Result<Outcome> {
+pub async fn prove(args: ProveArgs) -> Result<Judged> {
     let ProveArgs { proof } = args;
     let seed = proof.common().seed.unwrap_or_else(draw_seed);
     let CommonOptions { endpoints, credentials, .. } = proof.common();
@@ -156,8 +156,11 @@ pub async fn prove(args: ProveArgs) -> Result<Outcome> {
     if let Some(exit) = unexpected {
         rules.iter_mut().for_each(|rule| rule.mark_incomplete(exit.to_string()));
     }
-    let outcome = print(&proof, seed, began, &rules)?.into();
-    Ok(if ended.is_err() && outcome != Outcome::Invalid { Outcome::LabFailed } else { outcome })
+    let mut judged = Judged::from(print(&proof, seed, began, &rules));
+    if ended.is_err() && judged.outcome != Outcome::Invalid {
+        judged.outcome = Outcome::LabFailed;
+    }
+    Ok(judged)
 }
 
 /// Prints the cluster and the prefix of the keys, so that the user can remove them if this program
@@ -174,7 +177,7 @@ fn print_cluster(name: &str, existing: &ExistingCluster) {
 }
 
 /// Prints the verdict and the rules that were left out.
-fn print(proof: &Proof, seed: u64, began: Instant, rules: &[Rule]) -> Result<Judgement> {
+fn print(proof: &Proof, seed: u64, began: Instant, rules: &[Rule]) -> Verdict {
     let seconds = began.elapsed().as_secs_f64();
     let name = proof.name();
     eprintln!("{name}: {seconds:.0} s, seed {seed}");
@@ -185,15 +188,15 @@ fn print(proof: &Proof, seed: u64, began: Instant, rules: &[Rule]) -> Result<Jud
     let left_out: Vec<_> = left_out.collect();
     let judged = rules.iter().filter(|rule| rule.left_out().is_none());
     let verdict = Verdict::of(name, judged.map(Rule::result).collect());
-    let judgement = verdict.judgement;
+
     if wants_json(proof.common().json) {
         let report = Report { seed, seconds, verdict, left_out };
-        println!("{}", serde_json::to_string_pretty(&report).context("write the verdict")?);
-        return Ok(judgement);
+        print_json(&report);
+        return report.verdict;
     }
     print_verdict(&verdict);
     for LeftOut { check, because } in left_out {
         println!("  left out: {check}: {because}");
     }
-    Ok(judgement)
+    verdict
 }

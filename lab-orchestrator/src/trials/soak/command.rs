@@ -20,7 +20,8 @@ use super::nemesis::Nemesis;
 use super::observations::{self, Observations, SharedObservations};
 use super::results::{self, SoakResults};
 use crate::cli::{
-    NodeChoice, Outcome, ProgressLine, Signalled, draw_seed, print_verdict, signalled, wants_json,
+    Judged, NodeChoice, ProgressLine, Signalled, draw_seed, print_json, print_verdict, signalled,
+    wants_json,
 };
 use crate::lab::{Lab, LabPlan};
 use crate::record::{self, Recorder};
@@ -80,7 +81,7 @@ pub struct SoakArgs {
 ///
 /// Errors: the lab failed, or a signal ended the run. After a signal the results so far are
 /// printed, too.
-pub async fn soak(args: SoakArgs) -> Result<Outcome> {
+pub async fn soak(args: SoakArgs) -> Result<Judged> {
     let seed = args.seed.unwrap_or_else(draw_seed);
     let program = match args.training {
         true => args.node.training()?,
@@ -134,11 +135,11 @@ pub async fn soak(args: SoakArgs) -> Result<Outcome> {
     recorder.finish().await.context("record the run")?;
     let results = progress.results(&args, seed, run, cut_short);
     write(&results, &progress.measures, &shared.borrow_mut())?;
-    print(&results, args.json)?;
+    print(&results, args.json);
     if cut_short {
         return Err(Signalled.into());
     }
-    Ok(results.verdict.judgement.into())
+    Ok(results.verdict.into())
 }
 
 /// Results so far, which are kept if a signal ends the run.
@@ -322,13 +323,12 @@ fn write(results: &SoakResults, measures: &Measures, observations: &Observations
     fs::write(&path, report::page(page)).with_context(|| format!("write {}", path.display()))
 }
 
-fn print(results: &SoakResults, json: bool) -> Result<()> {
+fn print(results: &SoakResults, json: bool) {
     if wants_json(json) {
-        println!("{}", serde_json::to_string_pretty(results).context("write the result")?);
+        print_json(results);
     } else {
         println!("{}", results.text());
         print_verdict(&results.verdict);
     }
     eprintln!("soak: seed {}, report: {}", results.seed, results.run.join(REPORT_FILE).display());
-    Ok(())
 }
