@@ -31,7 +31,7 @@ pub fn env(dir: Option<&Path>, json: bool) -> Result<()> {
 }
 
 /// Writes lines for a POSIX shell.
-fn shell(lab: &RunningLab) -> Result<String> {
+pub(crate) fn shell(lab: &RunningLab) -> Result<String> {
     let RunningLab { schema: _, directory: _, desk, members, certificates } = lab;
     let mut text = String::new();
     let mut export = |name: &str, value: &str| -> Result<()> {
@@ -44,6 +44,7 @@ fn shell(lab: &RunningLab) -> Result<String> {
         let RunningMember {
             member,
             client_url,
+            link_url,
             peer_url,
             listen_peer_url,
             telemetry_url,
@@ -56,6 +57,7 @@ fn shell(lab: &RunningLab) -> Result<String> {
         endpoints.push(address);
         export(&name, address)?;
         export(&format!("{name}_CLIENT"), client_url)?;
+        export(&format!("{name}_LINK"), without_scheme(link_url))?;
         export(&format!("{name}_PEER"), peer_url)?;
         export(&format!("{name}_LISTEN"), listen_peer_url)?;
         // With these flags the lab observes the member and controls its links. A person who types a
@@ -72,6 +74,8 @@ fn shell(lab: &RunningLab) -> Result<String> {
     }
     let endpoints = endpoints.join(",");
     export("ENDPOINTS", &endpoints)?;
+    let links: Vec<_> = members.iter().map(|member| without_scheme(&member.link_url)).collect();
+    export("LINK_ENDPOINTS", &links.join(","))?;
     export("ETCDCTL_API", "3")?;
     export("RAFTLAB_DESK", &desk.display().to_string())?;
     match certificates {
@@ -111,6 +115,7 @@ mod tests {
         let member = RunningMember {
             member: MemberNo(1),
             client_url: "http://127.0.0.1:1".into(),
+            link_url: "http://127.0.0.1:5".into(),
             peer_url: "http://m1.test:2380".into(),
             listen_peer_url: "http://127.0.0.1:2".into(),
             telemetry_url: "http://127.0.0.1:3".into(),

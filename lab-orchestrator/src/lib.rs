@@ -49,6 +49,7 @@ pub mod scenario;
 mod second_client;
 pub mod security;
 pub mod session;
+pub mod steps;
 pub mod supervisor;
 #[cfg(feature = "all-commands")]
 pub mod trials;

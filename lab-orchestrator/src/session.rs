@@ -30,6 +30,7 @@ use lab_state::LabState;
 use tokio::time::Instant;
 
 pub use self::connection::connect;
+pub(crate) use self::connection::connect_after;
 pub use self::unexpected_exit::UnexpectedExit;
 pub(crate) use self::unexpected_exit::failed_start;
 #[cfg(feature = "all-commands")]

@@ -134,6 +134,26 @@ struct FinishedOperation {
 }
 
 impl RunCounters {
+    /// Starts to count in the middle of a run, from this state on.
+    pub fn joining(state: LabState, unit_lengths: TimeUnitLengths) -> Self {
+        let leaderless_since = state.leader().is_none().then_some(state.at_micros);
+        let links = state.links.iter().map(|(link, it)| (*link, (0, it.traffic.lost))).collect();
+        let mut counters = Self { state, leaderless_since, links, ..Self::new(unit_lengths) };
+        for (no, member) in counters.state.members.clone() {
+            if matches!(member.process, Process::Paused { .. }) {
+                counters.paused.insert(no);
+            }
+            let Some(status) = member.status else { continue };
+            counters.term = counters.term.max(status.term);
+            counters.commit = counters.commit.max(status.commit);
+            counters.roles.insert(no, status.role);
+            if status.role == Role::Leader {
+                counters.record_leader(no, status.term);
+            }
+        }
+        counters
+    }
+
     /// Creates empty counters, with the zones and the time units of a scenario.
     pub fn of(scenario: &Scenario) -> Self {
         Self { names: zones(scenario), ..Self::new(scenario.cluster.unit_lengths()) }

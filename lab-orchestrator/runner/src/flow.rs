@@ -18,7 +18,7 @@ use crate::connection::LabTime;
 use crate::draws::{ActionPosition, Draws};
 use crate::observed::Observed;
 use crate::runner::Runner;
-use crate::session::{ActionError, JournalSession};
+use crate::session::{ActionError, CALL_DEADLINE, JournalSession};
 
 /// Time for the cluster to form before the first step.
 const CLUSTER_FORM_TIMEOUT: Duration = Duration::from_secs(30);
@@ -142,6 +142,17 @@ impl Runner<'_> {
             self.say(&format!("     {:.1} s", (self.session.now() - began).as_secs_f64()));
         }
         Ok(())
+    }
+
+    /// Performs actions in order, and waits for the answers to their calls.
+    ///
+    /// # Errors
+    /// An action was not possible, or a condition did not hold in time.
+    pub async fn perform_actions(&mut self, actions: &[Action]) -> Result<(), ActionError> {
+        let actions = Actions::List { next: 0, rest: actions.iter() };
+        let track = Track { number: 0, actions, due: Due::At(self.session.now()) };
+        self.perform_lists(0, 0, &mut [track]).await?;
+        self.session.wait_for(&Condition::Answered, CALL_DEADLINE).await
     }
 
     /// Performs a step once: its actions, then `wait_until`, then `hold`.

@@ -48,8 +48,8 @@ enum End {
 /// The performance of one scenario on one lab.
 pub struct Runner<'a> {
     pub(crate) session: JournalSession,
-    /// Results of the steps that failed.
-    failed_steps: Vec<CheckResult>,
+    /// Results of the steps that failed, and of a script's turn.
+    step_results: Vec<CheckResult>,
     /// The ids of the leases, by their names in the scenario.
     pub(crate) leases: BTreeMap<String, i64>,
     pub(crate) seed: u64,
@@ -79,9 +79,27 @@ impl<'a> Runner<'a> {
         session.stop_if.clone_from(&scenario.stop_if);
         session.checks.scorer = scenario.drill.as_ref().map(Scorer::new);
         session.checks.lesson = LessonObserver::of(scenario);
+        Self::new(session, seed, progress)
+    }
+
+    /// Joins a lab in the middle of its run, without checks. `lab` has the events that follow the
+    /// state of `counters`.
+    pub fn joining(
+        lab: Box<dyn LabConnection>,
+        counters: RunCounters,
+        progress: Progress<'a>,
+    ) -> Self {
+        // With the number of the last event, each runner has its own keys and random choices.
+        let (seq, seed) = (counters.state.seq, counters.state.seed);
+        let mut session = JournalSession::new(lab, counters, Vec::new().into());
+        session.since = session.observed.counters.baseline();
+        Self { puts: seq, ..Self::new(session, seed.wrapping_add(seq), progress) }
+    }
+
+    fn new(session: JournalSession, seed: u64, progress: Progress<'a>) -> Self {
         Self {
             session,
-            failed_steps: Vec::new(),
+            step_results: Vec::new(),
             leases: BTreeMap::new(),
             seed,
             draws: Draws::at(seed, [0; 4]),
@@ -139,6 +157,21 @@ impl<'a> Runner<'a> {
         scenario: &Scenario,
         drill: &Drill,
     ) -> Result<(Verdict, Option<Score>), LabFailure> {
+        self.perform_with_player(name, scenario, drill, &|| None).await
+    }
+
+    /// As [`perform_with_person`](Self::perform_with_person). `judge_turn` is called at the end of the
+    /// player's turn, and its result is a part of the verdict.
+    ///
+    /// # Errors
+    /// The lab failed.
+    pub async fn perform_with_player(
+        &mut self,
+        name: &str,
+        scenario: &Scenario,
+        drill: &Drill,
+        judge_turn: &dyn Fn() -> Option<CheckResult>,
+    ) -> Result<(Verdict, Option<Score>), LabFailure> {
         let brief = DrillBrief {
             id: drill.id.clone(),
             title: scenario.title.clone(),
@@ -157,6 +190,7 @@ impl<'a> Runner<'a> {
             let number = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX).saturating_add(1);
             self.session.lab.append(Event::Step { number, text: PERSONS_STEP.to_owned() }).await?;
             self.wait_for_person(scenario, drill).await?;
+            self.step_results.extend(judge_turn());
             self.say_judging("The lab tests the cluster as you left it.").await?;
             performed = self.perform_steps(number, &drill.after).await;
         }
@@ -376,13 +410,13 @@ impl<'a> Runner<'a> {
         self.say(&format!("     {because}"));
         let evidence = vec![self.session.known_state().seq];
         let (check, guards) = (check.to_owned(), guards.to_owned());
-        self.failed_steps.push(CheckResult { check, guards, judgement, because, evidence });
+        self.step_results.push(CheckResult { check, guards, judgement, because, evidence });
         result
     }
 
     /// Returns the verdict of the steps and the checks so far.
     fn verdict(&self, name: &str) -> Verdict {
-        let results = self.failed_steps.iter().cloned();
+        let results = self.step_results.iter().cloned();
         let SessionChecks { suite, lesson, .. } = &*self.session.checks;
         let of_lesson = lesson.iter().flat_map(LessonObserver::results);
         Verdict::of(name, results.chain(suite.results()).chain(of_lesson).collect())

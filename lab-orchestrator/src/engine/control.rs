@@ -157,20 +157,22 @@ pub async fn send_order_when_ready(
     }
 }
 
-/// Connects to a socket. The path in a socket's address has at most about 100 bytes. On Linux, the
-/// directory in a longer path is replaced by the number of its open descriptor. The member binds
-/// the socket in the same way.
-async fn connect(socket: &Path) -> io::Result<UnixStream> {
-    let is_short = SocketAddr::from_pathname(socket).is_ok();
-    let (Some(directory), Some(name)) = (socket.parent(), socket.file_name()) else {
-        return UnixStream::connect(socket).await;
+pub(crate) async fn connect(socket: &Path) -> io::Result<UnixStream> {
+    let (path, _directory) = short_path(socket)?;
+    UnixStream::connect(path).await
+}
+
+/// The path in a socket's address has at most about 100 bytes. On Linux, the directory in a longer
+/// path is replaced by the number of the returned descriptor. A member binds its socket in the same
+/// way.
+pub(crate) fn short_path(socket: &Path) -> io::Result<(std::path::PathBuf, Option<std::fs::File>)> {
+    let is_long = cfg!(target_os = "linux") && SocketAddr::from_pathname(socket).is_err();
+    let (true, Some(directory), Some(name)) = (is_long, socket.parent(), socket.file_name()) else {
+        return Ok((socket.to_owned(), None));
     };
-    if is_short || !cfg!(target_os = "linux") {
-        return UnixStream::connect(socket).await;
-    }
     let directory = std::fs::File::open(directory)?;
     let short = format!("/proc/self/fd/{}/{}", directory.as_raw_fd(), name.display());
-    UnixStream::connect(short).await
+    Ok((short.into(), Some(directory)))
 }
 
 async fn send(mut member: UnixStream, order: &Order) -> io::Result<()> {

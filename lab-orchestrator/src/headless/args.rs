@@ -34,6 +34,11 @@ pub struct RunArgs {
     /// Solution to play in a drill: `solution`, `nothing`, or the name of another one in its file.
     #[arg(long, value_name = "SOLUTION", default_value = "solution")]
     pub play: String,
+    /// Let this script solve the drill. It runs with your rights in the members' folder, with the
+    /// variables of `raft-lab env`. It stops and starts members by `raft-lab do`.
+    #[arg(long, value_name = "SCRIPT", value_parser = super::runbook::script_path,
+    conflicts_with_all = ["play", "every_way", "both_ways", "simulated", "without_faults"])]
+    pub solution: Option<PathBuf>,
     /// Test each drill: each of its solutions must win it, and it must be lost with each wrong
     /// solution and without any action.
     #[arg(long, conflicts_with = "play")]
@@ -163,6 +168,10 @@ pub(super) fn files(args: &RunArgs) -> Result<Vec<PathBuf>> {
 /// Reads a file, and lists the runs that it asks for, each with its first seed.
 pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
     let (name, mut scenario) = read_scenario(file).context("read the scenario")?;
+    anyhow::ensure!(
+        args.solution.is_none() || scenario.drill.is_some(),
+        "use --solution: {name} is no drill; `raft-lab list` names the drills"
+    );
     args.security.add_to(&mut scenario.cluster);
     let mut chosen = variants(&name, &scenario);
     if let Some(wanted) = &args.variant {
@@ -187,6 +196,7 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
                 scenario: scenario.clone(),
                 play,
                 seed,
+                script: args.solution.clone(),
                 without_faults: args.without_faults,
                 second_client: args.second_client,
             });
@@ -199,6 +209,9 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
 fn plays(args: &RunArgs, name: &str, scenario: &Scenario) -> Result<Vec<Play>> {
     if args.without_faults {
         return Ok(vec![Play::Nothing]);
+    }
+    if let Some(script) = &args.solution {
+        return Ok(vec![Play::Other(script.file_name().unwrap_or_default().display().to_string())]);
     }
     let mut all = Play::all(scenario);
     if args.every_way && scenario.drill.is_some() {

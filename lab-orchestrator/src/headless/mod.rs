@@ -17,6 +17,7 @@ mod performance;
 mod recheck;
 mod report;
 mod run;
+mod runbook;
 mod simulated;
 mod ways;
 

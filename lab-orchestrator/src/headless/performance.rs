@@ -9,8 +9,8 @@ use lab_protocol::recording::About;
 use lab_protocol::{CheckResult, Judgement, Numbered, Score, Verdict};
 use lab_scenario::{Scenario, Span, Variant};
 
-use super::Report;
 use super::junit::{JUnitFile, JUnitRun};
+use super::{Report, runbook};
 use crate::cli::{NodeChoice, Signalled, signalled};
 use crate::engine::{Engine, EngineError, EngineName};
 use crate::lab::{Lab, LabPlan};
@@ -51,6 +51,8 @@ pub(super) struct Performance {
     /// The scenario with the changes of the variant.
     pub(super) scenario: Scenario,
     pub(super) play: Play,
+    /// The user's script that solves the drill. `play` then only has its name.
+    pub(super) script: Option<PathBuf>,
     pub(super) seed: u64,
     /// Whether the scenario is performed without its faults.
     pub(super) without_faults: bool,
@@ -159,12 +161,21 @@ impl Performance {
         let command = command_to_repeat(self, node);
         std::fs::write(run.join(COMMAND_FILE), &command)
             .context("save the command with the run")?;
+        if self.script.is_some() {
+            say(&format!("     the script's output: {}", run.join(runbook::OUTPUT_FILE).display()));
+        }
         let mut runner = Runner::of(connect(handle.clone()), scenario, seed, &mut *say);
+        let played = Box::pin(async {
+            match &self.script {
+                Some(script) => {
+                    runbook::perform(&mut runner, &lab, (name, scenario), script, &run).await
+                }
+                None => runner.perform(name, scenario, play).await.context("perform the scenario"),
+            }
+        });
         let performed = async {
             tokio::select! {
-                verdict = runner.perform(name, scenario, play) => {
-                    verdict.context("perform the scenario")
-                }
+                verdict = played => verdict,
                 exit = failed_start(&handle, &hold_back) => {
                     Err(anyhow::anyhow!(exit.full_description()).context("start the members"))
                 }
@@ -212,6 +223,8 @@ pub(super) fn command_to_repeat(performance: &Performance, node: &NodeChoice) ->
     words.extend(variant.iter().flat_map(|variant| ["--variant".into(), variant.into()]));
     if performance.without_faults {
         words.push("--without-faults".into());
+    } else if let Some(script) = &performance.script {
+        words.extend(["--solution".into(), script.into()]);
     } else if scenario.drill.is_some() {
         words.extend(["--play".into(), play.to_string().into()]);
     }
@@ -345,6 +358,7 @@ mod tests {
             variant: Some("slow disk".into()),
             scenario,
             play: Play::Nothing,
+            script: None,
             seed: 7,
             without_faults: false,
             second_client: true,

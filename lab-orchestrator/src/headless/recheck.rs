@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use lab_protocol::{Event, Verdict};
+use lab_protocol::{Event, Judgement, Verdict};
 
 use super::performance::{SCENARIO_FILE, VARIANT_FILE, write_report};
 use crate::cli::{Judged, Outcome, print_json, print_verdict, wants_json};
@@ -44,7 +44,18 @@ pub fn judge_recording(
     };
     // After the verdict the lab ends its members. To some checks that would look like a failure.
     let judged = recording.events.iter().take_while(|it| !matches!(it.event, Event::Judged(_)));
-    let verdict: Verdict = lab_check::judge(&name, &scenario, judged);
+    let mut checks = lab_check::judge(&name, &scenario, judged).checks;
+    let recorded = recording.events.iter().find_map(|numbered| match &numbered.event {
+        Event::Judged(verdict) if other.is_none() => Some(&verdict.checks),
+        _ => None,
+    });
+    // Only the recorded verdict knows of a step or a script that failed.
+    for result in recorded.into_iter().flatten().filter(|it| it.judgement != Judgement::Valid) {
+        if checks.iter().all(|it| it.check != result.check) {
+            checks.push(result.clone());
+        }
+    }
+    let verdict = Verdict::of(&name, checks);
     if report {
         let score = recording.events.iter().rev().find_map(|numbered| match &numbered.event {
             Event::Scored(score) => Some(score.as_ref()),

@@ -242,7 +242,7 @@ mod tests {
         let args = args("matrix leader-failure --engine etcd --etcd false");
         let performances = runs_of(&args, &args.files[0]).expect("a built-in scenario");
         let runs = perform_on_processes(&args, &performances).await;
-let worst = runs.iter().map(|run| run.outcome).max().expect("a run");
+        let worst = runs.iter().map(|run| run.outcome).max().expect("a run");
         assert_eq!(worst, Outcome::LabFailed);
         let why = runs[0].report.as_ref().expect_err("no report");
         assert!(why.contains("false is not etcd"), "{why}");

@@ -38,6 +38,8 @@ pub(super) enum Command {
     Lesson(Box<Lesson>),
     /// Print the addresses of a running lab for a shell: eval "$(raft-lab env)".
     Env(Env),
+    /// Inject faults into a running lab, or wait for a condition.
+    Do(Do),
     /// Show an existing cluster on the page without changing it.
     Attach(Attach),
     /// Show a recorded run on the page.
@@ -216,9 +218,20 @@ pub(super) struct Replay {
 }
 
 #[derive(Debug, Args)]
+pub(super) struct Do {
+    /// Actions as in scenario files, each in quotes, performed in this order. `raft-lab language` lists
+    /// them.
+    #[arg(required = true, value_name = "ACTION")]
+    pub(super) actions: Vec<lab_scenario::Action>,
+    /// Directory of the lab; needed only when several labs run.
+    #[arg(long, env = crate::supervisor::DIR_VARIABLE)]
+    pub(super) dir: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
 pub(super) struct Env {
     /// Directory of the lab; needed only when several labs run.
-    #[arg(long)]
+    #[arg(long, env = crate::supervisor::DIR_VARIABLE)]
     pub(super) dir: Option<PathBuf>,
     /// Print JSON instead of lines for a shell.
     #[arg(long)]

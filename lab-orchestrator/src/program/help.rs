@@ -15,6 +15,14 @@ Exit codes:
   2  unknown: the run did not show enough to judge it; or a wrong command line
   3  the lab failed: there is no verdict";
 
+/// Exit codes of `raft-lab do`.
+const ACTION_CODES: &str = "\
+Exit codes:
+  0  done
+  1  a condition did not hold in time
+  2  an action was not possible; or a wrong command line
+  3  no lab runs, or it failed";
+
 /// Exit codes of the commands that judge nothing.
 const PLAIN_CODES: &str = "\
 Exit codes:
@@ -62,6 +70,14 @@ const TOPICS: [Topic; 5] = [
                 ],
             ),
             ("lesson", PLAIN_CODES, &["raft-lab lesson", "raft-lab lesson split-vote"]),
+            (
+                "do",
+                ACTION_CODES,
+                &[
+                    "raft-lab do 'isolate leader for 5s'",
+                    "raft-lab do 'undo faults' 'wait until all agree'",
+                ],
+            ),
             ("env", PLAIN_CODES, &["eval \"$(raft-lab env)\""]),
             (
                 "attach",

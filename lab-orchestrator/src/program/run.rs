@@ -8,11 +8,11 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::arguments::{self, Attach, Command, Env, Replay, Up};
+use super::arguments::{self, Attach, Command, Do, Env, Replay, Up};
 use crate::cli::Outcome;
 use crate::scenario::{BuiltIn, Group};
 use crate::up::{self, ScenarioFile, UpOptions};
-use crate::{attach, env, list};
+use crate::{attach, env, list, steps};
 
 /// Number of threads of the runtime.
 const WORKERS: usize = 2;
@@ -60,6 +60,9 @@ async fn perform(command: Command) -> Result<ExitCode> {
             attach::attach(credentials.access(&endpoints)?, runs, page.into()).await?;
         }
         Command::Env(Env { dir, json }) => env::env(dir.as_deref(), json)?,
+        Command::Do(Do { actions, dir }) => {
+            return Ok(steps::send(dir.as_deref(), &actions).await?.into());
+        }
         Command::Replay(Replay { run, page }) => {
             up::replay(list::run_folder(run)?, page.into()).await?;
         }

@@ -13,8 +13,13 @@ use crate::journal::{FollowError, Follower};
 
 /// Returns a connection that reads the lab's journal from the first event on.
 pub fn connect(lab: LabHandle) -> Box<dyn LabConnection> {
+    connect_after(lab, 0)
+}
+
+/// Returns a connection that reads the events after number `seq`.
+pub(crate) fn connect_after(lab: LabHandle, seq: u64) -> Box<dyn LabConnection> {
     Box::new(RealConnection {
-        follower: lab.journal().follow(0),
+        follower: lab.journal().follow(seq),
         lab,
         began: Instant::now(),
         background: JoinSet::new(),

@@ -34,5 +34,5 @@ pub use directory::{DirectoryError, Joined, LabDirectory, LabRecord, MARKER, has
 pub use output::{Lines, Output, OutputLine};
 pub use ports::{MAX_MEMBERS, MemberPorts, PortError, Reservation, reserve};
 pub use process::ProcessEvent;
-pub use running_lab::{FindError, RunningLab, RunningMember, find, quoted};
+pub use running_lab::{DIR_VARIABLE, FindError, RunningLab, RunningMember, find, quoted};
 pub use thread::{Order, Supervisor};

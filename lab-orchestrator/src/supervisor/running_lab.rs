@@ -19,6 +19,9 @@ const FILE: &str = "running.json";
 /// Name of the file that marks a free lab while its page shows a lesson or drill.
 const HIDDEN: &str = "hidden";
 
+/// The variable that stands for `--dir` in commands that act on a running lab.
+pub const DIR_VARIABLE: &str = "RAFTLAB_DIR";
+
 /// The version of [`RunningLab`].
 const SCHEMA: u32 = 1;
 
@@ -45,6 +48,9 @@ pub struct RunningMember {
     pub member: MemberNo,
     /// URL for clients.
     pub client_url: String,
+    /// URL for clients that leads over the link between `clients` and the member.
+    #[serde(default)]
+    pub link_url: String,
     /// URL at which its peers dial it.
     pub peer_url: String,
     /// URL at which it listens for peers.

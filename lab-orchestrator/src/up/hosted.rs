@@ -13,6 +13,7 @@ use crate::handle::LabHandle;
 use crate::http::Token;
 use crate::lab::{Lab, LabPlan};
 use crate::record::Recorder;
+use crate::steps::{StepListener, unit_lengths};
 
 /// Maximum size of the recording of one lab.
 const RECORDING_BYTES: u64 = 256 * 1024 * 1024;
@@ -27,6 +28,7 @@ pub(super) struct HostedLab {
     /// The file in the lab's directory from which programs read the server's token.
     pub(super) token_file: PathBuf,
     recorder: Option<Recorder>,
+    steps: Option<StepListener>,
     /// The workload of the free lab, or the runner of a scenario.
     pub(super) activity: JoinSet<Result<()>>,
     /// Cancelled when the activity must end.
@@ -36,7 +38,12 @@ pub(super) struct HostedLab {
 impl HostedLab {
     /// Starts a lab, and records it in a new folder below `runs`.
     pub(super) async fn start(plan: LabPlan, token: &Token, runs: Option<&Path>) -> Result<Self> {
+        let units = unit_lengths(&plan);
         let lab = Box::pin(Lab::start(plan)).await.context("start the lab")?;
+        // Some file systems have no sockets. All else works there.
+        let steps = StepListener::start(&lab, units)
+            .inspect_err(|error| tracing::warn!("`raft-lab do` cannot reach this lab: {error}"))
+            .ok();
         let prepare = || -> Result<_> {
             let token_file = lab.directory().write_secret("token", token.reveal());
             let token_file = token_file.context("write the token")?;
@@ -49,7 +56,7 @@ impl HostedLab {
         match prepare() {
             Ok((token_file, recorder)) => {
                 let (activity, stop) = (JoinSet::new(), CancellationToken::new());
-                Ok(Self { lab, token_file, recorder, activity, stop })
+                Ok(Self { lab, token_file, recorder, steps, activity, stop })
             }
             Err(error) => {
                 lab.shutdown().await;
@@ -86,6 +93,7 @@ impl HostedLab {
     /// Ends the activity and all processes, deletes a temporary directory, and completes the
     /// recording.
     pub(super) async fn end(mut self) -> Result<()> {
+        drop(self.steps);
         self.stop.cancel();
         self.activity.shutdown().await;
         self.lab.shutdown().await;

@@ -18,6 +18,7 @@ mod long;
 mod namespaces;
 mod observer;
 mod other_clients;
+mod own_tests;
 mod processes;
 mod prove_endpoints;
 mod released;

@@ -61,6 +61,7 @@ pub(super) async fn write_running_lab(lab: &mut Context) {
         members.push(RunningMember {
             member: plan.member,
             client_url: plan.client_url,
+            link_url: lab.parts.fabric.client_url(plan.member).unwrap_or_default(),
             peer_url: plan.peer_url,
             listen_peer_url: lab.parts.addresses.listen_peer_url(ports),
             telemetry_url: match lab.parts.engine.has_control_socket() {

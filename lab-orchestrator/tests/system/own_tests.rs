@@ -1,0 +1,94 @@
+//! Runs the advice of `book/src/your-tests.md`.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::process::{Pid, Signal};
+use testkit::{eventually, program};
+
+use crate::command::raft_lab;
+use crate::processes::is_running;
+
+fn block(number: usize) -> &'static str {
+    let rest = include_str!("../../../book/src/your-tests.md").split("```sh\n").nth(number);
+    rest.and_then(|rest| rest.split("```").next()).expect("the page has this block")
+}
+
+fn solve(folder: &Path, drill: &str, script: &str) -> (i32, String) {
+    let path = folder.join("it's.sh");
+    std::fs::write(&path, script).expect("written");
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700)).expect("executable");
+    raft_lab(folder, &format!("run {drill} --seed 1 --solution it's.sh"))
+}
+
+#[tokio::test]
+async fn a_shell_injects_faults_and_waits_for_their_effect() {
+    let folder = tempfile::tempdir().expect("a folder");
+    // Longer than the address of a socket can be.
+    let dir = folder.path().join("lab ".repeat(30));
+    let shell = |script: &str| {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-ec", script]).env("RAFTLAB_DIR", &dir).env("XDG_STATE_HOME", folder.path());
+        command.env("PATH", program("raft-lab").with_file_name(""));
+        command
+    };
+    let expect = |script: &str, code: i32, words: &str| {
+        let output = shell(script).output().expect("runs");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(output.status.code() == Some(code) && text.contains(words), "{script}: {text}");
+    };
+    let up = "exec raft-lab up --port 0 --no-open --dir \"$RAFTLAB_DIR\"";
+    let mut lab = testkit::Process::start(&mut shell(up));
+    eventually("the lab", async || {
+        ["token", "running.json"].iter().all(|it| dir.join(it).exists())
+    })
+    .await;
+    expect(block(1), 0, "");
+    expect(block(2), 0, "cut off");
+    expect("raft-lab do 'crsh m1'", 2, "`crash`");
+    expect("raft-lab do 'restart m9'", 2, "m9");
+    // Elections from before the command do not count.
+    expect("raft-lab do 'crash followers'", 0, "");
+    expect("raft-lab do 'wait until elections >= 1 within 1s'", 1, "elections");
+    lab.signal(Signal::TERM);
+    eventually("the end of the lab", async || !lab.is_running()).await;
+    expect("raft-lab do 'undo faults'", 3, "no lab runs");
+}
+
+#[test]
+fn the_runbook_of_the_book_wins_and_one_with_an_old_snapshot_loses() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (code, text) = solve(folder.path(), "two-disks", block(3));
+    assert!(code == 0 && text.contains("--solution") && !text.contains("--play"), "{text}");
+    let old = block(3).replace("restore survivor.db", "restore nightly.db");
+    let (code, text) = solve(folder.path(), "two-disks", &old);
+    assert!(code == 1 && text.contains("The nightly snapshot lost all later writes"), "{text}");
+}
+
+#[tokio::test]
+async fn a_script_that_fails_or_hangs_loses_and_leaves_no_process() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    let drill = |time: &str| {
+        let text = format!(
+            "title = 't'\nabout = 'a'\n[cluster]\nmembers = 1\n[[step]]\nsay = 's'\n\
+             wait_until = 'leader'\n[drill]\nid = 'D-1'\nbrief = 'b'\ndebrief = 'd'\n\
+             time = '{time}'\n[[drill.solution]]\nsay = 's'\nhold = '1s'\n\
+             [checks]\nelection_safety = {{}}"
+        );
+        std::fs::write(folder.join("d.toml"), text).expect("written");
+        "d.toml"
+    };
+    let (code, text) = solve(folder, drill("60s"), "sleep 600 &\necho $! >\"$0.pid\"\nexit 7");
+    assert!(code == 1 && text.contains("exit status: 7"), "{text}");
+    let (code, text) = raft_lab(folder, "check last");
+    assert!(code == 1 && text.contains("exit status: 7"), "{text}");
+    let pid = std::fs::read_to_string(folder.join("it's.sh.pid")).expect("written");
+    let pid = pid.trim().parse().ok().and_then(Pid::from_raw).expect("a process");
+    eventually("the end of its child", async || !is_running(pid)).await;
+    let (code, text) = solve(folder, drill("1s"), "sleep 600");
+    assert!(code == 1 && text.contains("was killed"), "{text}");
+    let (code, text) = solve(folder, "leader-failure", "");
+    assert!(code == 3 && text.contains("no drill"), "{text}");
+}
