@@ -236,7 +236,10 @@ fn settings(scenario: &Scenario, puzzle: &Puzzle, rule: Rule) -> Result<LabSetti
         ));
     }
     let seed = LabSettings::seed_with_m1_leading(scenario.cluster.members);
-    let settings = LabSettings::of_scenario(scenario, seed).map_err(|error| error.to_string())?;
+    let mut settings =
+        LabSettings::of_scenario(scenario, seed).map_err(|error| error.to_string())?;
+    // Each message has at most one entry.
+    settings.flags.push("--lab-message-bytes=1".to_owned());
     let planted = if rule == Rule::Off { settings.planted } else { ActiveBug::default() };
     Ok(LabSettings {
         pre_vote: false,

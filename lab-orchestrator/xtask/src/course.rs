@@ -59,11 +59,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_lesson_and_drill_is_in_the_course_once() {
+    fn every_lesson_drill_and_puzzle_is_in_the_course_once() {
         let (_, text) = file().expect("the course");
         let entries = text.lines().filter(|line| !line.starts_with("track"));
         let mut names: Vec<_> = entries.filter_map(|line| line.split('\t').nth(1)).collect();
-        let files = [places::lessons(), places::drills()].map(|files| files.expect("files"));
+        let files = [places::lessons(), places::drills(), places::puzzles()]
+            .map(|files| files.expect("files"));
         let mut stems: Vec<_> =
             files.iter().flatten().filter_map(|path| path.file_stem()?.to_str()).collect();
         names.sort_unstable();

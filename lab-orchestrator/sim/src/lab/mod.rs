@@ -32,7 +32,6 @@ use std::fmt;
 use lab_core::{PlannedErrand, decide};
 use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo, Numbered, OpId, ReadBack};
 use lab_state::LabState;
-use node_core::consensus::driver::MESSAGE_BYTES;
 use node_core::settings::MemberSettings;
 use node_core::training::ActiveBug;
 use node_protocol::{ClusterId, MemberId};
@@ -85,8 +84,7 @@ pub struct LabSettings {
     pub flags: Vec<String>,
     /// The bug that is planted in all members.
     pub planted: ActiveBug,
-    /// Whether a person follows single messages, as in a puzzle. Then a message has at most one
-    /// entry, and every change of a status is reported.
+    /// Whether every change of a status is reported, as a puzzle needs it.
     pub is_detailed: bool,
 }
 
@@ -574,7 +572,6 @@ fn new_world(settings: &LabSettings) -> World {
         member: MemberSettings {
             check_quorum: settings.check_quorum,
             planted: settings.planted,
-            message_bytes: if is_detailed { 0 } else { MESSAGE_BYTES },
             ..MemberSettings::default()
         },
         flush_late_micros: 1_000_000,

@@ -63,10 +63,9 @@ impl World {
             .now_or_never()
             .expect("simulated peers answer at once")
             .map_err(|error| with_causes(&error))?;
-        // These settings have no flag.
-        let MemberSettings { planted, check_quorum, message_bytes, .. } = self.common.settings;
-        let settings =
-            MemberSettings { planted, check_quorum, message_bytes, ..config.member_settings() };
+        // These two settings have no flag.
+        let MemberSettings { planted, check_quorum, .. } = self.common.settings;
+        let settings = MemberSettings { planted, check_quorum, ..config.member_settings() };
         let mut running = self.common.start(opened, clock.clone(), &settings)?;
         running.subscription = Some(running.shared().telemetry.subscribe());
         running.service = Some(Box::new(Service::start(
