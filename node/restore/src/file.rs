@@ -8,8 +8,9 @@ use crate::bolt::{HashError, Pair, ReadError, Reader, SnapshotParts, verify_hash
 use crate::files::{Files, ReadFile};
 use crate::other_file::OtherFile;
 
-/// Size of the read buffer in bytes: a few pages.
-const BUFFER_BYTES: usize = 64 << 10;
+/// Size of the read buffer in bytes. The reader seeks to each page, which empties the buffer, so
+/// more than one page would be read in vain.
+const BUFFER_BYTES: usize = 4 << 10;
 
 /// A failed operation on a file or directory.
 #[derive(Debug, thiserror::Error)]
@@ -47,12 +48,17 @@ pub enum Integrity {
     },
 }
 
+/// Opens a file for a [`Reader`].
+pub(crate) fn open(files: &dyn Files, path: &Path) -> io::Result<BufReader<Box<dyn ReadFile>>> {
+    Ok(BufReader::with_capacity(BUFFER_BYTES, files.open(path)?))
+}
+
 /// Opens a file and reads it completely to check its hash.
 pub(crate) fn open_and_check_hash(
     files: &dyn Files,
     path: &Path,
 ) -> io::Result<(BufReader<Box<dyn ReadFile>>, Integrity)> {
-    let mut file = BufReader::with_capacity(BUFFER_BYTES, files.open(path)?);
+    let mut file = open(files, path)?;
     let integrity = match verify_hash(&mut file) {
         Ok(SnapshotParts { hash: Some(_), .. }) => Integrity::Verified,
         Ok(SnapshotParts { hash: None, .. }) => Integrity::Missing,

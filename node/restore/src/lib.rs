@@ -31,6 +31,7 @@ pub mod directory;
 mod file;
 pub mod files;
 mod other_file;
+pub mod report;
 mod restore;
 mod restored_dir;
 mod status;
@@ -39,6 +40,6 @@ mod tests;
 
 pub use file::{FileError, Integrity, RowsError};
 pub use other_file::OtherFile;
-pub use restore::{Bump, FillError, Progress, Restore, RestoreError, Restored, Stage};
+pub use restore::{Amendment, Bump, FillError, Progress, Restore, RestoreError, Restored, Stage};
 pub use restored_dir::{RestoredDir, RestoredDirError};
 pub use status::{Status, StatusError};

@@ -56,6 +56,9 @@ pub enum OtherFile {
          without a terminal (no -t for `docker exec`, `kubectl exec` or `ssh`)"
     )]
     ChangedLineEnds,
+    /// A file that the program `age` has encrypted.
+    #[error("it is encrypted: give its key with --identity, or decrypt it with `age --decrypt`")]
+    Encrypted,
     /// An HTML or XML document.
     #[error(
         "it is an HTML or XML page, probably the error of a download: read it, and download the \
@@ -70,9 +73,8 @@ pub enum OtherFile {
     Text,
     /// The data directory of a member, or the state file of `raft-node`.
     #[error(
-        "it is a member's own data: for a stopped raft-node, make a snapshot with `raft-ctl \
-         snapshot save --data-dir DIR FILE`; for etcd, use the file DIR/member/snap/db with \
-         --skip-hash-check"
+        "it is a member's own data: stop the member, and make a snapshot with `raft-ctl snapshot \
+         save --data-dir DIR FILE`"
     )]
     MemberData,
     /// Any other directory.
@@ -129,6 +131,7 @@ impl OtherFile {
         match archive {
             Some(&(_, _, format, command)) => Some(Self::Archive { format, command }),
             None if head.is_empty() => Some(Self::Empty),
+            None if head.starts_with(b"age-encryption.org/") => Some(Self::Encrypted),
             None if head.starts_with(b"redb\x1a") => Some(Self::MemberData),
             None if is_text && head.trim_ascii_start().starts_with(b"<") => Some(Self::WebPage),
             None => is_text.then_some(Self::Text),

@@ -10,7 +10,7 @@ use node_protocol::{ClusterId, MemberId};
 
 use crate::bolt::format::PageSize;
 use crate::bolt::schema::{self, BUCKETS, MetaError, MetaRows, RevisionKey};
-use crate::bolt::{Image, Plan, ReadError, Reader, WriteError};
+use crate::bolt::{Image, Pair, Plan, ReadError, Reader, WriteError};
 use crate::directory::wal::{self, InitialLog};
 use crate::directory::{self, FIRST_TERM, snap};
 use crate::file::{self, FileError, Integrity, RowsError};
@@ -47,6 +47,21 @@ pub struct Restore {
 pub struct Bump {
     /// Amount to add; must be more than the number of revisions since the snapshot.
     pub by: i64,
+}
+
+/// Makes a restore give another moment than that of its snapshot.
+pub trait Amendment {
+    /// Revision of the moment. The snapshot's rows after it are left out.
+    fn revision(&self) -> i64;
+
+    /// Calls `visit` with each row that follows the snapshot's rows in the bucket `key`.
+    fn later_rows(
+        &self,
+        visit: &mut dyn FnMut(Pair) -> Result<(), FillError>,
+    ) -> Result<(), FillError>;
+
+    /// Returns the sorted pairs that replace those of a bucket, such as `lease`.
+    fn replacement(&self, bucket: &[u8]) -> Option<&[Pair]>;
 }
 
 /// Result of a restore.
@@ -178,6 +193,16 @@ impl Restore {
         files: &dyn Files,
         progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     ) -> Result<Restored, RestoreError> {
+        self.run_amended(files, None, progress)
+    }
+
+    /// Like [`Self::run`], for another moment than that of the snapshot.
+    pub fn run_amended(
+        &self,
+        files: &dyn Files,
+        amendment: Option<&dyn Amendment>,
+        progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+    ) -> Result<Restored, RestoreError> {
         self.initial_cluster.check_local(&self.name, &self.advertised_peer_urls)?;
         let wal_dir = self.wal_dir.clone().unwrap_or_else(|| directory::wal_dir(&self.data_dir));
         if !is_empty(files, &self.data_dir) {
@@ -204,8 +229,11 @@ impl Restore {
         if let Some(other) = other.map_err(FileError::of("open", &self.snapshot))? {
             return Err(snapshot_error(RowsError::from(other).into()));
         }
-        let (opened, integrity) = file::open_and_check_hash(files, &self.snapshot)
-            .map_err(FileError::of("open", &self.snapshot))?;
+        let opened = match self.skip_hash_check {
+            true => file::open(files, &self.snapshot).map(|file| (file, Integrity::Missing)),
+            false => file::open_and_check_hash(files, &self.snapshot),
+        };
+        let (opened, integrity) = opened.map_err(FileError::of("open", &self.snapshot))?;
         match integrity {
             _ if self.skip_hash_check => {}
             Integrity::Verified => {}
@@ -218,6 +246,7 @@ impl Restore {
         let mut writer = DatabaseWriter {
             members: &members,
             bump: self.bump,
+            amendment,
             stage: Stage::Read,
             done_bytes: 0,
             total_bytes: snapshot.meta().pages * snapshot.meta().page_size.bytes(),
@@ -283,6 +312,7 @@ struct PassResult {
 struct DatabaseWriter<'a> {
     members: &'a [FirstMember],
     bump: Option<Bump>,
+    amendment: Option<&'a dyn Amendment>,
     stage: Stage,
     done_bytes: u64,
     total_bytes: u64,
@@ -295,7 +325,7 @@ const REPORT_BYTES: u64 = 1 << 20;
 impl DatabaseWriter<'_> {
     /// Counts the bytes of a pair, and reports the progress about once per [`REPORT_BYTES`].
     /// Returns an error if the callback stops the restore.
-    fn report_progress(&mut self, pair: &crate::bolt::Pair) -> Result<(), FillError> {
+    fn report_progress(&mut self, pair: &Pair) -> Result<(), FillError> {
         let before = self.done_bytes / REPORT_BYTES;
         self.done_bytes += (pair.key.len() + pair.value.len()) as u64;
         if self.done_bytes / REPORT_BYTES == before {
@@ -316,12 +346,21 @@ impl DatabaseWriter<'_> {
     ) -> Result<PassResult, FillError> {
         let mut result = PassResult::default();
         to.bucket(schema::KEY)?;
-        file::visit_rows(from, |revision, pair| {
+        let amendment = self.amendment;
+        let mut add_row = |pair: Pair| {
             self.report_progress(&pair)?;
-            result.revision = revision.main;
             result.rows += 1;
             Ok::<_, FillError>(to.pair(&pair.key, &pair.value)?)
+        };
+        let last = amendment.map_or(i64::MAX, Amendment::revision);
+        file::visit_rows(from, |revision, pair| {
+            result.revision = revision.main;
+            if revision.main <= last { add_row(pair) } else { Ok(()) }
         })?;
+        if let Some(amendment) = amendment {
+            amendment.later_rows(&mut add_row)?;
+            result.revision = last;
+        }
         let mut meta = MetaRows::default();
         file::visit_pairs(from, schema::META, |pair| {
             Ok::<_, FillError>(meta.read_row(&pair.key, &pair.value)?)
@@ -351,6 +390,10 @@ impl DatabaseWriter<'_> {
                 schema::META => self.fill_meta(&meta, to, result.revision)?,
                 _ => {
                     to.bucket(&name)?;
+                    if let Some(pairs) = amendment.and_then(|it| it.replacement(&name)) {
+                        pairs.iter().try_for_each(|pair| to.pair(&pair.key, &pair.value))?;
+                        continue;
+                    }
                     file::visit_pairs(from, &name, |pair| {
                         self.report_progress(&pair)?;
                         Ok::<_, FillError>(to.pair(&pair.key, &pair.value)?)

@@ -39,7 +39,7 @@ pub enum RestoredDirError {
         "{} is the data directory of an etcd that has run. raft-node cannot use it, and has not \
          changed it. Start etcd on it, run `etcdctl snapshot save FILE`, restore that file with \
          `raft-ctl snapshot restore FILE --data-dir NEW`, and start raft-node on NEW. If etcd \
-         cannot run, restore its file member/snap/db with --skip-hash-check",
+         cannot run, make the file with `raft-ctl snapshot save --data-dir DIR FILE`",
         dir.display()
     )]
     HasRun {

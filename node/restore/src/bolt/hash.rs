@@ -6,7 +6,28 @@
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
-use sha2::{Digest, Sha256};
+#[cfg(target_family = "wasm")]
+use sha2::{Digest as _, Sha256};
+
+/// ring's SHA-256. On a processor without instructions for it, that of `sha2` takes most of the time
+/// of a restore. ring is not used in the browser.
+#[cfg(not(target_family = "wasm"))]
+struct Sha256(ring::digest::Context);
+
+#[cfg(not(target_family = "wasm"))]
+impl Sha256 {
+    fn new() -> Self {
+        Self(ring::digest::Context::new(&ring::digest::SHA256))
+    }
+
+    fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    fn finalize(self) -> Vec<u8> {
+        self.0.finish().as_ref().to_vec()
+    }
+}
 
 /// Length of the hash in bytes.
 pub const HASH_BYTES: u64 = 32;
@@ -63,7 +84,8 @@ pub fn verify_hash(file: &mut (impl Read + Seek)) -> Result<SnapshotParts, HashE
     }
     let mut expected = [0; HASH_BYTES as usize];
     file.read_exact(&mut expected)?;
-    let found: [u8; HASH_BYTES as usize] = digest.finalize().into();
+    let mut found = [0; HASH_BYTES as usize];
+    found.copy_from_slice(&digest.finalize());
     if expected == found {
         Ok(SnapshotParts { image_bytes, hash: Some(found) })
     } else {
@@ -117,7 +139,7 @@ mod tests {
             let mut file = vec![7; length];
             if hashed {
                 let image = length - HASH_BYTES as usize;
-                let hash = Sha256::digest(&file[..image]);
+                let hash = <sha2::Sha256 as sha2::Digest>::digest(&file[..image]);
                 file[image..].copy_from_slice(&hash);
             }
             let parts = verify_hash(&mut Cursor::new(&file)).unwrap();

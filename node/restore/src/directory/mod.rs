@@ -10,7 +10,7 @@
 
 pub mod snap;
 pub mod wal;
-mod wire;
+pub mod wire;
 
 use std::path::{Path, PathBuf};
 

@@ -60,6 +60,13 @@ pub fn is_etcd_log(files: &dyn Files, path: &Path) -> io::Result<bool> {
     }
 }
 
+/// Splits the eight bytes before a record into the record's length and that of its padding.
+#[must_use]
+pub fn split_length(field: u64) -> (u64, u64) {
+    let padding = if field >> 63 == 1 { (field >> LENGTH_BITS) & 7 } else { 0 };
+    (field & ((1 << LENGTH_BITS) - 1), padding)
+}
+
 /// Why a log is not that of a new cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -214,8 +221,7 @@ impl Reader<'_> {
         if length == 0 {
             return Ok(None);
         }
-        let padding = if length >> 63 == 1 { (length >> LENGTH_BITS) & 7 } else { 0 };
-        let length = length & ((1 << LENGTH_BITS) - 1);
+        let (length, padding) = split_length(length);
         if length > MAX_RECORD_BYTES {
             return Err(self.damaged(format!("a record of {length} bytes")));
         }

@@ -9,163 +9,163 @@ use prost::Message;
 
 /// A record of the log.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Record {
+pub struct Record {
     /// Type of the data: one of [`kind`].
     #[prost(int64, required, tag = "1")]
-    pub(crate) kind: i64,
+    pub kind: i64,
     /// Running CRC-32C over the data of all records so far.
     #[prost(uint32, required, tag = "2")]
-    pub(crate) crc: u32,
+    pub crc: u32,
     /// The encoded message.
     #[prost(bytes = "vec", optional, tag = "3")]
-    pub(crate) data: Option<Vec<u8>>,
+    pub data: Option<Vec<u8>>,
 }
 
 /// Types of records.
-pub(crate) mod kind {
+pub mod kind {
     /// [`Metadata`](super::Metadata); at the beginning of each file.
-    pub(crate) const METADATA: i64 = 1;
+    pub const METADATA: i64 = 1;
     /// An [`Entry`](super::Entry).
-    pub(crate) const ENTRY: i64 = 2;
+    pub const ENTRY: i64 = 2;
     /// A [`HardState`](super::HardState).
-    pub(crate) const STATE: i64 = 3;
+    pub const STATE: i64 = 3;
     /// No data, only the running crc; at the beginning of each file.
-    pub(crate) const CRC: i64 = 4;
+    pub const CRC: i64 = 4;
     /// A [`LogSnapshot`](super::LogSnapshot).
-    pub(crate) const SNAPSHOT: i64 = 5;
+    pub const SNAPSHOT: i64 = 5;
 }
 
 /// The member that the log belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct Metadata {
+pub struct Metadata {
     /// Id of the member.
     #[prost(uint64, tag = "1")]
-    pub(crate) member: u64,
+    pub member: u64,
     /// Id of its cluster.
     #[prost(uint64, tag = "2")]
-    pub(crate) cluster: u64,
+    pub cluster: u64,
 }
 
 /// An entry of Raft's log.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// 0 for a normal entry, [`CONF_CHANGE`], or 2 for a joint configuration change.
     #[prost(int32, required, tag = "1")]
-    pub(crate) kind: i32,
+    pub kind: i32,
     /// Term.
     #[prost(uint64, required, tag = "2")]
-    pub(crate) term: u64,
+    pub term: u64,
     /// Index.
     #[prost(uint64, required, tag = "3")]
-    pub(crate) index: u64,
+    pub index: u64,
     /// Command or configuration change.
     #[prost(bytes = "vec", optional, tag = "4")]
-    pub(crate) data: Option<Vec<u8>>,
+    pub data: Option<Vec<u8>>,
 }
 
 /// Kind of an entry that changes one member.
-pub(crate) const CONF_CHANGE: i32 = 1;
+pub const CONF_CHANGE: i32 = 1;
 
 /// Kind of a [`ConfChange`] that adds a voter.
-pub(crate) const ADD_VOTER: i32 = 0;
+pub const ADD_VOTER: i32 = 0;
 
 /// A change of one member.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ConfChange {
+pub struct ConfChange {
     /// Not used here.
     #[prost(uint64, required, tag = "1")]
-    pub(crate) id: u64,
+    pub id: u64,
     /// [`ADD_VOTER`], or another change.
     #[prost(int32, required, tag = "2")]
-    pub(crate) kind: i32,
+    pub kind: i32,
     /// Id of the member.
     #[prost(uint64, required, tag = "3")]
-    pub(crate) member: u64,
+    pub member: u64,
     /// The member as JSON.
     #[prost(bytes = "vec", optional, tag = "4")]
-    pub(crate) context: Option<Vec<u8>>,
+    pub context: Option<Vec<u8>>,
 }
 
 /// Raft's persistent state besides the log.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct HardState {
+pub struct HardState {
     /// Current term.
     #[prost(uint64, required, tag = "1")]
-    pub(crate) term: u64,
+    pub term: u64,
     /// Member that got this member's vote in the term.
     #[prost(uint64, required, tag = "2")]
-    pub(crate) vote: u64,
+    pub vote: u64,
     /// Commit index.
     #[prost(uint64, required, tag = "3")]
-    pub(crate) commit: u64,
+    pub commit: u64,
 }
 
 /// The cluster's configuration.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct ConfState {
+pub struct ConfState {
     /// Voting members.
     #[prost(uint64, repeated, packed = "false", tag = "1")]
-    pub(crate) voters: Vec<u64>,
+    pub voters: Vec<u64>,
     /// Learners.
     #[prost(uint64, repeated, packed = "false", tag = "2")]
-    pub(crate) learners: Vec<u64>,
+    pub learners: Vec<u64>,
     /// Voters of the old configuration, during a joint configuration change.
     #[prost(uint64, repeated, packed = "false", tag = "3")]
-    pub(crate) voters_outgoing: Vec<u64>,
+    pub voters_outgoing: Vec<u64>,
     /// Voters that become learners after the change.
     #[prost(uint64, repeated, packed = "false", tag = "4")]
-    pub(crate) learners_next: Vec<u64>,
+    pub learners_next: Vec<u64>,
     /// Whether the joint configuration is left automatically.
     #[prost(bool, required, tag = "5")]
-    pub(crate) auto_leave: bool,
+    pub auto_leave: bool,
 }
 
 /// A snapshot's position, as recorded in the log.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct LogSnapshot {
+pub struct LogSnapshot {
     /// Index of the last entry in it.
     #[prost(uint64, required, tag = "1")]
-    pub(crate) index: u64,
+    pub index: u64,
     /// Term of that entry.
     #[prost(uint64, required, tag = "2")]
-    pub(crate) term: u64,
+    pub term: u64,
     /// Configuration at that entry; from 3.5 on.
     #[prost(message, optional, tag = "3")]
-    pub(crate) conf_state: Option<ConfState>,
+    pub conf_state: Option<ConfState>,
 }
 
 /// Position of a [`Snapshot`].
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct SnapshotMetadata {
+pub struct SnapshotMetadata {
     /// Configuration.
     #[prost(message, required, tag = "1")]
-    pub(crate) conf_state: ConfState,
+    pub conf_state: ConfState,
     /// Index of the last entry in it.
     #[prost(uint64, required, tag = "2")]
-    pub(crate) index: u64,
+    pub index: u64,
     /// Term of that entry.
     #[prost(uint64, required, tag = "3")]
-    pub(crate) term: u64,
+    pub term: u64,
 }
 
 /// A snapshot of the v2 store, which contains the members.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Snapshot {
+pub struct Snapshot {
     /// The v2 store as JSON.
     #[prost(bytes = "vec", optional, tag = "1")]
-    pub(crate) data: Option<Vec<u8>>,
+    pub data: Option<Vec<u8>>,
     /// Position.
     #[prost(message, required, tag = "2")]
-    pub(crate) metadata: SnapshotMetadata,
+    pub metadata: SnapshotMetadata,
 }
 
 /// A `.snap` file.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct SnapshotFile {
+pub struct SnapshotFile {
     /// CRC-32C of `data`.
     #[prost(uint32, required, tag = "1")]
-    pub(crate) crc: u32,
+    pub crc: u32,
     /// An encoded [`Snapshot`].
     #[prost(bytes = "vec", optional, tag = "2")]
-    pub(crate) data: Option<Vec<u8>>,
+    pub data: Option<Vec<u8>>,
 }

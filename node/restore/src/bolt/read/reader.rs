@@ -2,7 +2,9 @@
 
 use std::io::{self, Read, Seek, SeekFrom};
 
-use crate::bolt::format::{BUCKET_BYTES, Escaped, META_BYTES, Meta, MetaFault, PageSize, u64_at};
+use crate::bolt::format::{
+    BUCKET_BYTES, Escaped, FREELIST_KIND, META_BYTES, Meta, MetaFault, PageSize, u64_at,
+};
 
 use super::ReadError;
 use super::node::Node;
@@ -24,7 +26,16 @@ impl<R: Read + Seek> Reader<R> {
     ///
     /// # Errors
     /// A file that is not a bbolt database or is truncated, and I/O errors.
-    pub fn open(mut source: R) -> Result<Self, ReadError> {
+    pub fn open(source: R) -> Result<Self, ReadError> {
+        Self::open_at(source, true)
+    }
+
+    /// Like [`Self::open`], with the older meta page: the image before its last transaction.
+    pub fn open_older(source: R) -> Result<Self, ReadError> {
+        Self::open_at(source, false)
+    }
+
+    fn open_at(mut source: R, newer: bool) -> Result<Self, ReadError> {
         let file_bytes = source.seek(SeekFrom::End(0))?;
         let first = meta_at(&mut source, 0)?;
         let second = match &first {
@@ -33,7 +44,9 @@ impl<R: Read + Seek> Reader<R> {
             Err(_) => second_meta(&mut source)?,
         };
         let (meta, damaged_meta) = match (first, second) {
-            (Ok(first), Ok(second)) if second.transaction > first.transaction => (second, None),
+            (Ok(first), Ok(second)) if (second.transaction > first.transaction) == newer => {
+                (second, None)
+            }
             (Ok(first), Ok(_)) => (first, None),
             (Ok(first), Err(fault)) => (first, Some((1, fault))),
             (Err(fault), Ok(second)) => (second, Some((0, fault))),
@@ -57,6 +70,43 @@ impl<R: Read + Seek> Reader<R> {
     #[must_use]
     pub fn damaged_meta(&self) -> Option<(u64, MetaFault)> {
         self.damaged_meta
+    }
+
+    /// Checks the list of free pages, if the file has one. This reader does not need the list, but
+    /// etcd does.
+    ///
+    /// # Errors
+    /// Damage in the list, and I/O errors.
+    pub fn check_freelist(&mut self) -> Result<(), ReadError> {
+        let Meta { freelist: Some(page), pages, page_size, .. } = self.meta else { return Ok(()) };
+        let fault = |fault| Err(ReadError::damaged(page, fault));
+        if !(2..pages).contains(&page) {
+            return fault("it is not in the file");
+        }
+        self.source.seek(SeekFrom::Start(page * page_size.bytes()))?;
+        let mut source = io::BufReader::new(&mut self.source);
+        let mut word = || {
+            let mut bytes = [0; 8];
+            source.read_exact(&mut bytes).map(|()| u64::from_le_bytes(bytes))
+        };
+        let (number, kind_and_count) = (word()?, word()?);
+        if number != page || kind_and_count as u16 != FREELIST_KIND {
+            return fault("it is not a list of free pages");
+        }
+        // A count that does not fit into the header is the first element.
+        let count = match (kind_and_count >> 16) as u16 {
+            u16::MAX => word()?,
+            count => count.into(),
+        };
+        let mut previous = 1;
+        for _ in 0..count {
+            let free = word()?;
+            if free <= previous || free >= pages {
+                return fault("it lists a page twice, out of order, or outside the file");
+            }
+            previous = free;
+        }
+        Ok(())
     }
 
     /// Returns the names of all buckets, ascending.

@@ -1,0 +1,189 @@
+//! The list of a backup's files: which of them lead to a moment, and which are no longer needed.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::{fmt, fs};
+
+use jiff::Timestamp;
+
+use super::name::{BackupName, ChainFile, ChainPart};
+use super::piece::Piece;
+use crate::error::{At as _, Result};
+use crate::refuse;
+
+/// A file on this machine. A temporary one exists until this is dropped.
+pub type LocalFile = Box<dyn AsRef<Path>>;
+
+/// A place with the files of `raft-ctl backup`.
+pub trait Archive {
+    /// Returns the paths of the files, relative to the place.
+    fn list(&self) -> Result<Vec<String>>;
+
+    /// Returns a file with the plain content.
+    fn fetch(&self, name: &str) -> Result<LocalFile>;
+
+    /// Returns the full name of a file, for messages.
+    fn describe(&self, name: &str) -> String;
+
+    /// Reads and checks a file of a chain.
+    fn piece(&self, file: ChainFile) -> Result<Piece> {
+        let name = file.to_string();
+        let bytes = fs::read(&*self.fetch(&name)?).at(self.describe(&name))?;
+        Piece::from_file(file, &bytes.into()).at(self.describe(&name))
+    }
+}
+
+/// A moment as the user names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// The last recorded one.
+    Newest,
+    /// Just after this revision.
+    Revision(i64),
+    /// After the last change that the recorder had received at this time.
+    Time(Timestamp),
+}
+
+impl fmt::Display for When {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Newest => f.write_str("the newest moment"),
+            Self::Revision(revision) => write!(f, "revision {revision}"),
+            Self::Time(at) => write!(f, "the time {at}"),
+        }
+    }
+}
+
+/// A snapshot, with its base file if it belongs to a chain.
+pub(super) type Start = (BackupName, Option<ChainFile>);
+
+/// The known files of an archive.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    /// The snapshots.
+    pub snapshots: BTreeSet<BackupName>,
+    /// The files of all chains.
+    pub files: BTreeSet<ChainFile>,
+}
+
+impl Catalog {
+    /// Lists an archive. Files with other names are ignored.
+    pub fn read(archive: &dyn Archive) -> Result<Self> {
+        let names = archive.list()?;
+        Ok(Self {
+            snapshots: names.iter().filter_map(|name| BackupName::parse(name)).collect(),
+            files: names.iter().filter_map(|name| ChainFile::parse(name)).collect(),
+        })
+    }
+
+    /// Returns the times that name the chains.
+    pub fn chains(&self) -> BTreeSet<Timestamp> {
+        self.files.iter().map(|file| file.chain).collect()
+    }
+
+    /// Returns the files of a chain: its bases, then its pieces, each in order.
+    pub fn chain(&self, chain: Timestamp) -> impl DoubleEndedIterator<Item = ChainFile> {
+        self.files.iter().copied().filter(move |file| file.chain == chain)
+    }
+
+    /// Returns the existing snapshots of a chain with their bases, oldest first.
+    pub fn bases(&self, chain: Timestamp) -> Vec<(BackupName, ChainFile)> {
+        let bases = self.chain(chain).take_while(|file| file.number().is_none());
+        let snapshot = |part| self.snapshots.iter().find(|it| ChainPart::Base(it.at) == part);
+        bases.filter_map(|base| Some((*snapshot(base.part)?, base))).collect()
+    }
+
+    /// Returns the file of a chain that reaches furthest.
+    pub fn end(&self, chain: Timestamp) -> Option<ChainFile> {
+        self.chain(chain).max_by_key(|file| (file.revision, file.at))
+    }
+
+    /// Keeps only one snapshot, and the chain that it belongs to with its other snapshots.
+    pub fn keep_history_of(&mut self, snapshot: BackupName) {
+        let base = self.files.iter().find(|file| file.part == ChainPart::Base(snapshot.at));
+        let chain = base.map(|base| base.chain);
+        let others = chain.into_iter().flat_map(|chain| self.bases(chain));
+        self.snapshots = others.map(|(other, _)| other).chain([snapshot]).collect();
+        self.files.retain(|file| Some(file.chain) == chain);
+    }
+
+    /// Returns the files of chains that no existing snapshot leads to.
+    pub fn unneeded(&self) -> Vec<ChainFile> {
+        let Some(oldest) = self.snapshots.first() else { return Vec::new() };
+        let of_chain = |chain| {
+            let first = self.bases(chain).first().copied();
+            // The recorder continues with the number of the last piece.
+            let last_piece = self.chain(chain).next_back();
+            self.chain(chain).filter(move |file| match first {
+                Some((snapshot, base)) => {
+                    let is_before = file.revision <= base.revision && file.at < snapshot.at;
+                    is_before && *file != base && Some(*file) != last_piece
+                }
+                None => file.at < oldest.at,
+            })
+        };
+        self.chains().into_iter().flat_map(of_chain).collect()
+    }
+
+    /// Returns the snapshots that lead to a moment, the nearest first. All lead to the same keys.
+    pub(super) fn starts(&self, when: When) -> Result<Vec<Start>> {
+        let starts = match when {
+            When::Revision(revision) => self.starts_for_revision(revision)?,
+            When::Time(at) => self.starts_for_time(at),
+            When::Newest => self.starts_for_time(Timestamp::MAX),
+        };
+        if self.snapshots.is_empty() {
+            refuse!(
+                "it is a directory without backups of `raft-ctl backup`: name the snapshot file in it"
+            );
+        }
+        if starts.is_empty() {
+            refuse!("no backup has {when}; `raft-ctl recover list` shows the moments that exist");
+        }
+        Ok(starts)
+    }
+
+    /// Returns for each chain its end, and its snapshots whose bases pass a test, the newest first.
+    fn by_chain(&self, passes: impl Fn(&ChainFile) -> bool) -> Vec<(ChainFile, Vec<Start>)> {
+        let of_chain = |chain| {
+            let bases = self.bases(chain).into_iter().rev().filter(|(_, base)| passes(base));
+            let starts: Vec<_> = bases.map(|(snapshot, base)| (snapshot, Some(base))).collect();
+            Some((self.end(chain)?, starts)).filter(|(_, starts)| !starts.is_empty())
+        };
+        self.chains().into_iter().filter_map(of_chain).collect()
+    }
+
+    fn starts_for_revision(&self, revision: i64) -> Result<Vec<Start>> {
+        let mut chains = self.by_chain(|base| base.revision <= revision);
+        chains.retain(|(end, _)| revision <= end.revision);
+        let mut histories: Vec<_> = chains.into_iter().map(|(_, starts)| starts).collect();
+        if histories.is_empty() {
+            // A snapshot has the revisions since its last compaction. A lower revision than that of
+            // the snapshot before it begins another history.
+            let all: Vec<_> = self.snapshots.iter().collect();
+            let runs = all.chunk_by(|older, newer| older.revision <= newer.revision);
+            let nearest = runs.filter_map(|run| run.iter().find(|it| it.revision >= revision));
+            histories = nearest.map(|snapshot| vec![(**snapshot, None)]).collect();
+        }
+        if histories.len() > 1 {
+            let names: Vec<_> = histories.iter().map(|starts| starts[0].0.to_string()).collect();
+            refuse!(
+                "several histories have revision {revision}, as after a restore. Give a time, or \
+                 name one of these files instead of the directory: {}",
+                names.join(", ")
+            );
+        }
+        Ok(histories.pop().unwrap_or_default())
+    }
+
+    fn starts_for_time(&self, at: Timestamp) -> Vec<Start> {
+        let in_chain =
+            |it: &BackupName| self.files.iter().any(|file| file.part == ChainPart::Base(it.at));
+        let alone = self.snapshots.iter().rfind(|it| it.at <= at && !in_chain(it));
+        let chain = self.by_chain(|base| base.at <= at).pop();
+        match (alone, chain) {
+            (alone, Some((end, starts))) if alone.is_none_or(|it| it.at <= end.at) => starts,
+            (alone, _) => alone.map(|snapshot| (*snapshot, None)).into_iter().collect(),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The error of this package.
+
+use std::fmt::{self, Display};
+
+use node_restore::bolt::WriteError;
+
+/// Why data cannot be recovered. The text names the file; callers only show it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryError(pub String);
+
+/// A result with a [`RecoveryError`].
+pub type Result<T, E = RecoveryError> = std::result::Result<T, E>;
+
+impl Display for RecoveryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for RecoveryError {}
+
+impl From<WriteError> for RecoveryError {
+    fn from(error: WriteError) -> Self {
+        Self::new(&"the new snapshot", &error)
+    }
+}
+
+impl RecoveryError {
+    fn new(place: &dyn Display, error: &dyn std::error::Error) -> Self {
+        let causes = std::iter::successors(Some(error), |error| error.source());
+        Self(causes.fold(place.to_string(), |text, cause| format!("{text}: {cause}")))
+    }
+}
+
+/// Adds the place to an error.
+pub trait At<T> {
+    /// Returns the error as `PLACE: ERROR: CAUSES`.
+    fn at(self, place: impl Display) -> Result<T>;
+}
+
+impl<T, E: std::error::Error> At<T> for Result<T, E> {
+    fn at(self, place: impl Display) -> Result<T> {
+        self.map_err(|error| RecoveryError::new(&place, &error))
+    }
+}
+
+/// Returns a [`RecoveryError`] with a formatted text from the current function.
+#[macro_export]
+macro_rules! refuse {
+    ($($text:tt)*) => {
+        return Err($crate::RecoveryError(format!($($text)*)).into())
+    };
+}

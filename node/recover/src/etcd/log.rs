@@ -1,0 +1,247 @@
+//! Finds the entries that etcd's log files have in the end.
+//!
+//! The files are only appended to. A later record with the same index replaces an entry and all
+//! after it. A snapshot from the leader replaces all entries. After damage in the middle, only the
+//! entries behind it are usable. One file is in memory at a time.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use node_restore::directory::wire::{CONF_CHANGE, Entry, HardState, LogSnapshot, Metadata, kind};
+use node_restore::directory::{FIRST_TERM, wal};
+use node_restore::report::{Damage, Terms};
+use prost::Message as _;
+
+use super::frames::{Frame, Frames};
+use crate::error::{At as _, Result};
+use crate::progress::Meter;
+use crate::refuse;
+
+const WRONG_KIND: &str =
+    "damaged log record: its content does not fit its kind. Use another member";
+
+/// Position of a file in [`Log::files`], and an offset in it.
+type Place = (usize, usize);
+
+/// The result of reading all files once.
+#[derive(Debug, Default)]
+pub(super) struct Log {
+    pub(super) owner: Option<Metadata>,
+    pub(super) terms: Terms,
+    /// Index before the first usable entry.
+    pub(super) start: u64,
+    pub(super) committed: u64,
+    pub(super) damage: Vec<Damage>,
+    /// Whether the cluster was restored, and so had keys before its first entry.
+    pub(super) is_restored: bool,
+    /// The changes of members among the usable entries.
+    pub(super) member_changes: Vec<Entry>,
+    /// Each file with the highest index in it.
+    files: Vec<(PathBuf, u64)>,
+    /// Each index from which entries were replaced, with the place of the new record; ascending.
+    replaced: Vec<(u64, Place)>,
+    /// Index and term of a snapshot that no later record has confirmed yet.
+    snapshot: Option<(u64, u64)>,
+    /// Whether there is damage after the last entry.
+    has_hole: bool,
+}
+
+/// Returns the files `NUMBER…SUFFIX` of a directory with their hexadecimal numbers, ascending.
+pub(super) fn numbered_files(dir: &Path, suffix: &str) -> Result<Vec<(u64, PathBuf)>> {
+    let mut files = Vec::new();
+    if !dir.try_exists().at(dir.display())? {
+        return Ok(files);
+    }
+    for entry in fs::read_dir(dir).at(dir.display())? {
+        let path = entry.at(dir.display())?.path();
+        let digits = path.file_name().and_then(|it| it.to_str()?.strip_suffix(suffix)?.get(..16));
+        files.extend(digits.and_then(|it| u64::from_str_radix(it, 16).ok()).zip(Some(path)));
+    }
+    files.sort_unstable();
+    Ok(files)
+}
+
+impl Log {
+    pub(super) fn read(dir: &Path, meter: &Meter) -> Result<Self> {
+        let files = numbered_files(dir, ".wal")?;
+        meter.begin(format!("reading {}", dir.display()), files.len() as u64);
+        let (mut log, mut crc) = (Self::default(), None);
+        for (at, (sequence, path)) in files.iter().enumerate() {
+            if at > 0 && sequence - files[at - 1].0 != 1 {
+                log.add_hole(format!("missing log file: the one before {}", path.display()));
+                crc = None;
+            }
+            log.files.push((path.clone(), 0));
+            crc = log.read_file(path, crc, at + 1 == files.len()).at(path.display())?;
+            meter.add(1).at(path.display())?;
+        }
+        if let Some(last) = log.damage.last_mut() {
+            last.may_lose_entries |= log.has_hole;
+        }
+        Ok(log)
+    }
+
+    /// Returns the checksum at the end of the file.
+    fn read_file(&mut self, path: &Path, crc: Option<u32>, is_last: bool) -> Result<Option<u32>> {
+        let bytes = fs::read(path).at("cannot be read")?;
+        let (mut frames, path) = (Frames::new(&bytes, crc), path.display());
+        while let Some((offset, frame)) = frames.next() {
+            match frame {
+                Frame::Record(kind, data) => {
+                    self.add_record(kind, &data, offset).at(format_args!("byte {offset}"))?;
+                }
+                Frame::Invalid { is_unwritten } => {
+                    let place = format!("{path} at byte {offset}");
+                    let later = frames.kinds_after(offset);
+                    if let Some(torn) = torn_tail(&place, is_unwritten, later).filter(|_| is_last) {
+                        self.damage.push(torn);
+                        return Ok(None);
+                    }
+                    self.add_hole(format!("damaged log record: {place}"));
+                }
+            }
+        }
+        // etcd begins the next file as soon as one is full.
+        let is_full = !frames.has_room() && bytes.len() as u64 >= wal::FILE_BYTES;
+        if is_last && (is_full || frames.crc == crc) {
+            let text =
+                format!("missing end of the log: {path} is full or empty, but is the last file");
+            self.damage.push(Damage { text, blocks_start: false, may_lose_entries: true });
+        }
+        Ok(frames.crc)
+    }
+
+    fn add_hole(&mut self, text: String) {
+        if !std::mem::replace(&mut self.has_hole, true) {
+            self.damage.push(Damage { text, blocks_start: true, may_lose_entries: false });
+        }
+    }
+
+    fn add_record(&mut self, kind: i64, data: &[u8], offset: usize) -> Result<()> {
+        match kind {
+            kind::METADATA => {
+                let owner = Metadata::decode(data).at("the member's id")?;
+                if *self.owner.get_or_insert(owner) != owner {
+                    refuse!("the file is from another member than those before it; move it away");
+                }
+            }
+            kind::ENTRY => self.add_entry(Entry::decode(data).at("an entry")?, offset)?,
+            kind::STATE => {
+                let state = HardState::decode(data).at("the commit index")?;
+                // The checksum does not cover the kind, and an entry can be decoded as a state.
+                if state.term == 0 || state.encoded_len() < data.len() {
+                    refuse!("{WRONG_KIND}");
+                }
+                self.committed = state.commit;
+            }
+            kind::SNAPSHOT => {
+                let LogSnapshot { index, term, .. } = LogSnapshot::decode(data).at("a snapshot")?;
+                self.is_restored |= term == FIRST_TERM;
+                self.snapshot = self.snapshot.max(Some((index, term)));
+            }
+            _ => {}
+        }
+        if self.snapshot.is_some_and(|(index, _)| index <= self.committed) {
+            self.install_snapshot();
+        }
+        Ok(())
+    }
+
+    fn add_entry(&mut self, entry: Entry, offset: usize) -> Result<()> {
+        let is_entry = entry.term > 0
+            && (entry.kind == 0 || entry.kind == CONF_CHANGE && entry.data.is_some());
+        let Some(before) = entry.index.checked_sub(1).filter(|_| is_entry) else {
+            refuse!("{WRONG_KIND}")
+        };
+        if self.snapshot.is_some_and(|(index, term)| index == before && term <= entry.term) {
+            self.install_snapshot();
+        }
+        // A hole can hide entries that replaced others. With the same term on both sides it did not.
+        let continues = before == self.terms.last && entry.term == self.terms.last_term();
+        let is_cut_off = std::mem::take(&mut self.has_hole) && !continues;
+        if is_cut_off || !(self.start..=self.terms.last).contains(&before) {
+            self.restart(before, Terms::default());
+        }
+        let file = self.files.len() - 1;
+        if self.replaced.is_empty() || before < self.terms.last {
+            self.replaced.retain(|(index, _)| *index <= before);
+            self.replaced.push((entry.index, (file, offset)));
+            self.member_changes.retain(|change| change.index <= before);
+        }
+        self.terms.append(entry.index, entry.term);
+        self.files[file].1 = self.files[file].1.max(entry.index);
+        self.member_changes.extend((entry.kind != 0).then_some(entry));
+        Ok(())
+    }
+
+    /// Drops all entries if the snapshot came from a leader, and not from these entries.
+    fn install_snapshot(&mut self) {
+        if let Some((index, term)) = self.snapshot.take()
+            && index > self.start
+            && self.terms.term_at(index) != Some(term)
+        {
+            self.restart(index, Terms::at(index, term));
+        }
+    }
+
+    fn restart(&mut self, start: u64, terms: Terms) {
+        (self.start, self.terms) = (start, terms);
+        self.replaced.clear();
+        self.member_changes.clear();
+    }
+
+    /// Reads the entries after `after` up to `last` again, and calls `visit` with each.
+    pub(super) fn entries(
+        &self,
+        mut after: u64,
+        last: u64,
+        meter: &Meter,
+        visit: &mut dyn FnMut(Entry) -> Result<()>,
+    ) -> Result<()> {
+        meter.begin("replaying the log", last.saturating_sub(after));
+        for (file, (path, highest)) in self.files.iter().enumerate() {
+            if after >= last.min(*highest) {
+                continue;
+            }
+            let (bytes, path) = (fs::read(path).at(path.display())?, path.display());
+            for (offset, frame) in Frames::new(&bytes, None) {
+                let Frame::Record(kind::ENTRY, data) = frame else { continue };
+                let entry = Entry::decode(&*data).at(&path)?;
+                let written = self.replaced.iter().rfind(|(first, _)| *first <= entry.index);
+                if entry.index == after + 1 && written.is_some_and(|it| it.1 <= (file, offset)) {
+                    after = entry.index;
+                    meter.add(1).at(&path)?;
+                    visit(entry).at(format_args!("{path}: entry {after}"))?;
+                }
+                if after == last {
+                    break;
+                }
+            }
+        }
+        if after < last {
+            refuse!("entry {} is no longer in the log: does etcd still run?", after + 1);
+        }
+        Ok(())
+    }
+}
+
+/// Decides whether invalid bytes in the last file are the end of the log. `later` has the kinds of
+/// the records after them.
+fn torn_tail(place: &str, is_unwritten: bool, later: impl Iterator<Item = i64>) -> Option<Damage> {
+    let mut later = later.peekable();
+    let has_later = later.peek().is_some();
+    // etcd syncs after each batch of entries and its state. So a record after these proves that
+    // the invalid bytes were synced.
+    let mut after_a_batch =
+        later.skip_while(|it| *it != kind::ENTRY).skip_while(|it| *it == kind::ENTRY).skip(1);
+    if has_later && (!is_unwritten || after_a_batch.next().is_some()) {
+        return None;
+    }
+    let is_harmless = is_unwritten && !has_later;
+    let what = match is_harmless {
+        true => "an incomplete write, which is left out",
+        false => "a cut or changed write, which is left out although it may have been acknowledged",
+    };
+    let text = format!("torn tail: {place} ends with {what}");
+    Some(Damage { text, blocks_start: !is_unwritten, may_lose_entries: !is_harmless })
+}

@@ -1,0 +1,30 @@
+//! Makes a snapshot from the directory of a stopped etcd, version 3.4 to 3.7.
+//!
+//! ```text
+//!   member/wal/*.wal ─► frames ─► log ─► entries after the database's index ─► request
+//!                                                                                 │
+//!   member/snap/db ───► rescue: the newest sound state that the log continues ─► replay
+//!                                 │                                               │
+//!                                 └─► old rows ─────► snapshot ◄───── new rows ◄──┘
+//! ```
+//!
+//! The replay does not use the state machine of `raft-node`. That has an index of all keys in
+//! memory, and applies some requests differently on purpose.
+//!
+//! Left out: the keys of the v2 API, which etcd's own snapshots do not have either.
+//!
+//! Source: `etcd-io/etcd server/etcdserver/{apply,apply_auth,server}.go`, `server/auth/store.go`
+//! and `server/wal/decoder.go` of 3.5.
+
+mod frames;
+mod keys;
+mod log;
+mod members;
+mod ranges;
+mod replay;
+mod request;
+mod rescue;
+mod users;
+
+pub use replay::Disputed;
+pub use rescue::{Rescue, Rescued};

@@ -1,0 +1,278 @@
+//! Applies requests as etcd does after a restart.
+//!
+//! A directory shows etcd's minor version but not its patch release, and some patch releases have
+//! begun to refuse requests that earlier ones applied. Each request is judged by both rules. If
+//! they disagree, the user must decide.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_api::authpb::permission::Type as Access;
+use etcd_api::etcdserverpb as pb;
+use node_restore::bolt::schema::{ALARM, LEASE, Lease};
+use pb::alarm_request::AlarmAction;
+use pb::request_op::Request as Operation;
+use prost::Message as _;
+
+use super::keys::Keys;
+use super::ranges::End;
+use super::request::{Caller, KeyRequest, Request, UserRequest, operations};
+use super::users::Users;
+use crate::database::Database;
+use crate::error::{At as _, Result};
+use crate::refuse;
+
+/// etcd's shortest lease with the default election timeout, and its longest lease.
+const MIN_TTL_SECONDS: i64 = 2;
+const MAX_TTL_SECONDS: i64 = 9_000_000_000;
+
+/// The user's decision about requests that some releases of etcd apply and others refuse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disputed {
+    /// Apply them, as older releases do.
+    Apply,
+    /// Leave them out, as the newest releases do.
+    Skip,
+}
+
+/// The state of the member.
+pub(super) struct Replay {
+    keys: Keys,
+    users: Users,
+    leases: BTreeMap<i64, Lease>,
+    /// Kind and member of each alarm.
+    alarms: BTreeSet<(i32, u64)>,
+    /// Revision of the last compaction; -1 if there was none.
+    compacted: i64,
+    /// Minor version, such as `3.5`.
+    version: &'static str,
+    disputed: Option<Disputed>,
+}
+
+impl Replay {
+    pub(super) fn new(
+        database: &Database,
+        keys: Keys,
+        version: &'static str,
+        disputed: Option<Disputed>,
+    ) -> Result<Self> {
+        let alarms = database.bucket(ALARM).map(|(key, _)| {
+            pb::AlarmMember::decode(&**key).map(|it| (it.alarm, it.member_id)).at(&database.name)
+        });
+        Ok(Self {
+            keys,
+            users: Users::load(database)?,
+            leases: database.leases()?,
+            alarms: alarms.collect::<Result<_>>()?,
+            compacted: database.meta.compacted().unwrap_or(-1),
+            version,
+            disputed,
+        })
+    }
+
+    /// Writes the state to the buckets in memory, and returns the keys.
+    pub(super) fn finish(self, database: &mut Database) -> Keys {
+        self.users.store(database);
+        let leases = self.leases.values().map(|lease| (lease.key().to_vec(), lease.value()));
+        *database.bucket_mut(LEASE) = leases.collect();
+        let alarms = self.alarms.iter().map(|&(alarm, member_id)| {
+            (pb::AlarmMember { member_id, alarm }.encode_to_vec(), Vec::new())
+        });
+        *database.bucket_mut(ALARM) = alarms.collect();
+        database.meta.scheduled_compact = Some(self.compacted).filter(|revision| *revision >= 0);
+        self.keys
+    }
+
+    pub(super) fn apply(&mut self, caller: &Caller, request: Request) -> Result<()> {
+        let accepts = |is_strict| Rules { state: self, caller, is_strict }.accept(&request);
+        let is_applied = match self.disputed {
+            Some(disputed) => accepts(disputed == Disputed::Skip),
+            None if accepts(true) => true,
+            None if !accepts(false) => false,
+            None => refuse!(
+                "disputed request ({}): the directory does not show whether this etcd applies it. \
+                 Decide with --disputed apply or --disputed skip",
+                request.describe()
+            ),
+        };
+        match request {
+            _ if !is_applied => {}
+            Request::Users(request) => self.users.apply(request),
+            Request::Keys(request) => self.perform(request)?,
+        }
+        self.keys.finish_request();
+        Ok(())
+    }
+
+    fn perform(&mut self, request: KeyRequest) -> Result<()> {
+        match request {
+            KeyRequest::Put(put) => self.keys.put(&put)?,
+            KeyRequest::Delete(delete) => self.keys.delete(&delete.key, &delete.range_end)?,
+            KeyRequest::Txn(txn) => {
+                for (operation, _) in self.chosen(&txn, false) {
+                    match operation {
+                        Operation::RequestPut(put) => self.keys.put(put)?,
+                        Operation::RequestDeleteRange(it) => {
+                            self.keys.delete(&it.key, &it.range_end)?;
+                        }
+                        Operation::RequestRange(_) | Operation::RequestTxn(_) => {}
+                    }
+                }
+            }
+            KeyRequest::Compact(compact) => self.compacted = self.compacted.max(compact.revision),
+            KeyRequest::Grant(pb::LeaseGrantRequest { id, ttl }) => {
+                let ttl_seconds = ttl.max(MIN_TTL_SECONDS);
+                self.leases.entry(id).or_insert(Lease { id, ttl_seconds, ..Lease::default() });
+            }
+            KeyRequest::Revoke(revoke) => {
+                self.leases.remove(&revoke.id);
+                let keys: Vec<_> = self.keys.of_lease(revoke.id).cloned().collect();
+                keys.iter().try_for_each(|key| self.keys.delete(key, &[]))?;
+            }
+            KeyRequest::Alarm(it) => match it.action() {
+                AlarmAction::Activate => self.alarms.extend([(it.alarm, it.member_id)]),
+                AlarmAction::Deactivate => {
+                    self.alarms.retain(|old| *old != (it.alarm, it.member_id))
+                }
+                AlarmAction::Get => {}
+            },
+            KeyRequest::Checkpoints(checkpoints) => {
+                for checkpoint in checkpoints.leases {
+                    if let Some(lease) = self.leases.get_mut(&checkpoint.id) {
+                        lease.remaining_ttl_seconds = checkpoint.remaining_seconds;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the operations that a transaction performs, each with whether it is nested. All
+    /// comparisons see the state before the transaction.
+    fn chosen<'a>(&self, txn: &'a pb::TxnRequest, is_nested: bool) -> Vec<(&'a Operation, bool)> {
+        let holds = txn.compare.iter().all(|compare| self.keys.holds(compare));
+        let branch = if holds { &txn.success } else { &txn.failure };
+        let expand = |operation: &'a Operation| match operation {
+            Operation::RequestTxn(nested) => self.chosen(nested, true),
+            operation => vec![(operation, is_nested)],
+        };
+        branch.iter().filter_map(|it| it.request.as_ref()).flat_map(expand).collect()
+    }
+}
+
+/// The checks that etcd makes before it applies a request.
+struct Rules<'a> {
+    state: &'a Replay,
+    caller: &'a Caller,
+    /// Whether the checks are those of the newest patch releases.
+    is_strict: bool,
+}
+
+impl Rules<'_> {
+    fn accept(&self, request: &Request) -> bool {
+        // Before 3.6, a newly raised alarm turns the permission checks off.
+        let is_unchecked =
+            !self.is_strict && self.state.version < "3.6" && !self.state.alarms.is_empty();
+        match request {
+            Request::Users(UserRequest::Permit(grant)) if self.is_strict => {
+                let range = grant.perm.as_ref().filter(|it| !it.key.is_empty());
+                range.is_some_and(|it| End::of(&it.key, &it.range_end).is_after(&it.key))
+                    && self.state.users.is_admin(self.caller)
+            }
+            Request::Users(_) => is_unchecked || self.state.users.is_admin(self.caller),
+            Request::Keys(it) => self.is_valid(it) && (is_unchecked || self.is_permitted(it)),
+        }
+    }
+
+    fn is_valid(&self, request: &KeyRequest) -> bool {
+        let Replay { keys, leases, alarms, compacted, .. } = self.state;
+        let has = |kind: pb::AlarmType| alarms.iter().any(|(alarm, _)| *alarm == kind as i32);
+        let has_room = !has(pb::AlarmType::Nospace);
+        let can_put = |put: &pb::PutRequest| {
+            let needs_key = put.ignore_value || put.ignore_lease;
+            (put.lease == 0 || leases.contains_key(&put.lease))
+                && (!needs_key || keys.range(&put.key, &[]).next().is_some())
+        };
+        let can_run = |&(operation, is_nested): &(&Operation, bool)| match operation {
+            Operation::RequestPut(put) => can_put(put),
+            Operation::RequestRange(read) if self.checks_read(is_nested) => {
+                read.revision == 0 || (*compacted..=keys.revision).contains(&read.revision)
+            }
+            _ => true,
+        };
+        match request {
+            KeyRequest::Alarm(alarm) => alarm.alarm() != pb::AlarmType::None,
+            KeyRequest::Checkpoints(_) => true,
+            _ if has(pb::AlarmType::Corrupt) => false,
+            KeyRequest::Put(put) => has_room && can_put(put),
+            KeyRequest::Delete(_) => true,
+            KeyRequest::Txn(txn) => {
+                let chosen = self.state.chosen(txn, false);
+                // A transaction that only reads has no effect, so there is nothing to dispute.
+                chosen.iter().any(|(it, _)| !matches!(it, Operation::RequestRange(_)))
+                    && (has_room || !self.has_put(txn))
+                    && chosen.iter().all(can_run)
+            }
+            KeyRequest::Compact(compact) => compact.revision <= keys.revision,
+            KeyRequest::Grant(grant) => has_room && grant.id != 0 && grant.ttl <= MAX_TTL_SECONDS,
+            KeyRequest::Revoke(revoke) => leases.contains_key(&revoke.id),
+        }
+    }
+
+    /// If no client waits for a transaction, etcd before 3.7 drops its outer reads unchecked.
+    fn checks_read(&self, is_nested: bool) -> bool {
+        is_nested || self.state.version >= "3.7"
+    }
+
+    fn has_put(&self, txn: &pb::TxnRequest) -> bool {
+        operations(txn).any(|operation| match operation {
+            Operation::RequestTxn(nested) => self.is_strict && self.has_put(nested),
+            operation => matches!(operation, Operation::RequestPut(_)),
+        })
+    }
+
+    fn is_permitted(&self, request: &KeyRequest) -> bool {
+        match request {
+            KeyRequest::Put(put) => self.may_put(put),
+            KeyRequest::Delete(delete) => self.may_delete(delete),
+            KeyRequest::Txn(txn) => self.may_run(txn, false),
+            KeyRequest::Revoke(revoke) => self.may_use_lease(revoke.id),
+            KeyRequest::Compact(_)
+            | KeyRequest::Grant(_)
+            | KeyRequest::Alarm(_)
+            | KeyRequest::Checkpoints(_) => true,
+        }
+    }
+
+    fn may(&self, access: Access, key: &[u8], range_end: &[u8]) -> bool {
+        self.state.users.may(self.caller, access, [key, range_end], self.is_strict)
+    }
+
+    fn may_use_lease(&self, id: i64) -> bool {
+        self.state.users.is_admin(self.caller)
+            || self.state.keys.of_lease(id).all(|key| self.may(Access::Write, key, &[]))
+    }
+
+    fn may_put(&self, put: &pb::PutRequest) -> bool {
+        self.may(Access::Write, &put.key, &[])
+            && self.may_use_lease(put.lease)
+            && (!put.prev_kv || self.may(Access::Read, &put.key, &[]))
+    }
+
+    fn may_delete(&self, delete: &pb::DeleteRangeRequest) -> bool {
+        let may = |access| self.may(access, &delete.key, &delete.range_end);
+        may(Access::Write) && (!delete.prev_kv || may(Access::Read))
+    }
+
+    fn may_run(&self, txn: &pb::TxnRequest, is_nested: bool) -> bool {
+        txn.compare.iter().all(|it| self.may(Access::Read, &it.key, &it.range_end))
+            && operations(txn).all(|operation| match operation {
+                Operation::RequestRange(it) => {
+                    !self.checks_read(is_nested) || self.may(Access::Read, &it.key, &it.range_end)
+                }
+                Operation::RequestPut(put) if self.is_strict => self.may_put(put),
+                Operation::RequestPut(put) => self.may(Access::Write, &put.key, &[]),
+                Operation::RequestDeleteRange(delete) => self.may_delete(delete),
+                Operation::RequestTxn(nested) => !self.is_strict || self.may_run(nested, true),
+            })
+    }
+}

@@ -1,0 +1,158 @@
+//! Decodes the request in an entry of etcd's log.
+//!
+//! The field numbers are those of etcd's message `InternalRaftRequest`.
+
+use bytes::Bytes;
+use etcd_api::etcdserverpb as pb;
+use node_restore::directory::wire::Entry;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost::{Message, Oneof};
+
+use crate::error::{At as _, Result};
+use crate::refuse;
+
+/// A request with its user.
+#[derive(Message)]
+struct Envelope {
+    #[prost(message, optional, tag = "100")]
+    caller: Option<Caller>,
+    #[prost(oneof = "KeyRequest", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
+    keys: Option<KeyRequest>,
+    #[prost(
+        oneof = "UserRequest",
+        tags = "1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
+    )]
+    users: Option<UserRequest>,
+}
+
+/// The user who has sent a request.
+#[derive(Message)]
+pub(super) struct Caller {
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) name: Bytes,
+    /// Revision of the users and roles when the request arrived.
+    #[prost(uint64, tag = "3")]
+    pub(super) revision: u64,
+}
+
+/// A request that can change the content of a snapshot.
+pub(super) enum Request {
+    Keys(KeyRequest),
+    Users(UserRequest),
+}
+
+/// A request about keys, leases or alarms.
+#[derive(Oneof)]
+pub(super) enum KeyRequest {
+    #[prost(message, tag = "4")]
+    Put(pb::PutRequest),
+    #[prost(message, tag = "5")]
+    Delete(pb::DeleteRangeRequest),
+    #[prost(message, tag = "6")]
+    Txn(pb::TxnRequest),
+    #[prost(message, tag = "7")]
+    Compact(pb::CompactionRequest),
+    #[prost(message, tag = "8")]
+    Grant(pb::LeaseGrantRequest),
+    #[prost(message, tag = "9")]
+    Revoke(pb::LeaseRevokeRequest),
+    #[prost(message, tag = "10")]
+    Alarm(pb::AlarmRequest),
+    #[prost(message, tag = "11")]
+    Checkpoints(Checkpoints),
+}
+
+#[derive(Message)]
+pub(super) struct Checkpoints {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) leases: Vec<Checkpoint>,
+}
+
+#[derive(Message)]
+pub(super) struct Checkpoint {
+    #[prost(int64, tag = "1")]
+    pub(super) id: i64,
+    #[prost(int64, tag = "2")]
+    pub(super) remaining_seconds: i64,
+}
+
+/// A change of users or roles.
+#[derive(Oneof)]
+pub(super) enum UserRequest {
+    #[prost(message, tag = "1000")]
+    Enable(pb::AuthEnableRequest),
+    #[prost(message, tag = "1011")]
+    Disable(pb::AuthDisableRequest),
+    #[prost(message, tag = "1100")]
+    AddUser(pb::AuthUserAddRequest),
+    #[prost(message, tag = "1101")]
+    DeleteUser(pb::AuthUserDeleteRequest),
+    #[prost(message, tag = "1103")]
+    Password(pb::AuthUserChangePasswordRequest),
+    #[prost(message, tag = "1104")]
+    GrantRole(pb::AuthUserGrantRoleRequest),
+    #[prost(message, tag = "1105")]
+    RevokeRole(pb::AuthUserRevokeRoleRequest),
+    #[prost(message, tag = "1200")]
+    AddRole(pb::AuthRoleAddRequest),
+    #[prost(message, tag = "1201")]
+    DeleteRole(pb::AuthRoleDeleteRequest),
+    #[prost(message, tag = "1203")]
+    Permit(pb::AuthRoleGrantPermissionRequest),
+    #[prost(message, tag = "1204")]
+    Forbid(pb::AuthRoleRevokePermissionRequest),
+}
+
+/// Returns the request of an entry; `None` if it changes nothing that a restore keeps.
+pub(super) fn decode(entry: Entry) -> Result<Option<(Caller, Request)>> {
+    const PLACE: &str = "its request";
+    let Some(data) = entry.data.filter(|_| entry.kind == 0) else { return Ok(None) };
+    let (mut rest, mut field) = (&*data, None);
+    while field.is_none() && !rest.is_empty() {
+        let (tag, kind) = decode_key(&mut rest).at(PLACE)?;
+        skip_field(kind, tag, &mut rest, DecodeContext::default()).at(PLACE)?;
+        // These are the request's id and its user.
+        field = Some(tag).filter(|tag| ![1, 100].contains(tag));
+    }
+    match field {
+        // A request of the v2 API has the field 2, in both of its forms.
+        None | Some(2) => Ok(None),
+        // Reads and logins; the cluster's version and the members' client URLs.
+        Some(3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1300..=1302 | 9900) => Ok(None),
+        Some(field) => {
+            let Envelope { caller, keys, users } = Envelope::decode(&*data).at(PLACE)?;
+            let Some(request) = keys.map(Request::Keys).or(users.map(Request::Users)) else {
+                refuse!(
+                    "etcd 3.4 to 3.7 have no request of the kind {field}; use a newer raft-ctl"
+                );
+            };
+            Ok(Some((caller.unwrap_or_default(), request)))
+        }
+    }
+}
+
+/// Returns the operations of both branches of a transaction, without those of nested ones.
+pub(super) fn operations(txn: &pb::TxnRequest) -> impl Iterator<Item = &pb::request_op::Request> {
+    txn.success.iter().chain(&txn.failure).filter_map(|operation| operation.request.as_ref())
+}
+
+impl Request {
+    /// Describes the request, without values and passwords.
+    pub(super) fn describe(&self) -> String {
+        let short = |key: &[u8]| key[..key.len().min(100)].escape_ascii().to_string();
+        let Self::Keys(request) = self else { return "a change of users or roles".to_owned() };
+        match request {
+            KeyRequest::Put(put) => format!("put {}", short(&put.key)),
+            KeyRequest::Delete(delete) => format!("del {}", short(&delete.key)),
+            KeyRequest::Txn(txn) => match txn.compare.first() {
+                Some(compare) => format!("txn on {}", short(&compare.key)),
+                None => "txn".to_owned(),
+            },
+            KeyRequest::Compact(compact) => format!("compaction {}", compact.revision),
+            KeyRequest::Grant(grant) => format!("lease grant {:x}", grant.id),
+            KeyRequest::Revoke(revoke) => format!("lease revoke {:x}", revoke.id),
+            KeyRequest::Alarm(_) => "alarm".to_owned(),
+            KeyRequest::Checkpoints(_) => "lease checkpoint".to_owned(),
+        }
+    }
+}

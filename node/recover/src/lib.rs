@@ -1,0 +1,24 @@
+//! Gets data back from the directories of stopped members and from continuous backups.
+//!
+//! ```text
+//!   etcd's directory ─► etcd ─┬─► snapshot
+//!                             └─► report ─┬─► plan
+//!   raft-node export ───────────► report ─┘
+//!
+//!   snapshots and pieces ─► archive ─► a moment ─► a restore, or its keys
+//! ```
+//!
+//! Inputs are only read. A database is never loaded into memory: it is read several times, and new
+//! rows wait in a temporary file without a name. This package uses no socket and no clock.
+
+pub mod archive;
+mod database;
+mod error;
+pub mod etcd;
+pub mod plan;
+mod progress;
+mod spool;
+
+pub use database::SnapshotFacts;
+pub use error::{At, RecoveryError, Result};
+pub use progress::{Meter, Metered};

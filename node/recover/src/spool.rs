@@ -1,0 +1,66 @@
+//! A list of pairs that moves from memory to a temporary file as it grows.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::FileExt as _;
+
+use node_restore::bolt::Pair;
+use prost::Message;
+
+use crate::error::{At as _, Result};
+
+/// A block is written when it has this many bytes.
+const BLOCK_BYTES: usize = 512 << 10;
+
+const PLACE: &str = "a temporary file in $TMPDIR";
+
+/// Pairs in the order in which they were added.
+#[derive(Debug, Default)]
+pub(crate) struct Spool {
+    file: Option<File>,
+    /// Offset and length of each block in the file.
+    written: Vec<(u64, usize)>,
+    /// The encoded [`Block`] that follows those in the file.
+    open: Vec<u8>,
+}
+
+/// Keys and values in turn. Protobuf messages can be joined by joining their bytes.
+#[derive(Message)]
+struct Block {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    parts: Vec<Vec<u8>>,
+}
+
+impl Spool {
+    pub(crate) fn push(&mut self, key: Vec<u8>, value: Vec<u8>) -> Result<()> {
+        Block { parts: vec![key, value] }.encode(&mut self.open).at(PLACE)?;
+        if self.open.len() >= BLOCK_BYTES {
+            let file = self.file.take().map_or_else(tempfile::tempfile, Ok).at(PLACE)?;
+            self.file.insert(file).write_all(&self.open).at(PLACE)?;
+            let offset = self.written.last().map_or(0, |(offset, bytes)| offset + *bytes as u64);
+            self.written.push((offset, self.open.len()));
+            self.open.clear();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = Result<Pair>> {
+        (0..=self.written.len()).flat_map(|number| match self.block(number).at(PLACE) {
+            Ok(block) => {
+                let mut parts = block.parts.into_iter();
+                let pair = || Some(Ok(Pair { key: parts.next()?, value: parts.next()? }));
+                std::iter::from_fn(pair).collect()
+            }
+            Err(error) => vec![Err(error)],
+        })
+    }
+
+    fn block(&self, number: usize) -> io::Result<Block> {
+        let (Some(file), Some((offset, length))) = (&self.file, self.written.get(number)) else {
+            return Ok(Block::decode(&*self.open)?);
+        };
+        let mut bytes = vec![0; *length];
+        file.read_exact_at(&mut bytes, *offset)?;
+        Ok(Block::decode(&*bytes)?)
+    }
+}

@@ -1,0 +1,107 @@
+//! Logs of etcd that are hard to get from a real one at will.
+
+use std::fs;
+
+use etcd_api::etcdserverpb::PutRequest;
+use node_recover::Meter;
+use node_recover::archive::{BackupMoment, When};
+use node_recover::etcd::Rescue;
+use node_restore::directory::wire::{Entry, HardState, LogSnapshot, Record, kind};
+use prost::Message as _;
+
+/// Encodes records such as `put INDEX TERM KEY`, `commit INDEX` and `snapshot INDEX TERM`.
+fn encode(records: &str, crc: &mut u32) -> Vec<u8> {
+    let records = records.split(',').map(|record| {
+        let words: Vec<_> = record.split_whitespace().collect();
+        let [index, term] = [1, 2].map(|at| words.get(at).map_or(0, |it| it.parse().unwrap()));
+        match words[0] {
+            "commit" => {
+                (kind::STATE, HardState { commit: index, term: 2, vote: 1 }.encode_to_vec())
+            }
+            "snapshot" => {
+                (kind::SNAPSHOT, LogSnapshot { index, term, conf_state: None }.encode_to_vec())
+            }
+            word => {
+                let put = PutRequest { key: words[3].to_owned().into(), ..Default::default() };
+                let mut data = Vec::new();
+                prost::encoding::message::encode(
+                    if word == "put" { 4 } else { 77 },
+                    &put,
+                    &mut data,
+                );
+                (kind::ENTRY, Entry { kind: 0, term, index, data: Some(data) }.encode_to_vec())
+            }
+        }
+    });
+    let mut file = Vec::new();
+    for (kind, data) in
+        [(kind::CRC, vec![]), (kind::METADATA, vec![8, 1])].into_iter().chain(records)
+    {
+        *crc = crc32c::crc32c_append(*crc, &data);
+        let record = Record { kind, crc: *crc, data: Some(data) }.encode_to_vec();
+        let length = record.len() as u64;
+        file.extend((length | (0x80 | (length.wrapping_neg() % 8)) << 56).to_le_bytes());
+        file.extend(record);
+        file.resize(file.len().next_multiple_of(8), 0);
+    }
+    file
+}
+
+/// Returns the keys of the rescue and whether it may lack entries, or else its error.
+fn rescue(files: &[Vec<u8>]) -> Result<(String, bool), String> {
+    let (dir, meter) = (tempfile::tempdir().unwrap(), Meter::default());
+    for (number, bytes) in files.iter().enumerate().filter(|(_, bytes)| !bytes.is_empty()) {
+        fs::write(dir.path().join(format!("{number:016x}-0.wal")), bytes).unwrap();
+    }
+    let (data_dir, file) = (dir.path().to_owned(), dir.path().join("out"));
+    let settings = Rescue { wal_dir: Some(data_dir.clone()), data_dir, ..Rescue::default() };
+    let mut rescued = settings.run(&meter).map_err(|error| error.0)?;
+    rescued.write(&mut fs::File::create(&file).unwrap()).unwrap();
+    let keys =
+        BackupMoment::of_file(Box::new(file), "", When::Newest, &meter).unwrap().keys(b"").unwrap();
+    let keys = keys.iter().map(|pair| pair.unwrap().key.escape_ascii().to_string()).collect();
+    Ok((keys, rescued.report.damage.iter().any(|damage| damage.may_lose_entries)))
+}
+
+/// Encodes the files of a log, which `|` separates.
+fn files(log: &str) -> Vec<Vec<u8>> {
+    log.split('|').scan(0, |crc, records| Some(encode(records, crc))).collect()
+}
+
+#[test]
+fn a_later_record_replaces_an_entry_and_all_after_it() {
+    for (log, keys) in [
+        ("put 1 2 a, put 2 2 b, put 3 2 c | put 2 3 d", "ad"),
+        // `--force-new-cluster` replaces entries with others of the same term.
+        ("put 1 2 a, put 2 2 b, put 2 2 c | put 3 2 d", "acd"),
+        ("put 1 2 a, commit 1, snapshot 1 2, put 2 2 b", "ab"),
+        // The member has crashed before it used the leader's snapshot.
+        ("put 1 2 a, commit 1, snapshot 9 3", "a"),
+    ] {
+        assert_eq!(rescue(&files(log)), Ok((keys.to_owned(), false)), "{log}");
+    }
+}
+
+#[test]
+fn entries_are_not_replayed_across_a_gap() {
+    let refuses =
+        |files: &[Vec<u8>], words| assert!(rescue(files).unwrap_err().contains(words), "{words}");
+    refuses(&files("put 1 2 a, put 2 2 stale, snapshot 2 3, put 3 3 c"), "snap/db");
+    refuses(&files("put 1 2 a, commit 2"), "missing entries");
+    refuses(&files("unknown 1 2 a"), "no request of the kind 77");
+    let mut log = files("put 1 2 a | put 2 2 b | put 3 2 c");
+    log[1].clear();
+    refuses(&log, "missing log file");
+}
+
+#[test]
+fn no_flipped_bit_loses_an_entry_unnoticed() {
+    let log = files("put 1 2 a, commit 1, put 2 2 b, commit 2, put 3 2 c");
+    for bit in 0..log[0].len() * 8 {
+        let mut damaged = log.clone();
+        damaged[0][bit / 8] ^= 1 << (bit % 8);
+        if let Ok((keys, may_lack)) = rescue(&damaged) {
+            assert!(keys == "abc" || may_lack && "abc".starts_with(&keys), "bit {bit}: {keys}");
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The facts about a stopped member's directory from which a recovery is planned.
+//!
+//! `raft-node export` and the reader of etcd's directories both make a [`Report`]. It is a stored
+//! format: people copy its JSON from one machine to another.
+
+use serde::{Deserialize, Serialize};
+
+use crate::bolt::schema::Member;
+
+/// Maximum number of uncommitted writes that a report describes.
+const MAX_DESCRIBED: usize = 10;
+
+/// The content of a member's directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Report {
+    /// Program that wrote the directory, such as `etcd 3.5`.
+    pub program: String,
+    /// Cluster id.
+    pub cluster: u64,
+    /// Member id.
+    pub member: u64,
+    /// The members after the last entry.
+    pub members: Vec<Member>,
+    /// Ids of the voters at the commit index, and after each later change of members.
+    pub voters: Vec<Vec<u64>>,
+    /// Terms of the entries.
+    pub log: Terms,
+    /// Index of the last entry whose effect is in the database.
+    pub stored: u64,
+    /// Highest index that the member knew to be committed.
+    pub committed: u64,
+    /// Revision after all entries that were applied.
+    pub revision: i64,
+    /// Index and description of the last few writes after the commit index.
+    pub uncommitted: Vec<(u64, String)>,
+    /// Damage that does not prevent a snapshot.
+    pub damage: Vec<Damage>,
+}
+
+/// One defect of a directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Damage {
+    /// Kind and place.
+    pub text: String,
+    /// Whether the member cannot be trusted to start.
+    pub blocks_start: bool,
+    /// Whether the log may lack entries that the member had synced.
+    pub may_lose_entries: bool,
+}
+
+/// The terms of consecutive entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Terms {
+    /// First known index of each term, with the term; ascending.
+    pub starts: Vec<(u64, u64)>,
+    /// Index of the last entry.
+    pub last: u64,
+}
+
+impl Terms {
+    /// Returns a log of which only the last entry is known.
+    pub fn at(index: u64, term: u64) -> Self {
+        Self { starts: vec![(index, term)], last: index }
+    }
+
+    /// Adds an entry, which replaces all entries from its index on.
+    pub fn append(&mut self, index: u64, term: u64) {
+        self.starts.truncate(self.starts.partition_point(|(first, _)| *first < index));
+        if self.starts.last().is_none_or(|(_, last)| *last != term) {
+            self.starts.push((index, term));
+        }
+        self.last = index;
+    }
+
+    /// Returns the term of an entry, if it is known.
+    pub fn term_at(&self, index: u64) -> Option<u64> {
+        let start = self.starts.iter().rfind(|(first, _)| *first <= index);
+        start.filter(|_| index <= self.last).map(|(_, term)| *term)
+    }
+
+    /// Term of the last entry.
+    pub fn last_term(&self) -> u64 {
+        self.starts.last().map_or(0, |(_, term)| *term)
+    }
+
+    /// Returns the first index at which both logs have an entry, but with different terms.
+    pub fn first_conflict(&self, other: &Self) -> Option<u64> {
+        let indexes = self.starts.iter().chain(&other.starts).map(|(index, _)| *index);
+        let terms = |index| self.term_at(index).zip(other.term_at(index));
+        indexes.filter(|index| terms(*index).is_some_and(|(own, others)| own != others)).min()
+    }
+}
+
+impl Report {
+    /// Records the members at the commit index, or after a later entry.
+    pub fn add_configuration(&mut self, members: Vec<Member>) {
+        self.voters.push(members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect());
+        self.voters.dedup();
+        self.members = members;
+    }
+
+    /// Records a write after the commit index.
+    pub fn add_uncommitted(&mut self, index: u64, description: String) {
+        if self.uncommitted.len() == MAX_DESCRIBED {
+            self.uncommitted.remove(0);
+        }
+        self.uncommitted.push((index, description));
+    }
+
+    /// The member's name; empty if it is unknown.
+    pub fn name(&self) -> &str {
+        self.members.iter().find(|it| it.id == self.member).map_or("", |it| &it.name)
+    }
+
+    /// Describes the snapshot that was made from the directory.
+    pub fn summary(&self, is_committed_only: bool) -> String {
+        let Self { member, revision, log, stored, committed, damage, .. } = self;
+        let damage: String = damage.iter().map(|it| format!("Damage: {}\n", it.text)).collect();
+        let choice = if is_committed_only { "left out, although" } else { "included, because" };
+        let commits = match log.last.saturating_sub(*committed) {
+            0 => "All entries are committed.".to_owned(),
+            unknown => format!(
+                "Entries that this member did not know to be committed: the last {unknown}. They \
+                 are {choice} they can contain acknowledged writes."
+            ),
+        };
+        format!(
+            "{damage}Member {member:x} {}: revision {revision}, last entry {} of term {}. Entries \
+             that were only in the log: {}.\n{commits}\nOf several members, take the one whose last \
+             entry has the highest term, and among these the highest index. Do not compare \
+             revisions. `raft-ctl recover plan` makes this choice.",
+            self.name(),
+            log.last,
+            log.last_term(),
+            log.last.saturating_sub(*stored),
+        )
+    }
+}
