@@ -26,4 +26,6 @@ jobs:
       - run: chown --recursive root .
       # Installs the compiler that rust-toolchain.toml names.
       - run: rustup toolchain install
+      # `.ci/run` installs SeaweedFS with it.
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run

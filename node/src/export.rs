@@ -12,7 +12,8 @@
 //!
 //! Entries that the member does not know to be committed are applied too. A member learns of a
 //! commit later than the client does, so they can contain acknowledged writes. The others had no
-//! response, so their clients must expect that they took effect.
+//! response, so their clients must expect that they took effect. `--committed-only` after `DIR`
+//! leaves them out. With `--report` the output is the directory's [`Report`], as JSON.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -22,8 +23,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use node_protocol::MemberId;
+use node_restore::bolt::schema;
 use node_restore::directory;
-use raft::eraftpb::{Entry, Message};
+use node_restore::report::{Damage, Report, Terms};
+use raft::eraftpb::{Entry, EntryType, Message};
 
 use crate::clocks::RealClock;
 use crate::disk::OverlayDisk;
@@ -33,7 +36,7 @@ use node_core::links::Links;
 use node_core::member::{MemberError, MemberParts, Surroundings};
 use node_core::metrics::Metrics;
 use node_core::packet::Packet;
-use node_core::recover::{self, Options, RecoverError};
+use node_core::recover::{self, OpenedFiles, Options, RecoverError};
 use node_core::replica::SnapshotSender;
 use node_core::settings::MemberSettings;
 use node_core::storage::{DataDirectory, DirectoryError, Disk, State};
@@ -41,11 +44,6 @@ use node_service::image::{ImageError, StateImage};
 
 /// Number of entries that are applied between two flushes.
 const ENTRIES_PER_FLUSH: usize = 10_000;
-
-/// How to choose among the snapshots of several members. This is the rule of Raft's elections (Raft
-/// paper §5.4.1). A deposed leader can have a higher revision from entries that were never committed.
-const CHOICE: &str = "Of several members, take the one whose last entry has the highest term, and \
-                      among these the highest index.";
 
 /// Why a directory cannot be exported.
 #[derive(Debug, thiserror::Error)]
@@ -57,8 +55,8 @@ enum ExportError {
     NoData(PathBuf),
     #[error(
         "{} has a database in etcd's format, but no state of raft-node. If it is the directory of \
-         an etcd, start that etcd and use `snapshot save` with --endpoints. Otherwise restore the \
-         file {} with --skip-hash-check; it can lack the newest writes",
+         an etcd, name its log with --wal-dir. Otherwise restore the file {} with \
+         --skip-hash-check; it can lack the newest writes",
         .0.display(), directory::database(.0).display()
     )]
     OnlyDatabase(PathBuf),
@@ -81,20 +79,28 @@ enum ExportError {
     Member(#[from] MemberError),
     #[error(transparent)]
     Image(#[from] ImageError),
+    #[error("failed to write the report")]
+    Report(#[from] serde_json::Error),
 }
 
 /// Runs the command with the arguments after `export`. Prints what the snapshot contains to
 /// standard error.
 pub fn run(arguments: &[OsString]) -> ExitCode {
-    let ([data_dir], false) = (arguments, io::stdout().is_terminal()) else {
+    let request = match arguments {
+        [dir] => Some((dir, Output::Everything)),
+        [dir, flag] if flag == "--committed-only" => Some((dir, Output::Committed)),
+        [dir, flag] if flag == "--report" => Some((dir, Output::Report)),
+        _ => None,
+    };
+    let Some((data_dir, output)) = request.filter(|_| !io::stdout().is_terminal()) else {
         eprintln!(
             "raft-node: use `raft-ctl snapshot save --data-dir DIR FILE`, which runs `export`"
         );
         return ExitCode::from(2);
     };
-    match export(Path::new(data_dir), &mut io::stdout().lock()) {
-        Ok(summary) => {
-            eprintln!("{summary}");
+    match export(Path::new(data_dir), output, &mut io::stdout().lock()) {
+        Ok(report) => {
+            eprintln!("{}", report.summary(output == Output::Committed));
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -104,48 +110,98 @@ pub fn run(arguments: &[OsString]) -> ExitCode {
     }
 }
 
-/// Writes the snapshot to `out`, and returns a description of its content.
-fn export(data_dir: &Path, out: &mut dyn Write) -> Result<String, ExportError> {
+/// The content of the standard output.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Output {
+    Everything,
+    Committed,
+    Report,
+}
+
+/// Writes the snapshot or the report to `out`.
+fn export(data_dir: &Path, output: Output, out: &mut dyn Write) -> Result<Report, ExportError> {
     let disk: Arc<dyn Disk> = Arc::new(OverlayDisk::default());
     let directory = lock(&*disk, data_dir)?;
     let opened = recover::open(&disk, &directory, 0, Options::default())?;
-    let (id, flushed) = (opened.metadata.member_id, opened.recovered.applied.0);
-    let committed = opened.log.hard_state.as_ref().map_or(0, |state| state.commit).max(flushed);
-    let entries = opened.log.entries.iter().filter(|entry| entry.index > flushed);
-    let entries: Vec<Entry> = entries.cloned().collect();
-    let last = entries.last().map_or(flushed, |entry| entry.index);
-    if last == 0 {
+    let mut report = describe_log(&opened);
+    if report.log.last == 0 {
         return Err(ExportError::NotJoined(data_dir.to_path_buf()));
     }
-    let metrics = Arc::new(Metrics::new(id, opened.metadata.cluster_id));
+    let entries = opened.log.entries.iter().filter(|entry| entry.index > report.stored);
+    let (committed, tail): (Vec<Entry>, Vec<Entry>) =
+        entries.cloned().partition(|entry| entry.index <= report.committed);
+
+    let metrics = Arc::new(Metrics::new(opened.metadata.member_id, opened.metadata.cluster_id));
     let (settings, clock) = (MemberSettings::default(), Arc::new(RealClock));
     let mut member = MemberParts::assemble(opened, &settings, clock, metrics, |_| Surroundings {
         links: Box::new(NoPeers),
         snapshots: Box::new(NoPeers),
     })?;
-    for entries in entries.chunks(ENTRIES_PER_FLUSH) {
+    for entries in committed.chunks(ENTRIES_PER_FLUSH) {
         apply_and_flush(&mut member, entries)?;
     }
-    let shared = member.shared();
-    let pinned = shared.state.pin();
-    let term = pinned.applied().term;
-    StateImage::new(pinned)?.write_with_hash(out)?;
+    report.add_configuration(members(&member));
+    if output != Output::Committed {
+        let is_change = |entry: &Entry| entry.entry_type != EntryType::EntryNormal;
+        for entries in tail.split_inclusive(is_change).flat_map(|it| it.chunks(ENTRIES_PER_FLUSH)) {
+            apply_and_flush(&mut member, entries)?;
+            report.add_configuration(members(&member));
+        }
+        for entry in tail.iter().filter(|entry| !is_change(entry) && !entry.data.is_empty()) {
+            // A report leaves the machine, so it has no values.
+            let mut description = node_core::kv::brief(&entry.data);
+            description.truncate(description.find('=').unwrap_or(description.len()));
+            report.add_uncommitted(entry.index, description);
+        }
+    }
 
-    let name = shared.membership.read().get(id).map(|member| member.name.clone());
-    let revision = shared.store.read().revision();
-    let commits = match last.saturating_sub(committed) {
-        0 => "All entries are committed.".to_owned(),
-        unknown => format!(
-            "Entries that this member did not know to be committed: the last {unknown}. They are \
-             included, because they can contain acknowledged writes."
+    let shared = member.shared();
+    report.revision = shared.store.read().revision().0;
+    match output {
+        Output::Report => serde_json::to_writer(out, &report)?,
+        Output::Everything | Output::Committed => {
+            StateImage::new(shared.state.pin())?.write_with_hash(out)?;
+        }
+    }
+    Ok(report)
+}
+
+/// Returns the part of the report that is known before any entry is applied.
+fn describe_log(opened: &OpenedFiles) -> Report {
+    let OpenedFiles { metadata, log, recovered, .. } = opened;
+    let stored = recovered.applied.0;
+    let mut terms = Terms::at(stored, recovered.applied_term.0);
+    log.entries.iter().for_each(|entry| terms.append(entry.index, entry.term));
+    let torn = (log.torn_bytes > 0).then(|| Damage {
+        text: format!(
+            "torn tail: the log ends with an incomplete write of {} bytes",
+            log.torn_bytes
         ),
-    };
-    Ok(format!(
-        "Member {id} {}: revision {revision}, last entry {last} of term {term}. Entries that were \
-         only in the log: {}.\n{commits}\n{CHOICE} Do not compare revisions.",
-        name.unwrap_or_default(),
-        entries.len(),
-    ))
+        blocks_start: false,
+        may_lose_entries: false,
+    });
+    Report {
+        program: "raft-node".to_owned(),
+        cluster: metadata.cluster_id.0,
+        member: metadata.member_id.0,
+        log: terms,
+        stored,
+        committed: log.hard_state.as_ref().map_or(0, |state| state.commit).max(stored),
+        damage: torn.into_iter().collect(),
+        ..Report::default()
+    }
+}
+
+fn members(member: &MemberParts) -> Vec<schema::Member> {
+    let membership = member.shared().membership.read();
+    let members = membership.members().map(|member| schema::Member {
+        id: member.id.0,
+        peer_urls: member.peer_urls.clone(),
+        is_learner: member.learner,
+        name: member.name.clone(),
+        client_urls: member.client_urls.clone(),
+    });
+    members.collect()
 }
 
 /// Checks that a member of this program has used the directory, and excludes its start.

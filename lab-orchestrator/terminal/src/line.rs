@@ -88,7 +88,8 @@ const REFUSED: [(&str, &str); 6] = [
 ];
 
 /// Flags of the tools whose value is a path.
-const PATH_FLAGS: [&str; 6] = ["--data-dir", "--wal-dir", "--dir", "--cacert", "--cert", "--key"];
+const PATH_FLAGS: [&str; 8] =
+    ["--from", "--identity", "--data-dir", "--wal-dir", "--dir", "--cacert", "--cert", "--key"];
 
 /// Flags of a member that only the lab may set, and flags that could override them.
 const LAB_FLAGS: [&str; 8] = [
@@ -157,7 +158,9 @@ pub fn read(line: &str, lab_variables: &Variables, desk: &Desk) -> Result<Option
     if matches!(tool, Tool::RaftCtl | Tool::Etcdctl) {
         let command = &words[command_position(&words).unwrap_or(words.len())..];
         let is_save = matches!(command, [first, second, ..] if first == "snapshot" && second == "save")
-            && !command.iter().any(|word| word == "--help" || word == "-h");
+            && !command
+                .iter()
+                .any(|word| word == "--help" || word == "-h" || word.starts_with("--data-dir"));
         words = with_endpoints(words, &mut variables, lab_variables, is_save)?;
     }
     Ok(Some(Typed::Tool { tool, words, variables, certificates }))
@@ -263,7 +266,16 @@ fn tool_words(words: &[String], desk: &Desk) -> Result<Vec<String>, String> {
         flags_end |= word == "--";
         out.push(word.clone());
     }
-    if is_command("snapshot") {
+    // `r` alone is `role`.
+    let is_recover = is_command("recover") && !is_command("role");
+    let after = &words[command.map_or(0, |at| at + 1)..];
+    if is_recover && command_position(after).is_some_and(|at| "test".starts_with(&after[at])) {
+        return Err("`recover test` is not run here: it runs a program".to_owned());
+    }
+    if is_command("snapshot") || is_recover {
+        if let Some(typed) = after.iter().find(|word| word.contains("s3://")) {
+            return Err(format!("{typed}: only files on the desk can be used here"));
+        }
         // The first word is the subcommand, such as `save`.
         for path in plain.iter().skip(1) {
             desk.resolve(path)?;
@@ -563,6 +575,10 @@ mod tests {
             ("etcdctl --endpoints $M1 -w json --debug lock l sh", "`lock` is not run here"),
             ("etcdctl --user get lock l sh", "`lock` is not run here"),
             ("etcdctl loc l sh", "`lock` is not run here"),
+            ("raft-ctl rec -w json t a.db --server sh", "`recover test` is not run here"),
+            ("raft-ctl recover plan m1.etcd /tmp/x", "only files on the desk"),
+            ("raft-ctl recover diff a.db --from=../x", "only files on the desk"),
+            ("raft-ctl snapshot restore s3://bucket", "only files on the desk"),
             ("etcdctl snap save /tmp/x", "only files on the desk"),
             ("raft-ctl snapshot save -- /tmp/x", "only files on the desk"),
             ("raft-ctl --command-timeout 5s snapshot --hex save ../x", "only files on the desk"),

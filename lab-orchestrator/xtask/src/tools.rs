@@ -9,7 +9,8 @@ use std::sync::OnceLock;
 use crate::command::{PlainCommand, install, install_unless, is_installed, is_root};
 
 /// A tool's programs, its Debian packages, and the filterset of its tests.
-const TOOLS: [(&[&str], &str, &str); 7] = [
+const TOOLS: [(&[&str], &str, &str); 8] = [
+    (&["age"], "age", "test(/with_age::|with_seaweedfs::/)"),
     (&["strace"], "strace", "test(/^strace::|disk_faults_work_on_etcd/)"),
     (&["openssl"], "openssl", "test(openssl::)"),
     (&["npm"], "npm", BROWSER),
@@ -27,6 +28,7 @@ const BROWSER: &str = "package(lab-ui-e2e)";
 
 const ETCD: &str = "test(etcd::) - test(/every_transcript|normalizer::|without_a_network/) \
                     | package(raft-lab) & binary(=system) & test(etcd) | package(node-clients) \
+                    | test(/^long::(survivors::of_etcd|rescue|any_moment|recovery_speed)/) \
                     | test(/^long::(migration|bench|first_put|back_sooner|worst_requests|random_calls)/)";
 
 const ROOT: &str = "test(/^namespaces::|netns::|^long::(packages|vanish)/)";
@@ -43,6 +45,10 @@ pub(crate) fn missing() -> Vec<(String, &'static str)> {
     let has_etcd = is_installed("etcd") && is_installed("etcdctl");
     if !has_etcd && std::env::var_os("RAFTLAB_ETCD").is_none() {
         missing.push((hint("etcd, etcdctl", "etcd-server etcd-client"), ETCD));
+    }
+    if !is_installed("weed") {
+        let what = "install SeaweedFS's program `weed` (conda-forge: seaweedfs)";
+        missing.push((what.to_owned(), "test(with_seaweedfs::)"));
     }
     let chromiums = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
     let is_named = std::env::var_os("RAFTLAB_CHROMIUM").is_some();

@@ -70,6 +70,13 @@ impl From<Status> for Failure {
     }
 }
 
+#[cfg(feature = "program")]
+impl From<node_recover::RecoveryError> for Failure {
+    fn from(error: node_recover::RecoveryError) -> Self {
+        Self::error(error.0)
+    }
+}
+
 /// The output of a command that runs inside another program.
 #[derive(Debug, Default)]
 pub(crate) struct Captured {

@@ -3,7 +3,8 @@
 //! Commands, flags, environment variables, exit codes and output are those of etcdctl 3.5, so that
 //! existing knowledge and scripts apply; `tests/same_as_etcdctl.rs` compares the two programs.
 //! `args` parses the command line, a module of `commands` performs the command through `client`,
-//! and `show` prints the response. `backup` and `certs` are additions: etcdctl does not have them.
+//! and `show` prints the response. `backup`, `recover` and `certs` are additions: etcdctl does not
+//! have them. `store` has the places of backups.
 //!
 //! Left out: discovery by DNS, protobuf output, `check datascale`, and the file commands of
 //! etcdutl except `snapshot status` and `snapshot restore`.
@@ -28,6 +29,8 @@ mod process;
 mod program;
 mod quote;
 mod show;
+#[cfg(feature = "program")]
+mod store;
 
 pub use embedded::{CommandOutput, EmbeddedCommand};
 pub use machine::{Machine, MemberConnection, Rpc, RpcAnswer, SnapshotPieces};

@@ -148,6 +148,20 @@ fn quoted_length(text: &[u8]) -> Option<usize> {
     None
 }
 
+/// Quotes a text as one word for a shell, unless it is safe as it is.
+pub(crate) fn shell_word(text: &str) -> String {
+    let is_safe = |it: char| it.is_ascii_alphanumeric() || "-_./:,=@+".contains(it);
+    match !text.is_empty() && text.chars().all(is_safe) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+/// Formats bytes as hexadecimal digits.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// Parses a signed number; errors have Go's texts.
 pub(crate) fn parse_int(text: &str, radix: u32) -> Result<i64, String> {
     i64::from_str_radix(text, radix).map_err(|error| number_error("ParseInt", text, &error))

@@ -122,8 +122,7 @@ mod with_etcd {
             {
                 assert!(log.contains(words), "no {words:?} in: {log}");
             }
-            let refusal = fail(&mut save_directory(&data_dir, &folder.path().join("none.db")), 5);
-            assert!(refusal.contains("start that etcd"), "{refusal}");
+            succeed(&mut save_directory(&data_dir, &folder.path().join("rescued.db")));
             // An etcd with --wal-dir has no log here.
             fs::remove_dir_all(data_dir.join("member/wal")).expect("etcd has a log");
             let log = refused_start(&data_dir);

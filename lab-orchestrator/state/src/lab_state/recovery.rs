@@ -400,7 +400,8 @@ fn parse_saved_file(line: &str, at_micros: u64) -> Option<SavedSnapshot> {
         return Some(SavedSnapshot { name: (*to).to_owned(), member, at_micros, copied: true });
     }
     let save = words.windows(2).position(|pair| pair == ["snapshot", "save"])?;
-    let name = words[save + 2..].iter().find(|word| !word.starts_with('-'))?;
+    let is_file = |pair: &&[&str]| pair[0] != "--data-dir" && !pair[1].starts_with('-');
+    let name = &words[save + 1..].windows(2).find(is_file)?[1];
     let endpoint = words.iter().find_map(|word| word.strip_prefix("--endpoints="));
     let flag = words.iter().position(|word| *word == "--endpoints");
     let endpoint = endpoint.or_else(|| flag.and_then(|index| words.get(index + 1).copied()));

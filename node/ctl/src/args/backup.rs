@@ -27,7 +27,10 @@ the one whose last test is the oldest. A file that cannot be restored is renamed
 and does not count for --keep.
 
 Keep backups on another machine: a backup on a member's disk is lost with that disk. Run this
-command on another machine, or copy DIR to one regularly; a finished file never changes.
+command on another machine, or let --to copy each finished file from DIR to another place.
+
+With --continuous every change is saved too, so that about a second is lost and every moment can be
+restored. See `raft-ctl help recover`.
 
 To restore: stop all members, then run on each machine, with the same file
   raft-ctl snapshot restore backups/2026-11-28T18-30-00Z-rev-1234.db --name m1 \\
@@ -66,4 +69,13 @@ pub(crate) struct Backup {
     /// Make one backup and exit
     #[arg(long)]
     pub(crate) once: bool,
+    /// Also save every change between the snapshots
+    #[arg(long)]
+    pub(crate) continuous: bool,
+    /// Copy the backups to a directory, to s3://BUCKET/PREFIX, or with --once to standard output (-)
+    #[arg(long, value_name = "PLACE")]
+    pub(crate) to: Option<PathBuf>,
+    /// Encrypt the copies with the program age: a public key, or a file of them; can be repeated
+    #[arg(long, value_name = "RECIPIENT")]
+    pub(crate) encrypt_to: Vec<String>,
 }

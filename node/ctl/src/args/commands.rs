@@ -52,6 +52,16 @@ pub(crate) enum CtlCommand {
     MakeMirror(MakeMirror),
     /// Save snapshots at an interval, test them, and keep the newest
     Backup(Backup),
+    /// Get data back: choose a survivor, look into backups, undo a change, test a restore
+    #[cfg(feature = "program")]
+    #[command(subcommand)]
+    Recover(super::recover::Recover),
+    /// Get data back: choose a survivor, look into backups, undo a change, test a restore
+    #[cfg(not(feature = "program"))]
+    Recover {
+        #[arg(allow_hyphen_values = true)]
+        words: Vec<OsString>,
+    },
     /// Measure the performance of the cluster
     #[command(subcommand)]
     Check(Check),
@@ -65,7 +75,7 @@ pub(crate) enum CtlCommand {
     #[command(subcommand)]
     User(User),
     /// Roles and what they permit
-    #[command(subcommand)]
+    #[command(subcommand, alias = "r")]
     Role(Role),
     /// Turn authentication on or off
     #[command(subcommand)]
@@ -426,9 +436,17 @@ Examples:
 pub(crate) struct Save {
     #[command(flatten)]
     pub(crate) file: SnapshotFile,
-    /// Save all data of a stopped raft-node, including its log; the directory is not changed
+    /// Save all data of a stopped raft-node or etcd, with its log; the directory is not changed
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<OsString>,
+    /// Leave out the entries that the member did not know to be committed; this can lose
+    /// acknowledged writes
+    #[cfg(feature = "program")]
+    #[arg(long)]
+    pub(crate) committed_only: bool,
+    #[cfg(feature = "program")]
+    #[command(flatten)]
+    pub(crate) etcd: super::recover::EtcdLog,
 }
 
 #[derive(Debug, Args)]
@@ -442,7 +460,8 @@ const RESTORE_HELP: &str = "\
 Restore every member of the new cluster from the same file, each with its own --name,
 --initial-advertise-peer-urls and directory, and with the same --initial-cluster and
 --initial-cluster-token. Members and cluster get new ids, so no member of the old cluster can join.
-Writes after the snapshot are lost.
+Writes after the snapshot are lost. FILE can also be the directory or the s3:// address of `raft-ctl
+backup`: then the newest moment is restored, or that of --to-revision or --to-time.
 
 Example, for each of m1, m2 and m3:
   raft-ctl snapshot restore backup.db --name m1 \\
@@ -486,6 +505,9 @@ pub(crate) struct Restore {
     /// read all keys again; needs --bump-revision
     #[arg(long)]
     pub(crate) mark_compacted: bool,
+    #[cfg(feature = "program")]
+    #[command(flatten)]
+    pub(crate) moment: super::recover::MomentFlags,
 }
 
 const MIRROR_HELP: &str = "\

@@ -11,6 +11,8 @@ mod backup;
 #[cfg(feature = "program")]
 mod certs;
 mod commands;
+#[cfg(feature = "program")]
+mod recover;
 mod values;
 
 use std::ffi::OsString;
@@ -27,6 +29,8 @@ pub(crate) use backup::*;
 #[cfg(feature = "program")]
 pub(crate) use certs::*;
 pub(crate) use commands::*;
+#[cfg(feature = "program")]
+pub(crate) use recover::*;
 
 use crate::duration;
 use crate::failure::{Failure, code, is_terminal, print};

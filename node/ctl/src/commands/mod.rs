@@ -10,6 +10,8 @@ mod backup;
 mod certs;
 #[cfg(feature = "program")]
 mod check;
+#[cfg(feature = "program")]
+mod clock;
 mod endpoint;
 mod kv;
 mod lease;
@@ -17,12 +19,16 @@ mod lease;
 mod lease_keeper;
 #[cfg(feature = "program")]
 mod lock;
+#[cfg(feature = "program")]
+mod long_work;
 mod maintenance;
 mod member;
 #[cfg(feature = "program")]
 mod mirror;
 #[cfg(feature = "program")]
 mod password;
+#[cfg(feature = "program")]
+mod recover;
 mod restore;
 mod snapshot;
 #[cfg(feature = "program")]
@@ -97,7 +103,9 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
         CtlCommand::Txn(args) => txn::run(&context, &args).await,
         CtlCommand::Watch(args) => watch::run(context, args).await,
         CtlCommand::MakeMirror(args) => mirror::run(&context, &args).await,
-        CtlCommand::Backup(args) => backup::run(&context, &args).await,
+        CtlCommand::Backup(args) => Box::pin(backup::run(&context, &args)).await,
+        CtlCommand::Recover(args) => Box::pin(recover::run(&context, &args)).await,
+        CtlCommand::Snapshot(Snapshot::Restore(args)) => recover::restore(&context, &args),
         CtlCommand::Check(args) => check::run(&context, &args).await,
         CtlCommand::Lock(args) => lock::lock(&context, &args).await,
         CtlCommand::Elect(args) => lock::elect(&context, &args).await,
@@ -111,6 +119,10 @@ pub(crate) async fn run(line: CommandLine) -> Result<(), Failure> {
 /// Whether a command calls no member. It then needs no login and no certificates, even if the
 /// environment names them: a restore must work while the cluster is down.
 fn is_offline(command: &CtlCommand) -> bool {
+    #[cfg(feature = "program")]
+    if let CtlCommand::Recover(command) = command {
+        return !command.calls_cluster();
+    }
     matches!(
         command,
         CtlCommand::Version
@@ -169,6 +181,11 @@ pub(crate) fn needs_process(line: &CommandLine) -> Option<&'static str> {
         CtlCommand::Watch(_) => Some("watch"),
         CtlCommand::MakeMirror(_) => Some("make-mirror"),
         CtlCommand::Backup(_) => Some("backup"),
+        CtlCommand::Recover { .. } => Some("recover"),
+        #[cfg(feature = "program")]
+        CtlCommand::Snapshot(Snapshot::Restore(ref args)) if args.moment.is_given() => {
+            Some("snapshot restore of a moment")
+        }
         CtlCommand::Check(_) => Some("check"),
         CtlCommand::Lock(_) => Some("lock"),
         CtlCommand::Elect(_) => Some("elect"),

@@ -1,21 +1,16 @@
 //! The commands on saved snapshot files: `snapshot status` and `snapshot restore`.
 
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-#[cfg(feature = "program")]
-use indicatif::{ProgressBar, ProgressStyle};
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
-use node_restore::files::Files;
 use node_restore::{
-    Bump, FileError, Integrity, Progress, Restore, RestoreError, Restored, RowsError, Stage,
-    Status, StatusError,
+    Bump, FileError, Integrity, Restore, RestoreError, Restored, RowsError, Status, StatusError,
 };
 
 use super::Context;
 use crate::args::{Restore as RestoreArgs, SnapshotFile};
-use crate::failure::{Failure, is_terminal, print_error};
+use crate::failure::{Failure, print_error};
 use crate::quote::human_bytes;
 use crate::show::SnapshotStatusOutput;
 
@@ -47,11 +42,13 @@ pub(crate) fn status(
     Ok(())
 }
 
-/// Creates a data directory from a snapshot. `copy` replaces a pipe.
+/// Creates a data directory from a snapshot. `copy` replaces a pipe. `run` does the work, after
+/// the flags were checked.
 pub(crate) fn restore(
     context: &Context,
     args: &RestoreArgs,
     copy: Option<&Path>,
+    run: &mut dyn FnMut(&Restore) -> Result<Restored, Failure>,
 ) -> Result<(), Failure> {
     let [snapshot] = args.words.as_slice() else {
         return Err(Failure::bad_args("snapshot restore requires exactly one argument"));
@@ -91,8 +88,7 @@ pub(crate) fn restore(
     {
         restore.advertised_peer_urls = listed.to_vec();
     }
-    let restored = run_with_progress(&restore, context.client.machine.files());
-    let restored = restored.map_err(|error| restore_failure(&error, &restore.snapshot))?;
+    let restored = run(&restore)?;
     let (snapshot, data_dir) = (snapshot.display(), restore.data_dir.display());
     let Restored { member, cluster, revision, rows, image_bytes, .. } = restored;
     print_error(&format!(
@@ -105,7 +101,7 @@ pub(crate) fn restore(
 }
 
 /// Formats an error, with etcd's text where etcd has the same error.
-fn restore_failure(error: &RestoreError, snapshot: &Path) -> Failure {
+pub(super) fn restore_failure(error: &RestoreError, snapshot: &Path) -> Failure {
     match error {
         RestoreError::File(FileError { operation: "open", path, source }) if path == snapshot => {
             Failure::error(format!("open {}: {}", snapshot.display(), go_text(source)))
@@ -133,53 +129,4 @@ pub(super) fn with_causes(error: &dyn std::error::Error) -> String {
         cause = error.source();
     }
     text
-}
-
-#[cfg(feature = "program")]
-fn run_with_progress(restore: &Restore, files: &dyn Files) -> Result<Restored, RestoreError> {
-    let bar = ProgressReport::new();
-    let restored = restore.run(files, &mut |progress| {
-        bar.show(progress);
-        ControlFlow::Continue(())
-    });
-    bar.end();
-    restored
-}
-
-#[cfg(not(feature = "program"))]
-fn run_with_progress(restore: &Restore, files: &dyn Files) -> Result<Restored, RestoreError> {
-    restore.run(files, &mut |_| ControlFlow::Continue(()))
-}
-
-/// A progress bar; shown only at a terminal.
-#[cfg(feature = "program")]
-struct ProgressReport(Option<ProgressBar>);
-
-#[cfg(feature = "program")]
-impl ProgressReport {
-    fn new() -> Self {
-        Self(is_terminal(&std::io::stderr()).then(|| {
-            let style = ProgressStyle::with_template(
-                "{msg} [{bar:40}] {bytes} of {total_bytes}, {eta} left",
-            );
-            ProgressBar::new(0).with_style(style.expect("the template is valid"))
-        }))
-    }
-
-    fn show(&self, progress: Progress) {
-        let Some(bar) = &self.0 else { return };
-        let Progress { stage, done_bytes, total_bytes } = progress;
-        bar.set_message(match stage {
-            Stage::Read => "reading",
-            Stage::Write => "writing",
-        });
-        bar.set_length(total_bytes);
-        bar.set_position(done_bytes);
-    }
-
-    fn end(&self) {
-        if let Some(bar) = &self.0 {
-            bar.finish_and_clear();
-        }
-    }
 }

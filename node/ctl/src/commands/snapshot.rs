@@ -2,11 +2,12 @@
 //! hash, and only then gives the file its final name.
 
 #[cfg(feature = "program")]
-mod export;
+pub(super) mod export;
 mod streams;
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
@@ -34,13 +35,18 @@ pub(crate) async fn run(context: &Context, args: &Snapshot) -> Result<(), Failur
             with_file(context, &args.words, |file| restore::status(context, args, file))
         }
         Snapshot::Restore(args) => {
-            with_file(context, &args.words, |file| restore::restore(context, args, file))
+            let mut run = |settings: &node_restore::Restore| {
+                let restored = settings
+                    .run(context.client.machine.files(), &mut |_| ControlFlow::Continue(()));
+                restored.map_err(|error| restore::restore_failure(&error, &settings.snapshot))
+            };
+            with_file(context, &args.words, |file| restore::restore(context, args, file, &mut run))
         }
     }
 }
 
 /// Runs a command that reads its file several times. A pipe is copied first, and `run` gets the copy.
-fn with_file(
+pub(super) fn with_file(
     context: &Context,
     words: &[OsString],
     run: impl FnOnce(Option<&Path>) -> Result<(), Failure>,
@@ -77,7 +83,11 @@ async fn save_checked(context: &Context, args: &Save) -> Result<(), Failure> {
     let (path, part) = (Path::new(path), Path::new(&part));
     let saved = match &args.data_dir {
         #[cfg(feature = "program")]
-        Some(data_dir) => export::export_snapshot(Path::new(data_dir), part),
+        Some(data_dir) => export::export_snapshot(Path::new(data_dir), args, part),
+        #[cfg(feature = "program")]
+        None if args.committed_only || args.etcd != Default::default() => {
+            Err(Failure::bad_args("--committed-only, --wal-dir and --disputed need --data-dir"))
+        }
         _ => with_command_timeout(context, download_snapshot(&context.client, part, None)).await,
     };
     if is_stream {

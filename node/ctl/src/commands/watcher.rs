@@ -27,6 +27,8 @@ pub(crate) struct Watcher<'a> {
     needs_leader: bool,
     stream: Option<OpenStream>,
     is_canceled: bool,
+    /// Whether a broken stream is replaced. Otherwise it is an error.
+    pub(crate) reconnects: bool,
     /// Number of streams in a row whose token the member has refused.
     token_retries: u8,
 }
@@ -43,7 +45,15 @@ impl<'a> Watcher<'a> {
         request: pb::WatchCreateRequest,
         needs_leader: bool,
     ) -> Self {
-        Self { client, request, needs_leader, stream: None, is_canceled: false, token_retries: 0 }
+        Self {
+            client,
+            request,
+            needs_leader,
+            stream: None,
+            is_canceled: false,
+            reconnects: true,
+            token_retries: 0,
+        }
     }
 
     /// Returns the next response: events, a progress notification or a cancellation. Returns `None`
@@ -112,7 +122,8 @@ impl<'a> Watcher<'a> {
     async fn reconnect(&mut self, status: &Status) -> Result<(), Status> {
         self.stream = None;
         let connection_errors = [Code::Unavailable, Code::Unknown, Code::Internal, Code::Cancelled];
-        if !connection_errors.contains(&status.code())
+        if !self.reconnects
+            || !connection_errors.contains(&status.code())
             || status.message().contains("permission denied")
         {
             return Err(status.clone());

@@ -24,6 +24,7 @@ pub(crate) use cluster::{
     AlarmOutput, HashOutput, Health, HealthOutput, MemberAddOutput, MemberChangeOutput,
     MemberListOutput, MoveLeaderOutput, StatusOutput, alarm_name,
 };
+pub(crate) use json::key_value as key_value_json;
 pub(crate) use kv::{DeleteOutput, GetOutput, PutOutput, TxnOutput, WatchOutput, event_type_name};
 pub(crate) use lease::{
     GrantOutput, KeepAliveOutput, LeaseListOutput, RevokeOutput, TimeToLiveOutput,
@@ -101,7 +102,8 @@ impl Style {
         print(self.text(response)?)
     }
 
-    fn text(self, response: &impl Show) -> Result<Vec<u8>, Failure> {
+    /// Returns a response as it would be printed.
+    pub(crate) fn text(self, response: &impl Show) -> Result<Vec<u8>, Failure> {
         let unsupported = |name: &str| {
             Failure::new(code::BAD_FEATURE, format!("{name} not supported as output format"))
         };
@@ -124,6 +126,22 @@ impl Style {
             }
         }
         Ok(out)
+    }
+}
+
+/// The output of a command that etcdctl does not have: a text for people, and JSON.
+#[cfg(feature = "program")]
+pub(crate) struct TextOrJson(pub(crate) String, pub(crate) serde_json::Value);
+
+#[cfg(feature = "program")]
+impl Show for TextOrJson {
+    fn simple(&self, _: Style, out: &mut Vec<u8>) {
+        // Names come from files of other people, and must not control the terminal.
+        line(out, self.0.replace(|it: char| it.is_control() && it != '\n', "\u{fffd}"));
+    }
+
+    fn json(&self) -> String {
+        self.1.to_string()
     }
 }
 

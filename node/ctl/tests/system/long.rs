@@ -1,7 +1,9 @@
-//! Saves, restores and serves a million keys, and measures the peak memory of each step.
+//! The long tests of restores and recoveries.
 //!
-//! `cargo gate restore [KEYS]`: each key has a value of 256 bytes. The test fails if a program's peak
-//! is more than 512 MiB above its idle memory, or if a key is missing.
+//! `cargo gate restore [KEYS]` saves, restores and serves a million keys of 256 bytes. It fails if a
+//! program's peak is more than 512 MiB above its idle memory, or if a key is missing.
+
+mod recovery_speed;
 
 use std::fs;
 use std::path::Path;
@@ -13,6 +15,7 @@ use testkit::{Process, long, raft_node};
 use tokio::task::JoinSet;
 
 use crate::member::Member;
+use crate::recovery::{self, group};
 
 /// Maximum memory above the idle memory, in MiB.
 const ALLOWED_MIB: u64 = 512;
@@ -37,13 +40,17 @@ fn reset_peak(process: u32) {
     fs::write(format!("/proc/{process}/clear_refs"), "5").expect("it is a child of this process");
 }
 
-/// Runs a command; returns its peak memory in MiB and its duration.
+/// Runs a command; returns its peak memory with that of its children in MiB, and its duration.
 fn peak_of(command: &mut Command) -> (u64, Duration) {
     let since = Instant::now();
     let mut process = Process::start(command);
     let mut peak = 0;
     let status = loop {
-        peak = peak.max(memory_mib(process.id(), "VmHWM"));
+        let id = process.id();
+        let children =
+            fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap_or_default();
+        let ids = children.split_whitespace().flat_map(str::parse).chain([id]);
+        peak = peak.max(ids.map(|id| memory_mib(id, "VmHWM")).sum());
         if let Some(status) = process.try_wait().expect("it is our child") {
             break status;
         }
@@ -146,4 +153,41 @@ async fn restore() {
     println!("{found} of {keys} keys are served");
     assert_eq!(found, keys as i64);
     assert!(passed, "a step needs more than {ALLOWED_MIB} MiB above its idle memory");
+}
+
+mod survivors {
+    use super::*;
+
+    async fn crashes(program: &Path) {
+        let (count, mut lacking) = (long::length(10, 100), 0);
+        for seed in 0..count {
+            println!("seed {seed}");
+            lacking += recovery::survivors::crash(program, seed).await;
+        }
+        println!("{count} crashes: no majority lacked a write, but {lacking} best guesses did");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn of_raft_node() {
+        crashes(&group::ours()).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn of_etcd() {
+        crashes(&group::etcd()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rescue() {
+    for seed in 0..long::length(5, 20) {
+        recovery::rescue_of_etcd::compare_with_restart(seed).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_moment() {
+    for program in [group::ours(), group::etcd()] {
+        recovery::continuous::restore_revisions(&program, 50).await;
+    }
 }

@@ -10,6 +10,7 @@ mod full_disk;
 mod long;
 mod make_mirror;
 mod member;
+mod recovery;
 mod secured;
 
 /// Returns the path of the program under test.

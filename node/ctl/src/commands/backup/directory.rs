@@ -7,14 +7,15 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use node_recover::archive::{BackupName, Catalog, time_prefix};
 use node_restore::files::RealFiles;
 use rustix::fs::statvfs;
 
 use super::doubt::LastBackup;
-use super::name::{self, BackupName};
 use super::records::Records;
 use crate::commands::snapshot::rename_and_sync;
 use crate::failure::Failure;
+use crate::store::Store;
 
 /// Suffix of an incomplete download.
 const PART: &str = ".part";
@@ -107,7 +108,7 @@ impl BackupDirectory {
 
     /// Whether the name of any file begins with this time.
     pub(super) fn is_taken(&self, at: Timestamp) -> Result<bool, String> {
-        let prefix = name::time_prefix(at);
+        let prefix = time_prefix(at);
         Ok(self.entries()?.iter().any(|(found, _)| found.starts_with(&prefix)))
     }
 
@@ -185,15 +186,30 @@ impl BackupDirectory {
         self.prune_doubtful(new)?;
         let mut removed = Vec::new();
         // `new` is the newest backup, so it would be removed here only if `keep` were 0.
-        let is_replaced =
-            |old: &&BackupName| **old != new && (new.revision > 0 || old.revision == 0);
+        let protected_until = self.records.protected_until;
+        let is_replaced = |old: &&BackupName| {
+            **old != new && Some(**old) > protected_until && (new.revision > 0 || old.revision == 0)
+        };
         for name in good.keys().take(excess(good.len(), keep)).filter(is_replaced) {
             fs::remove_file(self.path(*name))
                 .map_err(|error| self.failed("remove", &name.to_string(), &error))?;
             self.records.tested.remove(name);
             removed.push(*name);
         }
+        self.prune_pieces().map_err(|error| error.0)?;
         Ok(removed)
+    }
+
+    fn prune_pieces(&self) -> node_recover::Result<()> {
+        let store = Store::directory(&self.dir);
+        let unneeded = Catalog::read(&store)?.unneeded();
+        unneeded.iter().try_for_each(|file| store.remove(&file.to_string()))
+    }
+
+    /// Keeps [`Self::prune`] from removing the backups up to `last`; `None` ends that.
+    pub(super) fn protect_until(&mut self, last: Option<BackupName>) {
+        self.records.protected_until = last;
+        self.write_records();
     }
 
     /// Returns the backup to test next: the one whose last test is the oldest, among those that

@@ -5,10 +5,10 @@
 
 use std::fmt;
 
-use super::name::BackupName;
+use node_recover::archive::BackupName;
 
 /// Revision of a cluster to which no key was ever written.
-const EMPTY_REVISION: i64 = 1;
+pub(super) const EMPTY_REVISION: i64 = 1;
 
 /// Advice for a cluster that does not continue the backups.
 const NEW_CLUSTER_ADVICE: &str = "Check --endpoints. If the cluster has lost its data, restore a \

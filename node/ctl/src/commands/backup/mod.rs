@@ -13,8 +13,10 @@
 //! If there is no new good backup, the age of the last one is printed.
 //!
 //! These steps are repeated at each interval; one run of them is called a *period*. `schedule` runs
-//! the periods, `name` has the file names, `directory` the backup directory, and `verify` the test
-//! restore.
+//! the periods, `directory` is the backup directory, and `verify` the test restore.
+//!
+//! Two more loops can run beside the periods, connected by `shared`. `recorder` saves every change,
+//! with the help of `chain`, `leases` and `users`. `copier` copies finished files to another place.
 //!
 //! Invariants:
 //! - A file gets its final name only after the member's hash was checked and the file was synced.
@@ -26,15 +28,20 @@
 //!   cannot run, for example because the disk is full, this is reported as an error and the file
 //!   keeps its name.
 //!
-//! Left out: copying to another machine (use rsync, restic or similar), encryption, and keeping
-//! older backups at longer intervals.
+//! Left out: keeping older backups at longer intervals.
 
+mod chain;
+mod command;
+mod copier;
 mod directory;
 mod doubt;
-mod name;
+mod leases;
+mod recorder;
 mod records;
 mod schedule;
+mod shared;
 mod source;
+mod users;
 mod verify;
 
-pub(super) use schedule::run;
+pub(super) use command::run;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use node_recover::archive::BackupName;
 use serde_json::{Map, Value, json};
-
-use super::name::BackupName;
 
 /// Version of the format. Every other field is optional.
 const VERSION: u64 = 1;
@@ -19,6 +18,8 @@ pub(super) struct Records {
     pub(super) clusters: BTreeMap<BackupName, u64>,
     /// The newest backup at the time when the cluster's revision was found to be lower.
     pub(super) went_back_after: Option<BackupName>,
+    /// The newest backup of a cluster that another one has replaced without `--accept-new-cluster`.
+    pub(super) protected_until: Option<BackupName>,
 }
 
 impl Records {
@@ -32,17 +33,19 @@ impl Records {
             tested: parse_map(&state["tried"], |at| at.parse().ok()),
             clusters: parse_map(&state["clusters"], |id| id.parse().ok()),
             went_back_after: state["wentBackAfter"].as_str().and_then(BackupName::parse),
+            protected_until: state["protectedUntil"].as_str().and_then(BackupName::parse),
         }
     }
 
     /// Returns the text of the state file.
     pub(super) fn format(&self) -> String {
-        let Self { tested, clusters, went_back_after } = self;
+        let Self { tested, clusters, went_back_after, protected_until } = self;
         let state = json!({
             "version": VERSION,
             "tried": format_map(tested),
             "clusters": format_map(clusters),
             "wentBackAfter": went_back_after.map(|name| name.to_string()),
+            "protectedUntil": protected_until.map(|name| name.to_string()),
         });
         state.to_string()
     }

@@ -5,37 +5,42 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
+use node_recover::archive::BackupName;
 use node_restore::Status;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::directory::BackupDirectory;
 use super::doubt::Doubt;
-use super::name::BackupName;
+use super::shared::{NewSnapshot, Shared};
 use super::source::{Source, find_sources};
+use super::users;
 use super::verify::{self, TestError};
 use crate::args::Backup as BackupArgs;
 use crate::commands::Context;
+use crate::commands::clock::now;
 use crate::commands::snapshot::{download_snapshot, with_command_timeout};
 use crate::commands::stop_signal::{StopSignal, Stopped};
 use crate::duration;
 use crate::failure::{Failure, code, print_error};
-use crate::show::{BackupPeriod, Format, SavedBackup};
+use crate::show::{BackupPeriod, SavedBackup};
 
 /// Shortest interval. A file name contains the time in whole seconds and must be unique.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum time without data from a member during a download, before the next member is tried.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 
-pub(crate) async fn run(context: &Context, args: &BackupArgs) -> Result<(), Failure> {
-    check(context, args)?;
-    let stop = StopSignal::listen()?;
-    let directory = BackupDirectory::open(&args.dir)?;
-    let mut schedule = Schedule { context, args, stop, directory, is_stopped: false };
+/// Runs periods until a signal arrives, or one period with `--once`.
+pub(super) async fn run(
+    shared: &Shared<'_>,
+    directory: &mut BackupDirectory,
+) -> Result<(), Failure> {
+    let (stop, &Shared { context, args, .. }) = (StopSignal::listen()?, shared);
+    let mut schedule = Schedule { context, args, shared, stop, directory, is_stopped: false };
     if io::stderr().is_terminal() && !args.once {
         let (every, keep, dir) = (duration::format(args.every), args.keep, args.dir.display());
         print_error(&format!(
@@ -46,11 +51,19 @@ pub(crate) async fn run(context: &Context, args: &BackupArgs) -> Result<(), Fail
     let mut ticks = interval(args.every);
     // If a backup takes longer than the interval, skip the missed ticks.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    while !schedule.is_stopped && schedule.stop.run_until_signal(ticks.tick()).await.is_ok() {
+    let mut is_due = async || {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = shared.snapshot_wanted.notified() => {}
+        }
+    };
+    while !schedule.is_stopped && schedule.stop.run_until_signal(is_due()).await.is_ok() {
+        shared.is_saving.set(true);
         let Ok(period) = Box::pin(schedule.run_period()).await else { break };
+        shared.end_period(period.saved.is_some());
         let is_good = schedule.is_good(&period);
         good_count += u64::from(is_good);
-        context.style.print(&period)?;
+        shared.print(&period)?;
         if args.once {
             let succeeded = is_good && period.damaged.is_empty();
             // The errors were printed already.
@@ -60,28 +73,6 @@ pub(crate) async fn run(context: &Context, args: &BackupArgs) -> Result<(), Fail
     match good_count {
         0 => Err(Failure::new(code::INTERRUPTED, "stopped before a backup succeeded")),
         _ => Ok(()),
-    }
-}
-
-/// Rejects invalid arguments before anything is written.
-fn check(context: &Context, args: &BackupArgs) -> Result<(), Failure> {
-    if !args.words.is_empty() {
-        return Err(Failure::bad_args("backup takes no arguments: set the directory with --dir"));
-    }
-    if args.every < MIN_INTERVAL {
-        let given = duration::format(args.every);
-        return Err(Failure::bad_args(format!("--every must be 1s at least, and is {given}")));
-    }
-    if args.keep == 0 {
-        let text = "--keep must be 1 at least: the last good backup is never removed";
-        return Err(Failure::bad_args(text));
-    }
-    match context.style.format {
-        Format::Simple | Format::Json => Ok(()),
-        Format::Fields | Format::Table => {
-            let text = "backup prints a line at a time: use -w simple or -w json";
-            Err(Failure::new(code::BAD_FEATURE, text))
-        }
     }
 }
 
@@ -101,8 +92,9 @@ impl From<TestError> for SaveError {
 struct Schedule<'a> {
     context: &'a Context,
     args: &'a BackupArgs,
+    shared: &'a Shared<'a>,
     stop: StopSignal,
-    directory: BackupDirectory,
+    directory: &'a mut BackupDirectory,
     /// Whether a signal arrived while an older backup was tested. The command reports the period
     /// before it stops.
     is_stopped: bool,
@@ -112,6 +104,16 @@ impl Schedule<'_> {
     /// Whether a backup was saved and, with `--verify`, passed its test.
     fn is_good(&self, period: &BackupPeriod) -> bool {
         period.saved.as_ref().is_some_and(|saved| saved.verified || !self.args.verify)
+    }
+
+    /// Returns the number of backups to keep. The additional snapshots of `--continuous` must not
+    /// shorten the time that can be restored.
+    fn keep(&self) -> u64 {
+        let BackupArgs { keep, every, continuous, .. } = *self.args;
+        let span = every.saturating_mul(u32::try_from(keep - 1).unwrap_or(u32::MAX));
+        let good = self.directory.good_backups().unwrap_or_default();
+        let recent = good.keys().filter(|it| continuous && elapsed_between(it.at, now()) < span);
+        keep.max(recent.count() as u64 + 1)
     }
 
     /// Saves a backup, tests an older one and removes the oldest. Errors are part of the result.
@@ -139,7 +141,7 @@ impl Schedule<'_> {
         }
         let is_good = self.is_good(&period);
         if let Some(new) = new.filter(|_| is_good)
-            && let Err(why) = self.directory.prune(self.args.keep, new)
+            && let Err(why) = self.directory.prune(self.keep(), new)
         {
             report_error(&mut period, why);
         }
@@ -207,7 +209,20 @@ impl Schedule<'_> {
             if let Err(Doubt::WentBack { last, .. }) = checked {
                 self.directory.record_went_back(last);
             }
-            checked.map_err(SaveError::Doubt)?;
+            match checked {
+                Err(Doubt::WentBack { last, .. } | Doubt::OtherCluster { last, .. })
+                    if self.args.continuous && position.check(None).is_ok() =>
+                {
+                    self.directory.protect_until(Some(last));
+                    self.shared.report("otherCluster", &format!(
+                        "the cluster does not continue the backup {last}. This backup and those \
+                         before it are kept until you run `backup --once --accept-new-cluster`"
+                    ));
+                }
+                checked => checked.map_err(SaveError::Doubt)?,
+            }
+        } else {
+            self.directory.protect_until(None);
         }
         Ok(position.cluster)
     }
@@ -263,7 +278,14 @@ impl Schedule<'_> {
         let at = self.wait_for_free_second().await?;
         let since = Instant::now();
         let cluster = self.check_source(source, at).await?;
+        // Read before the download, so that a change during it causes another snapshot.
+        let mut users = None;
+        if self.args.continuous {
+            let read = self.stop.run_until_signal(users::fingerprint(&source.client)).await;
+            users = read.map_err(TestError::from)?.ok();
+        }
         let (part, status) = self.download(source, at, period).await?;
+        let received = now();
         let name = BackupName { at, revision: status.revision };
         self.directory.add(&part.0, name, cluster).map_err(TestError::Inconclusive)?;
         let file = self.directory.path(name);
@@ -286,6 +308,7 @@ impl Schedule<'_> {
         if verified {
             self.directory.record_test(name, now());
         }
+        self.shared.add_snapshot(NewSnapshot { name, cluster, received }, users);
         (period.began, period.took) = (at, since.elapsed());
         let (endpoint, file) = (endpoint.to_owned(), file.display().to_string());
         period.saved = Some(SavedBackup { endpoint, file, status, verified });
@@ -298,7 +321,7 @@ impl Schedule<'_> {
         new: Option<BackupName>,
         period: &mut BackupPeriod,
     ) -> Result<(), Stopped> {
-        let older = match self.directory.next_to_test(self.args.keep, new) {
+        let older = match self.directory.next_to_test(self.keep(), new) {
             Ok(Some(older)) => older,
             Ok(None) => return Ok(()),
             Err(why) => {
@@ -418,13 +441,6 @@ fn report_error(period: &mut BackupPeriod, text: String) {
     let failure = Failure::error(text);
     failure.print();
     period.errors.push(failure.text);
-}
-
-/// Returns the wall clock time, for file names.
-#[expect(clippy::disallowed_methods, reason = "a timestamp for people")]
-fn now() -> Timestamp {
-    // A `Timestamp` can be any time until the year 9999.
-    Timestamp::try_from(SystemTime::now()).unwrap_or_default()
 }
 
 /// Returns the time between two timestamps; zero if the clock was set back.

@@ -60,11 +60,14 @@ impl Source {
         if self.is_learner {
             return Err(Doubt::Learner);
         }
-        let request =
-            pb::RangeRequest { key: "health".into(), count_only: true, ..Default::default() };
-        let response = self.client.range(Timeout::Command, request).await;
-        let response = response.map_err(|status| Doubt::Unconfirmed(error_text(&status)))?;
-        let header = response.header.unwrap_or_default();
-        Ok(Position { cluster: header.cluster_id, revision: header.revision })
+        let position = read_position(&self.client).await;
+        position.map_err(|status| Doubt::Unconfirmed(error_text(&status)))
     }
+}
+
+/// Returns the cluster's id and revision from a linearizable read.
+pub(super) async fn read_position(client: &Client) -> Result<Position, tonic::Status> {
+    let request = pb::RangeRequest { key: "health".into(), count_only: true, ..Default::default() };
+    let header = client.range(Timeout::Command, request).await?.header.unwrap_or_default();
+    Ok(Position { cluster: header.cluster_id, revision: header.revision })
 }

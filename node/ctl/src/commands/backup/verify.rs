@@ -88,7 +88,8 @@ pub(super) fn restore(
     let database_status =
         Status::read(&RealFiles, &database).map_err(|error| inconclusive(&error))?;
     let revisions = [restored.revision, database_status.revision];
-    if revisions != [status.revision; 2] {
+    // A compaction can remove the newest rows, so the revision can be above that of the last row.
+    if restored.revision < status.revision || database_status.revision != status.revision {
         // The file's hash is correct, so the restore itself must be wrong.
         return Err(TestError::Inconclusive(format!(
             "it has revision {}, but the restored database has {revisions:?}",

@@ -1,0 +1,191 @@
+//! The flags and help texts of `recover`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+const PLAN_HELP: &str = "\
+Stop all members first. Nothing is changed: the plan ends with the commands that you can run.
+
+Examples:
+  raft-ctl recover plan m1.etcd m3.etcd nightly.db
+  raft-ctl recover plan m1.json m2.json      # made by `recover report` on each machine";
+
+const UNDO_HELP: &str = "\
+Without --apply, nothing is written. Without other flags, only missing keys come back. They get new
+revisions. A key that changes while the command runs is left as it is.
+
+Example:
+  raft-ctl recover undo backups orders/ --to-time '10m ago'";
+
+const TEST_HELP: &str = "\
+Restores a moment into $TMPDIR, starts one member on it, and compares all its keys with those of
+--endpoints at the same revision. The member listens only on a private Unix socket. The exit code
+is 0 only if the keys are equal.
+
+Example:
+  raft-ctl recover test backups --server /usr/bin/etcd --record tested-2026-11";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Recover {
+    /// Compare the directories of stopped members and snapshots, and say what to do
+    #[command(after_help = PLAN_HELP)]
+    Plan {
+        /// Data directories of raft-node or etcd, reports, snapshots, and directories of backups
+        #[arg(required = true, value_name = "PATH")]
+        paths: Vec<PathBuf>,
+        #[command(flatten)]
+        etcd: EtcdLog,
+    },
+    /// Describe one directory as JSON, for a plan on another machine
+    #[command(after_help = "Example:\n  raft-ctl recover report /var/lib/etcd > m1.json")]
+    Report {
+        /// Data directory of a stopped raft-node or etcd
+        dir: PathBuf,
+        #[command(flatten)]
+        etcd: EtcdLog,
+    },
+    /// List the moments of a backup, or with PREFIX the recorded changes of these keys
+    #[command(after_help = "Example:\n  raft-ctl recover list backups orders/")]
+    List(ListBackup),
+    /// Read keys from a backup, without a server
+    #[command(
+        after_help = "Example:\n  raft-ctl recover get backups orders/ --prefix --to-revision 41"
+    )]
+    Get(GetFromBackup),
+    /// Compare the keys of two moments
+    #[command(after_help = "Example:\n  raft-ctl recover diff backups --from-time '1h ago'")]
+    Diff(Diff),
+    /// Put the keys of one prefix back into the running cluster
+    #[command(after_help = UNDO_HELP)]
+    Undo(Undo),
+    /// Restore a backup as a test, and write a record of the result
+    #[command(after_help = TEST_HELP)]
+    Test(TestRestore),
+}
+
+impl Recover {
+    pub(crate) fn calls_cluster(&self) -> bool {
+        matches!(self, Self::Undo(_) | Self::Test(_))
+    }
+}
+
+#[derive(Debug, Default, PartialEq, Args)]
+pub(crate) struct EtcdLog {
+    /// The --wal-dir of an etcd that had one
+    #[arg(long, value_name = "DIR")]
+    pub(crate) wal_dir: Option<PathBuf>,
+    /// Decide about requests that older releases of etcd apply and newer ones refuse
+    #[arg(long, value_parser = ["apply", "skip"], value_name = "DECISION")]
+    pub(crate) disputed: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct MomentFlags {
+    /// The moment just after this revision; default: the newest moment
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    pub(crate) to_revision: Option<i64>,
+    /// The moment at this time: 2026-11-28T18:30:00Z, '2026-11-28 19:30+01:00', '10m ago'
+    #[arg(long, value_name = "TIME", conflicts_with = "to_revision")]
+    pub(crate) to_time: Option<String>,
+    /// File with the private key for an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<PathBuf>,
+}
+
+impl MomentFlags {
+    pub(crate) fn is_given(&self) -> bool {
+        self.to_revision.is_some() || self.to_time.is_some() || self.identity.is_some()
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupSource {
+    /// Directory of `raft-ctl backup`, s3://BUCKET/PREFIX, or a snapshot
+    pub(crate) backup: PathBuf,
+    #[command(flatten)]
+    pub(crate) moment: MomentFlags,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ListBackup {
+    /// Directory of `raft-ctl backup`, s3://BUCKET/PREFIX, or with PREFIX a snapshot
+    pub(crate) backup: PathBuf,
+    /// Beginning of the keys; '' for all
+    pub(crate) prefix: Option<OsString>,
+    /// File with the private key for an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GetFromBackup {
+    #[command(flatten)]
+    pub(crate) source: BackupSource,
+    /// The key
+    #[arg(value_name = "KEY")]
+    pub(crate) wanted: OsString,
+    /// All keys that begin with KEY
+    #[arg(long)]
+    pub(crate) prefix: bool,
+    /// Print keys without values
+    #[arg(long)]
+    pub(crate) keys_only: bool,
+    /// Print values without keys
+    #[arg(long)]
+    pub(crate) print_value_only: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Diff {
+    #[command(flatten)]
+    pub(crate) source: BackupSource,
+    /// Compare only the keys that begin with this
+    #[arg(default_value = "", hide_default_value = true)]
+    pub(crate) prefix: OsString,
+    /// Backup with the first moment; default: BACKUP
+    #[arg(long, value_name = "BACKUP")]
+    pub(crate) from: Option<PathBuf>,
+    /// Revision of the first moment
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    pub(crate) from_revision: Option<i64>,
+    /// Time of the first moment
+    #[arg(long, value_name = "TIME", conflicts_with = "from_revision")]
+    pub(crate) from_time: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Undo {
+    #[command(flatten)]
+    pub(crate) source: BackupSource,
+    /// Beginning of the keys
+    pub(crate) prefix: OsString,
+    /// Write to the cluster
+    #[arg(long)]
+    pub(crate) apply: bool,
+    /// Also replace keys that have another value or lease now
+    #[arg(long)]
+    pub(crate) overwrite: bool,
+    /// Also delete keys that did not exist at the moment
+    #[arg(long)]
+    pub(crate) delete_new: bool,
+    /// Also put back keys whose lease has ended; they then never expire
+    #[arg(long)]
+    pub(crate) without_ended_leases: bool,
+    /// Leave every key that was written after this revision of the cluster; the preview prints it
+    #[arg(long, value_name = "REVISION")]
+    pub(crate) previewed: Option<i64>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TestRestore {
+    #[command(flatten)]
+    pub(crate) source: BackupSource,
+    /// The program that serves the restored data, such as your etcd; default: raft-node
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) server: Option<PathBuf>,
+    /// Write NAME.json and NAME.html; default: restore-test-TIME
+    #[arg(long, value_name = "NAME")]
+    pub(crate) record: Option<PathBuf>,
+}

@@ -1,0 +1,139 @@
+//! The end of the chain that is being recorded. It accepts only changes that continue it.
+//!
+//! Each new watch begins with the last recorded revision, not after it. If the member sends other
+//! changes for that revision, its history is another one, even with the same cluster id. The
+//! overlap also proves that no compaction has removed a deletion from the next revision.
+
+use etcd_api::etcdserverpb as pb;
+use etcd_api::mvccpb::KeyValue;
+use jiff::Timestamp;
+use node_recover::archive::{Archive, Arrival, Catalog, ChainFile, ChainPart};
+
+use super::doubt::Position;
+
+#[derive(Debug, Default)]
+pub(super) struct Chain {
+    /// Time of its first snapshot.
+    pub(super) id: Timestamp,
+    pub(super) cluster: u64,
+    /// Number of the last piece that was written.
+    pub(super) pieces: u64,
+    /// Last received revision.
+    pub(super) revision: i64,
+    /// The changes of that revision; empty if they are unknown.
+    pub(super) last_changes: Vec<KeyValue>,
+    /// The changes for the next piece, and their approximate size in memory.
+    pub(super) unwritten: Vec<Arrival>,
+    pub(super) unwritten_bytes: usize,
+}
+
+impl Chain {
+    /// Returns the newest chain of a directory.
+    pub(super) fn resume(archive: &dyn Archive) -> node_recover::Result<Option<Self>> {
+        let catalog = Catalog::read(archive)?;
+        let Some(end) = catalog.files.last().and_then(|last| catalog.end(last.chain)) else {
+            return Ok(None);
+        };
+        let files = || catalog.chain(end.chain);
+        // Later pieces with the same revision have only leases.
+        let piece = archive.piece(files().find(|it| it.revision == end.revision).unwrap_or(end))?;
+        Ok(Some(Self {
+            id: end.chain,
+            cluster: piece.cluster,
+            pieces: files().filter_map(|file| file.number()).next_back().unwrap_or(0),
+            revision: end.revision,
+            last_changes: piece.last_changes().unwrap_or_default().to_vec(),
+            ..Self::default()
+        }))
+    }
+
+    pub(super) fn next_piece(&self, at: Timestamp) -> ChainFile {
+        let part = ChainPart::Piece(self.pieces + 1);
+        ChainFile { chain: self.id, part, at, revision: self.revision }
+    }
+
+    /// Checks the cluster before a watch. The error says why the chain ends.
+    pub(super) fn check(&self, position: Position) -> Result<(), String> {
+        self.check_cluster(position.cluster)?;
+        match position.revision < self.revision {
+            true => Err(format!("the cluster's revision went back to {}", position.revision)),
+            false => Ok(()),
+        }
+    }
+
+    fn check_cluster(&self, found: u64) -> Result<(), String> {
+        let expected = self.cluster;
+        let other =
+            || format!("the member belongs to another cluster, {found:x} and not {expected:x}");
+        (found == expected).then_some(()).ok_or_else(other)
+    }
+
+    /// Adds a response of the watch. `connected` is the cluster's revision at the start of the
+    /// watch. The error says why the chain ends.
+    pub(super) fn add(
+        &mut self,
+        response: pb::WatchResponse,
+        at: Timestamp,
+        connected: i64,
+    ) -> Result<(), String> {
+        if response.compact_revision > 0 {
+            return Err(format!(
+                "the cluster has compacted up to revision {}",
+                response.compact_revision
+            ));
+        }
+        response.header.map_or(Ok(()), |header| self.check_cluster(header.cluster_id))?;
+        let changes = response.events.into_iter().filter_map(|event| event.kv);
+        let mut changes: Vec<_> = changes.filter(|change| !change.key.is_empty()).collect();
+        let repeated = changes.partition_point(|change| change.mod_revision <= self.revision);
+        // A compaction may have removed some of them, but the order stays.
+        let mut known = self.last_changes.iter();
+        let is_same = changes.drain(..repeated).all(|change| known.any(|it| *it == change));
+        if !is_same && !self.last_changes.is_empty() {
+            return Err(
+                "the cluster has other changes for this revision, as after a restore".to_owned()
+            );
+        }
+        let revisions = || changes.chunk_by(|a, b| a.mod_revision == b.mod_revision);
+        let mut expected = revisions().zip(self.revision + 1..);
+        if let Some((_, missing)) = expected.find(|(it, revision)| it[0].mod_revision != *revision)
+        {
+            return Err(format!("the watch has a gap at revision {missing}"));
+        }
+        let Some(last) = revisions().next_back() else { return Ok(()) };
+        let is_late = self.revision < connected;
+        (self.revision, self.last_changes) = (last[0].mod_revision, last.to_vec());
+        let bytes = |it: &KeyValue| size_of::<KeyValue>() + it.key.len() + it.value.len();
+        self.unwritten_bytes += changes.iter().map(bytes).sum::<usize>();
+        self.unwritten.push(Arrival { at_millis: at.as_millisecond(), is_late, changes });
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_api::mvccpb::Event;
+
+    use super::*;
+
+    #[test]
+    fn only_changes_that_continue_the_chain_are_accepted() {
+        let change = |&(mod_revision, key): &(i64, &'static str)| KeyValue {
+            key: key.into(),
+            mod_revision,
+            ..KeyValue::default()
+        };
+        let add = |changes: &[(i64, &'static str)]| {
+            let last_changes = [(5, "a"), (5, "b")].iter().map(change).collect();
+            let mut chain = Chain { revision: 5, last_changes, ..Chain::default() };
+            let events =
+                changes.iter().map(|it| Event { kv: Some(change(it)), ..Event::default() });
+            let response = pb::WatchResponse { events: events.collect(), ..Default::default() };
+            chain.add(response, Timestamp::UNIX_EPOCH, 5).map(|()| chain.revision)
+        };
+        assert_eq!(add(&[(5, "a"), (5, "b"), (6, "a"), (6, "c"), (7, "a")]), Ok(7));
+        assert_eq!(add(&[(5, "b")]), Ok(5));
+        assert!(add(&[(5, "c"), (6, "a")]).unwrap_err().contains("other changes"));
+        assert!(add(&[(6, "a"), (8, "a")]).unwrap_err().contains("gap at revision 7"));
+    }
+}

@@ -1,0 +1,287 @@
+//! `backup --continuous`: watches all keys, and writes the changes of each second as a piece.
+//!
+//! After an error the watch continues at another member. If the cluster cannot continue the chain,
+//! the next snapshot begins a new one.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use etcd_api::etcdserverpb as pb;
+use node_recover::archive::{Arrival, ChainFile, ChainPart, Piece};
+use node_recover::{Meter, RecoveryError, SnapshotFacts};
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tonic::Status;
+
+use super::chain::Chain;
+use super::doubt::EMPTY_REVISION;
+use super::leases::KnownLeases;
+use super::shared::{NewSnapshot, Shared};
+use super::source::read_position;
+use crate::commands::clock::now;
+use crate::commands::watcher::Watcher;
+use crate::failure::error_text;
+use crate::store::Store;
+
+/// Time between two pieces.
+const PIECE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A piece of this size is written at once. The watch waits until that is done.
+const PIECE_BYTES: usize = 16 << 20;
+
+/// Longest delay of a piece by questions about leases.
+const LEASE_TIMEOUT: Duration = Duration::from_millis(500);
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// The watch counts as stuck if it is behind for so many checks without any progress.
+const STUCK_CHECKS: u32 = 30;
+
+const NOT_RECORDING: &str = "notRecording";
+
+/// Why a watch has ended.
+enum Interruption {
+    /// Another attempt can continue the chain.
+    Error(String),
+    EndOfChain(String),
+}
+
+impl From<Status> for Interruption {
+    fn from(status: Status) -> Self {
+        Self::Error(error_text(&status))
+    }
+}
+
+impl From<RecoveryError> for Interruption {
+    fn from(error: RecoveryError) -> Self {
+        Self::Error(error.0)
+    }
+}
+
+pub(super) struct Recorder<'a> {
+    shared: &'a Shared<'a>,
+    store: Store,
+    /// Valid only if `has_chain`.
+    chain: RefCell<Chain>,
+    has_chain: bool,
+    leases: tokio::sync::Mutex<KnownLeases>,
+    /// Wakes the writer if the next piece is full, and the watch after a piece was written.
+    full: Notify,
+    written: Notify,
+}
+
+impl<'a> Recorder<'a> {
+    pub(super) fn new(shared: &'a Shared<'a>) -> Self {
+        let store = Store::directory(&shared.args.dir);
+        let chain = Chain::resume(&store).unwrap_or_else(|error| {
+            shared.report("chainEnded", &format!("the last chain cannot be continued: {error}"));
+            None
+        });
+        let (has_chain, chain) = (chain.is_some(), RefCell::new(chain.unwrap_or_default()));
+        let (leases, full, written) = Default::default();
+        Self { shared, store, chain, has_chain, leases, full, written }
+    }
+
+    /// Records until it is dropped. [`Self::write_rest`] must follow.
+    pub(super) async fn run(&mut self) -> Infallible {
+        loop {
+            let Err(interruption) = Box::pin(self.record()).await;
+            self.write_rest().await;
+            let revision = self.chain.get_mut().revision;
+            match interruption {
+                Interruption::Error(why) => {
+                    let text = format!("changes are not recorded; trying again: {why}");
+                    self.shared.report_error(NOT_RECORDING, &text);
+                }
+                Interruption::EndOfChain(why) => {
+                    let text = format!("the chain ends at revision {revision}: {why}");
+                    self.shared.report("chainEnded", &text);
+                    self.has_chain = false;
+                }
+            }
+            self.shared.context.client.disconnect().await;
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Writes the changes that were received since the last piece.
+    pub(super) async fn write_rest(&self) {
+        if self.has_chain
+            && let Err(error) = self.write_piece().await
+        {
+            self.shared.report_error(NOT_RECORDING, &format!("changes are not recorded: {error}"));
+        }
+    }
+
+    async fn record(&mut self) -> Result<Infallible, Interruption> {
+        if !self.has_chain {
+            self.begin_chain().await?;
+        }
+        let position = read_position(&self.shared.context.client).await?;
+        self.chain.borrow().check(position).map_err(Interruption::EndOfChain)?;
+        let writing = async {
+            let mut due = Instant::now();
+            loop {
+                // Both the timeout and a full piece end the wait.
+                timeout_at(due + PIECE_INTERVAL, self.full.notified()).await.ok();
+                due = Instant::now();
+                self.write_piece().await?;
+            }
+        };
+        tokio::select! {
+            ended = self.watch(position.revision) => ended,
+            ended = writing => ended,
+            ended = self.confirm(position.revision) => ended,
+        }
+    }
+
+    async fn begin_chain(&mut self) -> Result<(), Interruption> {
+        let (snapshot, facts) = loop {
+            if let Some(found) = self.read_new_snapshot().await? {
+                break found;
+            }
+            let has_keys =
+                read_position(&self.shared.context.client).await?.revision > EMPTY_REVISION;
+            if has_keys && self.shared.new_snapshot.get().is_none() {
+                self.shared.request_snapshot();
+            }
+            sleep(RETRY_PAUSE).await;
+        };
+        let (id, cluster, revision) = (snapshot.name.at, snapshot.cluster, facts.revision);
+        let last_changes = facts.last_changes.clone();
+        self.chain.replace(Chain { id, cluster, revision, last_changes, ..Chain::default() });
+        *self.leases.get_mut() = KnownLeases::default();
+        let directory = self.add_base(snapshot, facts).await?.directory();
+        self.has_chain = true;
+        let text = format!(
+            "recording every change after revision {revision} in the new chain {directory}"
+        );
+        self.shared.report("newChain", &text);
+        Ok(())
+    }
+
+    async fn watch(&self, connected: i64) -> Result<Infallible, Interruption> {
+        let (key, range_end, start_revision) =
+            ("\0".into(), "\0".into(), self.chain.borrow().revision);
+        let request =
+            pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+        let mut watcher = Watcher::new(&self.shared.context.client, request, true);
+        watcher.reconnects = false;
+        let mut reason = String::new();
+        while let Some(mut response) = watcher.next().await? {
+            reason = std::mem::take(&mut response.cancel_reason);
+            let added = self.chain.borrow_mut().add(response, now(), connected);
+            added.map_err(Interruption::EndOfChain)?;
+            while self.chain.borrow().unwritten_bytes >= PIECE_BYTES {
+                self.full.notify_one();
+                self.written.notified().await;
+            }
+        }
+        Err(Interruption::Error(format!("the member has ended the watch: {reason}")))
+    }
+
+    /// Checks each second that the member has a quorum and that the watch follows it. Adds a new
+    /// snapshot to the chain when the watch has reached its revision.
+    async fn confirm(&self, mut expected: i64) -> Result<Infallible, Interruption> {
+        let (mut previous, mut stuck_checks, mut waiting) = (0, 0, None);
+        loop {
+            if waiting.is_none() {
+                waiting = self.read_new_snapshot().await?;
+            }
+            sleep(PIECE_INTERVAL).await;
+            let Chain { revision, cluster, .. } = *self.chain.borrow();
+            stuck_checks =
+                if revision == previous && revision < expected { stuck_checks + 1 } else { 0 };
+            if stuck_checks == STUCK_CHECKS {
+                return Err(Interruption::Error(format!(
+                    "the watch is stuck at revision {revision}"
+                )));
+            }
+            let is_current = revision >= expected;
+            (previous, expected) =
+                (revision, read_position(&self.shared.context.client).await?.revision);
+            if let Some((snapshot, _)) = waiting.take_if(|(it, _)| it.cluster != cluster) {
+                let why = format!("{} is from another cluster; check --endpoints", snapshot.name);
+                return Err(Interruption::EndOfChain(why));
+            }
+            if let Some((snapshot, facts)) = waiting.take_if(|(_, it)| it.revision <= revision) {
+                // The pieces must reach the base, or a restart would continue after a gap.
+                self.write_piece().await?;
+                self.add_base(snapshot, facts).await?;
+            }
+            if is_current {
+                self.shared.end_error(NOT_RECORDING, "changes are recorded again");
+            }
+        }
+    }
+
+    /// Reads the snapshot that belongs to no chain yet, if there is one.
+    async fn read_new_snapshot(
+        &self,
+    ) -> node_recover::Result<Option<(NewSnapshot, SnapshotFacts)>> {
+        let Some(snapshot) = self.shared.new_snapshot.get() else { return Ok(None) };
+        let path = self.shared.args.dir.join(snapshot.name.to_string());
+        // The thread only reads, so it need not be awaited after a cancellation.
+        let facts = spawn_blocking(move || SnapshotFacts::read(&path, &Meter::default())).await;
+        let facts = facts.expect("reading a file does not panic");
+        Ok(Some((snapshot, facts.inspect_err(|_| self.forget(snapshot))?)))
+    }
+
+    fn forget(&self, snapshot: NewSnapshot) {
+        self.shared.new_snapshot.update(|newest| newest.filter(|it| it.name != snapshot.name));
+    }
+
+    async fn add_base(
+        &self,
+        snapshot: NewSnapshot,
+        facts: SnapshotFacts,
+    ) -> node_recover::Result<ChainFile> {
+        self.leases.lock().await.add_snapshot(&facts.leases, !self.has_chain);
+        let (chain, part) = (self.chain.borrow().id, ChainPart::Base(snapshot.name.at));
+        let file = ChainFile { chain, part, at: snapshot.received, revision: facts.revision };
+        let base = Piece {
+            cluster: snapshot.cluster,
+            arrivals: vec![Arrival { changes: facts.last_changes, ..Arrival::default() }],
+            snapshot_hash: facts.hash.unwrap_or_default().to_vec(),
+            ..Piece::default()
+        };
+        self.write(file, &base)?;
+        self.forget(snapshot);
+        Ok(file)
+    }
+
+    /// Cancel safe: the changes stay in the chain until their file exists.
+    async fn write_piece(&self) -> node_recover::Result<()> {
+        let mut leases = self.leases.lock().await;
+        // Later changes wait for the next piece, because their leases may not be in this list.
+        let file = self.chain.borrow().next_piece(now());
+        let count = self.chain.borrow().unwritten.len();
+        let Chain { cluster, unwritten_bytes, .. } = *self.chain.borrow();
+        // After an error the next piece has these leases. `confirm` reports a member that fails.
+        timeout(LEASE_TIMEOUT, leases.update(&self.shared.context.client, cluster)).await.ok();
+        if count == 0 && leases.notes.is_empty() {
+            return Ok(());
+        }
+        let mut chain = self.chain.borrow_mut();
+        let arrivals = chain.unwritten.drain(..count).collect();
+        let piece = Piece { cluster, arrivals, leases: leases.notes.clone(), ..Piece::default() };
+        if let Err(error) = self.write(file, &piece) {
+            chain.unwritten.splice(..0, piece.arrivals);
+            return Err(error);
+        }
+        leases.notes.clear();
+        chain.pieces += 1;
+        chain.unwritten_bytes -= unwritten_bytes;
+        self.written.notify_one();
+        Ok(())
+    }
+
+    /// Blocks the other loops for the time of two syncs, so that no cancellation can interrupt it.
+    fn write(&self, file: ChainFile, piece: &Piece) -> node_recover::Result<()> {
+        self.store.write(&file.to_string(), &mut &*piece.to_file(file))?;
+        self.shared.add_file(file);
+        Ok(())
+    }
+}

@@ -1,0 +1,161 @@
+//! `recover list`, `get` and `diff`: they read a backup, and need no server.
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use etcd_api::etcdserverpb as pb;
+use etcd_api::mvccpb::KeyValue;
+use jiff::Timestamp;
+use node_recover::RecoveryError;
+use node_recover::archive::{Archive as _, Catalog};
+use serde_json::json;
+
+use super::compare::{self, Comparison};
+use super::source;
+use crate::args::{Diff, GetFromBackup, ListBackup, MomentFlags};
+use crate::commands::Context;
+use crate::commands::long_work::LongWork;
+use crate::failure::{Failure, print, print_error};
+use crate::quote::quote;
+use crate::show::{Format, GetOutput, Style, TextOrJson, key_value_json};
+use crate::store::Store;
+
+pub(super) fn list(context: &Context, args: &ListBackup, work: &LongWork) -> Result<(), Failure> {
+    let prefix = args.prefix.as_ref().map(|prefix| prefix.as_encoded_bytes());
+    let show = |change: &KeyValue, at| match change.key.starts_with(prefix.unwrap_or_default()) {
+        true => context.style.print(&describe_change(change, at)),
+        false => Ok(()),
+    };
+    if !source::is_file(&args.backup) {
+        let store = Store::open(&args.backup, args.identity.as_deref(), &work.meter)?;
+        let catalog = Catalog::read(&store)?;
+        if prefix.is_none() && !catalog.snapshots.is_empty() {
+            work.hide();
+            return moments(&catalog).iter().try_for_each(|line| context.style.print(line));
+        }
+        let mut pieces = catalog.files.iter().filter(|file| file.number().is_some()).peekable();
+        if prefix.is_some() && pieces.peek().is_some() {
+            work.hide();
+            for gap in catalog.chains().into_iter().flat_map(|chain| gaps(&catalog, chain)) {
+                print_error(&format!("Warning: {gap}"));
+            }
+            return pieces.try_for_each(|file| {
+                for arrival in store.piece(*file)?.arrivals {
+                    arrival
+                        .changes
+                        .iter()
+                        .try_for_each(|change| show(change, Some(arrival.at())))?;
+                }
+                work.check()
+            });
+        }
+    }
+    // Without pieces, the changes are those that the newest snapshot has since its compaction.
+    let flags = MomentFlags { to_revision: None, to_time: None, identity: args.identity.clone() };
+    let mut moment = work.end(source::open(&args.backup, &flags, &work.meter))?;
+    source::announce(&moment);
+    Ok(moment.changes(&mut |change| show(&change, None).map_err(|it| RecoveryError(it.text)))?)
+}
+
+fn describe_change(change: &KeyValue, at: Option<Timestamp>) -> TextOrJson {
+    let (kind, revision) =
+        (if change.version == 0 { "delete" } else { "put" }, change.mod_revision);
+    let (time, key) = (at.map(|at| format!("{at:.3}")), BASE64_STANDARD.encode(&change.key));
+    let json = json!({ "time": time, "revision": revision, "change": kind, "key": key });
+    let time = time.map(|time| time + ", ").unwrap_or_default();
+    TextOrJson(format!("{time}revision {revision}, {kind} {}", quote(&change.key)), json)
+}
+
+fn gaps(catalog: &Catalog, chain: Timestamp) -> Vec<String> {
+    let pieces: Vec<_> = catalog.chain(chain).filter_map(|it| Some((it.number()?, it))).collect();
+    let gaps = pieces.windows(2).filter(|pair| pair[1].0 - pair[0].0 > 1).map(|pair| pair[0]);
+    gaps.map(|(number, file)| {
+        format!("piece {} is missing after revision {}", number + 1, file.revision)
+    })
+    .collect()
+}
+
+fn moments(catalog: &Catalog) -> Vec<TextOrJson> {
+    let snapshots = catalog.snapshots.iter().map(|it| {
+        let json = json!({ "snapshot": it.to_string(), "time": it.at.to_string(), "revision": it.revision });
+        TextOrJson(format!("{it}: snapshot of revision {}, {}", it.revision, it.at), json)
+    });
+    let chains = catalog.chains().into_iter().filter_map(|chain| {
+        let (first, last) = (catalog.bases(chain).first()?.1, catalog.end(chain)?);
+        let (name, gaps) = (first.directory(), gaps(catalog, chain));
+        let json = json!({
+            "chain": name,
+            "firstRevision": first.revision,
+            "lastRevision": last.revision,
+            "firstTime": first.at.to_string(),
+            "lastTime": last.at.to_string(),
+            "gaps": gaps,
+        });
+        let gaps: String = gaps.iter().map(|gap| format!("; {gap}")).collect();
+        let revisions = format!("revisions {} to {}", first.revision, last.revision);
+        Some(TextOrJson(format!("{name}: {revisions}, {} to {}{gaps}", first.at, last.at), json))
+    });
+    snapshots.chain(chains).collect()
+}
+
+/// Prints as `get` does, one key at a time.
+pub(super) fn get(context: &Context, args: &GetFromBackup, work: &LongWork) -> Result<(), Failure> {
+    let wanted = args.wanted.as_encoded_bytes();
+    let mut moment = source::open(&args.source.backup, &args.source.moment, &work.meter)?;
+    let keys = moment.keys(wanted)?;
+    work.hide();
+    source::announce(&moment);
+    let style = Style { value_only: args.print_value_only, ..context.style };
+    let print_json = |text: String| if style.format == Format::Json { print(text) } else { Ok(()) };
+    print_json(format!(r#"{{"header":{{"revision":{}}},"kvs":["#, moment.revision))?;
+    let mut count = 0_u64;
+    for pair in keys.iter() {
+        let mut pair = work.check().and(Ok(pair?))?;
+        if !args.prefix && pair.key != wanted {
+            break;
+        }
+        if args.keys_only {
+            pair.value.clear();
+        }
+        match style.format == Format::Json {
+            true => {
+                print(format!("{}{}", if count > 0 { "," } else { "" }, key_value_json(&pair)))?
+            }
+            false => style
+                .print(&GetOutput(&pb::RangeResponse { kvs: vec![pair], ..Default::default() }))?,
+        }
+        count += 1;
+    }
+    print_json(format!("],\"count\":{count}}}\n"))
+}
+
+pub(super) async fn diff(context: &Context, args: &Diff, work: &LongWork) -> Result<(), Failure> {
+    let Diff { source, prefix, from, from_revision, from_time } = args;
+    if from.is_none() && from_revision.is_none() && from_time.is_none() {
+        return Err(Failure::bad_args(
+            "name the first moment: --from-revision, --from-time or --from",
+        ));
+    }
+    let identity = source.moment.identity.clone();
+    let first = MomentFlags { to_revision: *from_revision, to_time: from_time.clone(), identity };
+    let mut old = source::open(from.as_ref().unwrap_or(&source.backup), &first, &work.meter)?;
+    let mut new = source::open(&source.backup, &source.moment, &work.meter)?;
+    let keys = [old.keys(prefix.as_encoded_bytes())?, new.keys(prefix.as_encoded_bytes())?];
+    work.hide();
+    [old, new].iter().for_each(source::announce);
+    let mut comparison =
+        Comparison::new(compare::of_backup(&keys[0]), compare::of_backup(&keys[1]));
+    while let Some(both) = comparison.next().await? {
+        work.check()?;
+        let change = match (&both.old, &both.new) {
+            _ if both.has_same_content() => continue,
+            (None, _) => "added",
+            (_, None) => "deleted",
+            (Some(_), Some(_)) => "changed",
+        };
+        let value =
+            |pair: &Option<KeyValue>| pair.as_ref().map(|it| BASE64_STANDARD.encode(&it.value));
+        let key = BASE64_STANDARD.encode(both.key());
+        let json = json!({ "change": change, "key": key, "from": value(&both.old), "to": value(&both.new) });
+        context.style.print(&TextOrJson(format!("{change} {}", quote(both.key())), json))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! The record of a tested restore: the same facts as JSON, as a page and as text.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use node_recover::archive::time_prefix;
+use node_recover::{At as _, Result, refuse};
+use quick_xml::escape::escape;
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use crate::commands::clock::now;
+use crate::show::TextOrJson;
+
+const PASSED: &str = "The restored keys equal those of the cluster at this revision, with their \
+                      values, versions, revisions and lease ids.";
+
+const PAGE_HEAD: &str = r#"<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<meta name="color-scheme" content="light dark">
+<title>Restore test</title>
+<style>
+body { font: 1rem/1.5 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem }
+table { border-collapse: collapse }
+th, td { text-align: left; vertical-align: top; padding: .4rem 1rem .4rem 0; border-top: 1px solid #8886 }
+td { overflow-wrap: anywhere }
+</style>
+"#;
+
+pub(super) struct Record {
+    /// The JSON file and the page, each with its final path.
+    files: [(NamedTempFile, PathBuf); 2],
+    /// Name in the JSON, label for people, and value.
+    facts: Vec<(&'static str, &'static str, Value)>,
+}
+
+impl Record {
+    /// Checks that the files can be written. An earlier record is never replaced.
+    pub(super) fn begin(name: Option<&Path>) -> Result<Self> {
+        let usual = format!("restore-test-{}", time_prefix(now()));
+        let name = match name {
+            Some(dir) if dir.is_dir() => dir.join(usual),
+            Some(file) if file.extension().is_some_and(|it| it == "json" || it == "html") => {
+                file.with_extension("")
+            }
+            name => name.map_or(usual.into(), Path::to_owned),
+        };
+        let create = |extension| -> Result<_> {
+            let path = name.with_added_extension(extension);
+            if path.exists() {
+                refuse!("{} exists: give --record another name", path.display());
+            }
+            Ok((NamedTempFile::new_in(path.with_file_name(".")).at(path.display())?, path))
+        };
+        let mut record = Self { files: [create("json")?, create("html")?], facts: Vec::new() };
+        record.add("time", "Tested at", now().to_string());
+        record.add("tool", "Tested with", concat!("raft-ctl ", env!("CARGO_PKG_VERSION")));
+        Ok(record)
+    }
+
+    pub(super) fn add(&mut self, name: &'static str, label: &'static str, value: impl Into<Value>) {
+        self.facts.push((name, label, value.into()));
+    }
+
+    pub(super) fn add_seconds(&mut self, name: &'static str, label: &'static str, since: Instant) {
+        self.add(name, label, since.elapsed().as_millis() as f64 / 1000.0);
+    }
+
+    /// Writes both files, and returns the output of the command.
+    pub(super) fn write(self, error: Option<&str>) -> Result<TextOrJson> {
+        let title = if error.is_none() { "Restore test passed" } else { "Restore test failed" };
+        let mut json = json!({ "restoreTest": 1, "passed": error.is_none(), "error": error });
+        let verdict = escape(error.unwrap_or(PASSED));
+        let mut page = format!("{PAGE_HEAD}<h1>{title}</h1>\n<p>{verdict}</p>\n<table>\n");
+        let mut text = format!("{title}\n");
+        for (name, label, value) in self.facts.into_iter().filter(|(.., value)| !value.is_null()) {
+            let shown = value.as_str().map_or(value.to_string(), str::to_owned);
+            page += &format!("<tr><th scope=\"row\">{label}<td>{}\n", escape(&shown));
+            text += &format!("  {label}: {shown}\n");
+            json[name] = value;
+        }
+        text += &format!(
+            "The record is in {} and {}",
+            self.files[0].1.display(),
+            self.files[1].1.display()
+        );
+        let contents = [format!("{json:#}\n"), page + "</table>\n"];
+        for ((mut file, path), content) in self.files.into_iter().zip(contents) {
+            file.write_all(content.as_bytes())
+                .and_then(|()| file.as_file().sync_all())
+                .at(path.display())?;
+            file.persist_noclobber(&path).at(path.display())?;
+        }
+        Ok(TextOrJson(text, json))
+    }
+}

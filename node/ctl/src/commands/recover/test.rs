@@ -1,0 +1,245 @@
+//! `recover test`: restores a moment, starts a member on it, and compares its keys with the cluster.
+//!
+//! The member has only Unix sockets, in a directory that other users cannot enter. So it can run
+//! without authentication, and needs neither a password nor a certificate of the cluster.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use etcd_api::etcdserverpb as pb;
+use etcd_api::mvccpb::KeyValue;
+use node_identity::InitialCluster;
+use node_identity::urls::Url;
+use node_recover::At as _;
+use node_restore::Restore;
+use sha2::{Digest as _, Sha256};
+use tokio::process::{Child, Command};
+
+use super::compare::{self, Comparison};
+use super::record::Record;
+use super::source;
+use crate::args::{Global, TestRestore};
+use crate::client::{Client, Timeout};
+use crate::commands::Context;
+use crate::commands::long_work::LongWork;
+use crate::commands::snapshot::export::node_program;
+use crate::failure::{Failure, code};
+use crate::process::RealMachine;
+use crate::quote::{hex, quote};
+
+/// Names of the sockets. etcd 3.4 wants a host and a port, and uses both as the file's name.
+const CLIENT_SOCKET: &str = "localhost:1";
+const PEER_URL: &str = "unix://localhost:2";
+
+/// A member with many gigabytes needs minutes for its first start.
+const START_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+pub(super) async fn run(
+    context: &Context,
+    args: &TestRestore,
+    work: &LongWork,
+) -> Result<(), Failure> {
+    let mut record = Record::begin(args.record.as_deref())?;
+    record.add("backup", "Backup", args.source.backup.to_string_lossy());
+    let since = Instant::now();
+    let result = Box::pin(test(context, args, work, &mut record)).await;
+    work.hide();
+    work.check()?;
+    if result.as_ref().is_err_and(|failure| failure.code == code::BAD_ARGS) {
+        return result;
+    }
+    record.add_seconds("totalSeconds", "Seconds for the whole test", since);
+    context.style.print(&record.write(result.as_ref().err().map(|failure| &*failure.text))?)?;
+    result
+}
+
+async fn test(
+    context: &Context,
+    args: &TestRestore,
+    work: &LongWork,
+    record: &mut Record,
+) -> Result<(), Failure> {
+    let program = args.server.clone().unwrap_or_else(node_program);
+    // The member runs in another directory. A plain name is looked up in `$PATH`.
+    let program = match program.components().count() {
+        1 => program,
+        _ => std::path::absolute(&program).at(program.display())?,
+    };
+    let version = command(&program).arg("--version").output().await.map_err(|error| {
+        Failure::bad_args(format!(
+            "{}: {error}; name etcd or raft-node with --server",
+            program.display()
+        ))
+    })?;
+    let since = Instant::now();
+    let mut moment = source::open(&args.source.backup, &args.source.moment, &work.meter)?;
+    record.add("snapshot", "Snapshot", moment.snapshot_name());
+    record.add("snapshotSha256", "SHA-256 in the snapshot", moment.hash.map(|hash| hex(&hash)));
+    record.add("pieces", "Pieces of changes after it", moment.pieces);
+    record.add("revision", "Revision", moment.revision);
+    record.add(
+        "recorded",
+        "Saved at",
+        moment.recorded.or(moment.snapshot_time).map(|at| at.to_string()),
+    );
+    record.add(
+        "warnings",
+        "Warnings",
+        Some(moment.warnings.join("; ")).filter(|it| !it.is_empty()),
+    );
+    record.add("server", "Program that served the restored data", program.to_string_lossy());
+    record.add(
+        "serverVersion",
+        "Its version",
+        String::from_utf8_lossy(&version.stdout).lines().next(),
+    );
+
+    let folder = tempfile::Builder::new()
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir()
+        .at("$TMPDIR")?;
+    let settings = Restore {
+        snapshot: PathBuf::new(),
+        data_dir: folder.path().join("test.etcd"),
+        wal_dir: None,
+        name: "test".to_owned(),
+        initial_cluster: InitialCluster::parse(&format!("test={PEER_URL}")).at(PEER_URL)?,
+        token: "test".to_owned(),
+        advertised_peer_urls: Url::parse_list(PEER_URL).at(PEER_URL)?,
+        skip_hash_check: false,
+        bump: None,
+    };
+    moment.turn_authentication_off();
+    source::restore_moment(&settings, &moment, &work.meter)?;
+    record.add_seconds("restoreSeconds", "Seconds until the directory was restored", since);
+
+    let mut member = start(&program, folder.path()).at(program.display())?;
+    let result = async {
+        let restored = connect(context, &mut member, folder.path(), work).await?;
+        record.add_seconds("servingSeconds", "Seconds until the first answer", since);
+        compare_keys(&restored, &context.client, moment.revision, work, record).await
+    };
+    let result = result.await;
+    // The member may have ended already.
+    member.kill().await.ok();
+    result
+}
+
+/// Without the user's variables, which could give the member the data or addresses of a real one.
+fn command(program: &Path) -> Command {
+    let mut command = Command::new(program);
+    let kept =
+        std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "ETCD_UNSUPPORTED_ARCH");
+    command.env_clear().envs(kept).stdin(Stdio::null()).kill_on_drop(true);
+    command
+}
+
+fn start(program: &Path, folder: &Path) -> std::io::Result<Child> {
+    let (log, url) = (File::create(folder.join("log"))?, format!("unix://{CLIENT_SOCKET}"));
+    command(program)
+        .current_dir(folder)
+        .args([
+            "--name=test",
+            "--data-dir=test.etcd",
+            &format!("--initial-cluster=test={PEER_URL}"),
+        ])
+        .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
+        .args(["--listen-peer-urls", PEER_URL, "--initial-advertise-peer-urls", PEER_URL])
+        // etcd's gateway would take the name of the socket for a TCP address.
+        .arg("--enable-grpc-gateway=false")
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .spawn()
+}
+
+/// Waits until the member answers a read.
+async fn connect(
+    context: &Context,
+    member: &mut Child,
+    folder: &Path,
+    work: &LongWork,
+) -> Result<Client, Failure> {
+    let socket = folder.join(CLIENT_SOCKET);
+    let global = Global {
+        endpoints: vec![format!("unix://{}", socket.display())],
+        ..context.global.clone()
+    };
+    let (client, since) =
+        (Client::new(&global, RealMachine::shared(&global, None))?, Instant::now());
+    work.meter.begin("starting the member", 0);
+    let read = pb::RangeRequest { key: "health".into(), ..Default::default() };
+    while !socket.exists() || client.range(Timeout::Command, read.clone()).await.is_err() {
+        work.check()?;
+        if member.try_wait().at("the member")?.is_some() || since.elapsed() > START_TIMEOUT {
+            let log = fs::read_to_string(folder.join("log")).unwrap_or_default();
+            let line = log.lines().find(|it| it.contains("panic")).or(log.lines().next_back());
+            let line = line.unwrap_or("it has printed nothing");
+            return Err(Failure::error(format!("the restored member does not start: {line}")));
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    Ok(client)
+}
+
+async fn compare_keys(
+    restored: &Client,
+    cluster: &Client,
+    revision: i64,
+    work: &LongWork,
+    record: &mut Record,
+) -> Result<(), Failure> {
+    let not_compared = |Failure { text, .. }| {
+        Failure::error(format!(
+            "the backup was restored, but not compared at revision {revision}: {text}. Check \
+             --endpoints, and test a moment that the cluster has not compacted"
+        ))
+    };
+    record.add("endpoints", "Compared with", cluster.endpoints().join(","));
+    let count = pb::RangeRequest { count_only: true, revision, ..compare::prefix_range(&[]) };
+    let count =
+        cluster.range(Timeout::Command, count).await.map_err(|it| not_compared(it.into()))?;
+    record.add(
+        "cluster",
+        "Its cluster id",
+        format!("{:x}", count.header.unwrap_or_default().cluster_id),
+    );
+    work.meter.begin("comparing the keys", count.count.unsigned_abs());
+    let [old, new] = [restored, cluster].map(|client| compare::of_cluster(client, &[], revision));
+    let mut comparison = Comparison::new(old, new);
+    let (mut hashes, mut keys, mut different, mut first) =
+        ([Sha256::new(), Sha256::new()], 0_u64, 0_u64, None);
+    while let Some(both) = comparison.next().await.map_err(not_compared)? {
+        work.meter.add(1).at("the comparison")?;
+        keys += 1;
+        if both.old != both.new {
+            different += 1;
+            first.get_or_insert_with(|| quote(both.key()));
+        }
+        both.old.iter().for_each(|pair| add_to_hash(&mut hashes[0], pair));
+        both.new.iter().for_each(|pair| add_to_hash(&mut hashes[1], pair));
+    }
+    let [restored, original] = hashes.map(|hash| hex(&hash.finalize()));
+    record.add("keys", "Keys compared", keys);
+    record.add("differentKeys", "Keys that differ", different);
+    record.add("restoredSha256", "SHA-256 of the restored keys", restored);
+    record.add("clusterSha256", "SHA-256 of the cluster's keys", original);
+    first.map_or(Ok(()), |key| {
+        Err(Failure::error(format!(
+            "{different} of {keys} keys differ from the cluster's; the first is {key}"
+        )))
+    })
+}
+
+fn add_to_hash(hash: &mut Sha256, pair: &KeyValue) {
+    let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
+    for number in
+        [*create_revision, *mod_revision, *version, *lease, key.len() as i64, value.len() as i64]
+    {
+        hash.update(number.to_be_bytes());
+    }
+    hash.update(key);
+    hash.update(value);
+}

@@ -1,0 +1,162 @@
+//! `recover undo`: puts the keys of one prefix back into the running cluster.
+//!
+//! Each key is written by its own transaction, which holds only if the key is still as it was read.
+//! No lease is ever granted. An interrupted command can be repeated.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use etcd_api::etcdserverpb as pb;
+use futures_util::{TryStreamExt as _, stream};
+use pb::request_op::Request as Operation;
+use serde_json::json;
+
+use super::compare::{self, Both, Comparison};
+use super::source;
+use crate::args::Undo;
+use crate::client::{Client, Timeout};
+use crate::commands::Context;
+use crate::commands::long_work::LongWork;
+use crate::failure::{Failure, print_error};
+use crate::quote::quote;
+use crate::show::TextOrJson;
+
+const CONCURRENT_WRITES: usize = 32;
+
+/// The result for one key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Equal,
+    /// The word for the write.
+    Written(&'static str),
+    /// The reason why the key is left as it is.
+    Skipped(&'static str),
+}
+
+const ENDED_LEASE: Outcome = Outcome::Skipped("its lease has ended; see --without-ended-leases");
+
+struct Undoing<'a> {
+    client: &'a Client,
+    args: &'a Undo,
+    /// Whether each lease still exists.
+    leases: RefCell<BTreeMap<i64, bool>>,
+}
+
+pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Result<(), Failure> {
+    let (client, prefix) = (&context.client, args.prefix.as_encoded_bytes());
+    let mut moment = source::open(&args.source.backup, &args.source.moment, &work.meter)?;
+    let keys = moment.keys(prefix)?;
+    work.hide();
+    source::announce(&moment);
+    let count = pb::RangeRequest { count_only: true, ..compare::prefix_range(prefix) };
+    let current = client.range(Timeout::Command, count).await?.header.unwrap_or_default().revision;
+    let comparison =
+        Comparison::new(compare::of_backup(&keys), compare::of_cluster(client, prefix, 0));
+    let undoing = &Undoing { client, args, leases: RefCell::default() };
+    let all = stream::try_unfold(comparison, |mut it| async {
+        // After a signal no write begins, and those in progress are still reported.
+        let next = if work.meter.is_stopped() { None } else { it.next().await? };
+        Ok::<_, Failure>(next.map(|both| (both, it)))
+    });
+    let results = all.map_ok(|both| async move {
+        let outcome = undoing.undo(&both).await.map_err(|Failure { text, .. }| {
+            Failure::error(format!("{}: {text}. Repeat the command to go on", quote(both.key())))
+        });
+        Ok((outcome?, both))
+    });
+    let mut results = Box::pin(results.try_buffered(CONCURRENT_WRITES));
+    let (mut written, mut skipped, mut equal) = (0_u64, 0_u64, 0_u64);
+    while let Some((outcome, both)) = results.try_next().await? {
+        let (count, action, reason) = match outcome {
+            Outcome::Equal => (&mut equal, None, None),
+            Outcome::Written(action) => (&mut written, Some(action), None),
+            Outcome::Skipped(reason) => (&mut skipped, Some("skip"), Some(reason)),
+        };
+        *count += 1;
+        let Some(action) = action else { continue };
+        let key = BASE64_STANDARD.encode(both.key());
+        let json =
+            json!({ "action": action, "key": key, "reason": reason, "preview": !args.apply });
+        let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+        context
+            .style
+            .print(&TextOrJson(format!("{action} {}{reason}", quote(both.key())), json))?;
+    }
+    work.check()?;
+    let others = format!("skipped: {skipped}, equal: {equal}");
+    let revision = moment.revision;
+    print_error(&match args.apply {
+        true => format!("keys written: {written}, {others}"),
+        false if written == 0 => format!("no key to write, {others}"),
+        false => format!(
+            "keys to write: {written}, {others}. This was a preview. To write them, repeat the \
+             command with --to-revision {revision} as the moment, and --apply --previewed {current}"
+        ),
+    });
+    Ok(())
+}
+
+impl Undoing<'_> {
+    async fn undo(&self, both: &Both) -> Result<Outcome, Failure> {
+        let (args, key) = (self.args, bytes::Bytes::copy_from_slice(both.key()));
+        if both.has_same_content() {
+            return Ok(Outcome::Equal);
+        }
+        let current = both.new.as_ref().map_or(0, |pair| pair.mod_revision);
+        if args.previewed.is_some_and(|previewed| current > previewed) {
+            return Ok(Outcome::Skipped("it was written after the preview"));
+        }
+        let (action, operation) = match &both.old {
+            None if !args.delete_new => return Ok(Outcome::Skipped("it is new; see --delete-new")),
+            None => {
+                let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
+                ("delete", Operation::RequestDeleteRange(delete))
+            }
+            Some(_) if current > 0 && !args.overwrite => {
+                return Ok(Outcome::Skipped("it has changed since; see --overwrite"));
+            }
+            Some(old) => {
+                let lease = match old.lease == 0 || self.exists(old.lease).await? {
+                    true => old.lease,
+                    false if args.without_ended_leases => 0,
+                    false => return Ok(ENDED_LEASE),
+                };
+                let put = pb::PutRequest {
+                    key: key.clone(),
+                    value: old.value.clone(),
+                    lease,
+                    ..Default::default()
+                };
+                (if current > 0 { "overwrite" } else { "restore" }, Operation::RequestPut(put))
+            }
+        };
+        if !args.apply {
+            return Ok(Outcome::Written(action));
+        }
+        let is_unchanged = pb::Compare {
+            key,
+            target: pb::compare::CompareTarget::Mod.into(),
+            target_union: Some(pb::compare::TargetUnion::ModRevision(current)),
+            ..Default::default()
+        };
+        let success = vec![pb::RequestOp { request: Some(operation) }];
+        let txn = pb::TxnRequest { compare: vec![is_unchanged], success, failure: Vec::new() };
+        match self.client.txn(Timeout::Command, txn).await {
+            Ok(response) if response.succeeded => Ok(Outcome::Written(action)),
+            Ok(_) => Ok(Outcome::Skipped("it has changed while this command ran")),
+            Err(status) if status.code() == tonic::Code::NotFound => Ok(ENDED_LEASE),
+            Err(status) => Err(status.into()),
+        }
+    }
+
+    async fn exists(&self, id: i64) -> Result<bool, Failure> {
+        if let Some(known) = self.leases.borrow().get(&id) {
+            return Ok(*known);
+        }
+        let request = pb::LeaseTimeToLiveRequest { id, keys: false };
+        let exists = self.client.time_to_live(Timeout::Command, request).await?.ttl >= 0;
+        self.leases.borrow_mut().insert(id, exists);
+        Ok(exists)
+    }
+}

@@ -1,0 +1,125 @@
+//! The credentials for an S3 store, and the signature of a request.
+//!
+//! Credentials come only from variables or from a file. No service is asked for them.
+//!
+//! Source: Amazon's *Signature Version 4*, with the signature in the header `Authorization`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use node_recover::{At as _, Result, refuse};
+use ring::hmac;
+use sha2::{Digest as _, Sha256};
+
+use crate::quote::hex;
+
+/// Returns an environment variable, unless it is empty.
+pub(super) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|it| !it.is_empty())
+}
+
+pub(super) struct Signer {
+    key_id: String,
+    secret: String,
+    token: Option<String>,
+    region: String,
+}
+
+impl Signer {
+    /// Reads the variables, or else the file of Amazon's tools.
+    pub(super) fn find() -> Result<Self> {
+        if let Some(signer) = Self::of(variable) {
+            return Ok(signer);
+        }
+        const ADVICE: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file in \
+                              AWS_SHARED_CREDENTIALS_FILE";
+        let usual = || Some(PathBuf::from(variable("HOME")?).join(".aws/credentials"));
+        let named = variable("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
+        let Some(path) = named.or_else(|| usual().filter(|path| path.exists())) else {
+            refuse!("there are no credentials: {ADVICE}");
+        };
+        let text = std::fs::read_to_string(&path).at(path.display())?;
+        let profile = variable("AWS_PROFILE").unwrap_or("default".to_owned());
+        match Self::of(|name| setting(&text, &profile, name)) {
+            Some(signer) => Ok(signer),
+            None => refuse!("{} has no credentials in [{profile}]: {ADVICE}", path.display()),
+        }
+    }
+
+    fn of(value: impl Fn(&str) -> Option<String>) -> Option<Self> {
+        let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
+        Some(Self {
+            key_id: value("AWS_ACCESS_KEY_ID")?,
+            secret: value("AWS_SECRET_ACCESS_KEY")?,
+            token: value("AWS_SESSION_TOKEN"),
+            region: region.unwrap_or("us-east-1".to_owned()),
+        })
+    }
+
+    /// Returns the headers of a request. `path` and `query` are encoded, and `query` is sorted.
+    pub(super) fn headers(
+        &self,
+        [method, host, path, query]: [&str; 4],
+        body: &[u8],
+        now: Timestamp,
+    ) -> BTreeMap<&'static str, String> {
+        let (time, body_hash) =
+            (now.strftime("%Y%m%dT%H%M%SZ").to_string(), hex(&Sha256::digest(body)));
+        let mut headers = BTreeMap::from([
+            ("host", host.to_owned()),
+            ("x-amz-content-sha256", body_hash.clone()),
+            ("x-amz-date", time.clone()),
+        ]);
+        headers.extend(self.token.clone().map(|token| ("x-amz-security-token", token)));
+        let names = headers.keys().copied().collect::<Vec<_>>().join(";");
+        let lines: String =
+            headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
+        let request = [method, path, query, &lines, &names, &body_hash].join("\n");
+        let scope = format!("{}/{}/s3/aws4_request", &time[..8], self.region);
+        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex(&Sha256::digest(request)));
+        let first_key = format!("AWS4{}", self.secret).into_bytes();
+        let signature = scope.split('/').chain([&*text]).fold(first_key, |key, part| {
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
+        });
+        let (id, signature) = (&self.key_id, hex(&signature));
+        let proof =
+            format!("Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}");
+        headers.insert("authorization", format!("AWS4-HMAC-SHA256 {proof}"));
+        headers
+    }
+}
+
+/// Returns a value from a section of an INI file. Lines before all sections belong to `default`.
+fn setting(text: &str, profile: &str, name: &str) -> Option<String> {
+    let mut section = "default";
+    text.trim_start_matches('\u{feff}').lines().map(str::trim).find_map(|line| {
+        section = line.strip_prefix('[').and_then(|it| it.split(']').next()).unwrap_or(section);
+        let (key, value) = line.trim_start_matches("export ").split_once('=')?;
+        let is_wanted = section.trim() == profile && key.trim().eq_ignore_ascii_case(name);
+        is_wanted.then(|| value.trim().trim_matches(['"', '\'']).to_owned())
+    })
+}
+
+/// Encodes one segment of a path, or one value of a query.
+pub(super) fn encode(text: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_of_credentials_can_have_profiles_or_be_a_list_of_variables() {
+        let profiles = "\u{feff}[default]\r\n# a = 0\r\na = 1=\r\n\r\n[far]\r\nA=2\r\n";
+        assert_eq!(setting(profiles, "default", "A").unwrap(), "1=");
+        assert_eq!(setting(profiles, "far", "A").unwrap(), "2");
+        assert_eq!(setting(profiles, "other", "A"), None);
+        assert_eq!(setting("export A=\"3\"", "default", "A").unwrap(), "3");
+    }
+}

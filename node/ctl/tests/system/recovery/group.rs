@@ -1,0 +1,288 @@
+//! Members in one folder, with links that a test can cut.
+//!
+//! The peer URLs are relative paths of Unix sockets, and each member has its own working directory.
+//! There, the socket of each other member is a proxy for this one link.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use etcd_api::etcdserverpb::kv_client::KvClient;
+use etcd_api::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use testkit::{Process, eventually, free_ports, wait_for};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+
+pub(crate) fn ours() -> PathBuf {
+    testkit::raft_node().into()
+}
+
+pub(crate) fn etcd() -> PathBuf {
+    testkit::Programs::find().etcd
+}
+
+/// Members are numbered from 1. Member 1 is `m1`, with the data directory `m1.etcd`.
+pub(crate) struct Group {
+    processes: BTreeMap<usize, Process>,
+    pub(crate) program: PathBuf,
+    pub(crate) flags: String,
+    /// Variables for `raft-ctl`.
+    pub(crate) variables: Vec<(&'static str, String)>,
+    urls: Vec<String>,
+    /// The members on one side of the partition.
+    side: watch::Sender<Vec<usize>>,
+    _proxies: JoinSet<()>,
+    folder: tempfile::TempDir,
+}
+
+impl Group {
+    pub(crate) fn new(program: &Path, count: usize, flags: &str) -> Self {
+        let (folder, side) = (tempfile::tempdir().unwrap(), watch::Sender::new(Vec::new()));
+        let socket = |from, to| folder.path().join(format!("run{from}/localhost:{to}"));
+        let mut proxies = JoinSet::new();
+        for from in 1..=count {
+            fs::create_dir(socket(from, from).with_file_name("")).unwrap();
+            for to in (1..=count).filter(|to| *to != from) {
+                let listener = UnixListener::bind(socket(from, to)).unwrap();
+                proxies.spawn(proxy(listener, socket(to, to), [from, to], side.subscribe()));
+            }
+        }
+        Self {
+            processes: BTreeMap::new(),
+            program: program.to_owned(),
+            flags: format!("--heartbeat-interval=30 --election-timeout=300 {flags}"),
+            variables: Vec::new(),
+            urls: free_ports(count).iter().map(|port| format!("http://127.0.0.1:{port}")).collect(),
+            side,
+            _proxies: proxies,
+            folder,
+        }
+    }
+
+    /// Starts all members, and writes the key `first` through each.
+    pub(crate) async fn started(program: &Path, count: usize, flags: &str) -> Self {
+        let mut group = Self::new(program, count, flags);
+        (1..=count).for_each(|member| group.start(member));
+        for member in 1..=count {
+            group.put(member, "first", "1").await;
+        }
+        group
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(crate) fn start(&mut self, member: usize) {
+        self.start_on(member, &self.path(&format!("m{member}.etcd")));
+    }
+
+    pub(crate) fn start_on(&mut self, member: usize, data_dir: &Path) {
+        self.crash(member);
+        let peers: Vec<_> =
+            (1..=self.urls.len()).map(|n| format!("m{n}=unix://localhost:{n}")).collect();
+        let (client, peer) = (&self.urls[member - 1], format!("unix://localhost:{member}"));
+        let mut command = Command::new(&self.program);
+        command.current_dir(self.path(&format!("run{member}"))).arg("--data-dir").arg(data_dir);
+        command.args(["--name", &format!("m{member}"), "--initial-cluster", &peers.join(",")]);
+        command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
+        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        self.processes.insert(member, Process::start(command.args(self.flags.split_whitespace())));
+    }
+
+    /// Returns the command that restores the only member into `dir`.
+    pub(crate) fn restore_line(arguments: &str, dir: &Path) -> String {
+        format!(
+            "snapshot restore {arguments} --data-dir {} --name m1 --initial-cluster \
+             m1=unix://localhost:1 --initial-advertise-peer-urls unix://localhost:1",
+            dir.display()
+        )
+    }
+
+    /// Restores a backup of this folder into a new cluster of one member.
+    pub(crate) fn restored(&self, program: &Path, arguments: &str) -> Self {
+        let mut new = Self::new(program, 1, "");
+        self.ctl(&Self::restore_line(arguments, &new.path("m1.etcd")));
+        new.start(1);
+        new
+    }
+
+    pub(crate) fn crash(&mut self, member: usize) {
+        self.processes.remove(&member);
+    }
+
+    pub(crate) fn partition(&self, side: &[usize]) {
+        self.side.send_replace(side.to_vec());
+    }
+
+    pub(crate) fn channel(&self, member: usize) -> Channel {
+        let endpoint = Channel::from_shared(self.urls[member - 1].clone()).unwrap();
+        endpoint.timeout(testkit::TIMEOUT).connect_lazy()
+    }
+
+    /// Repeats a put until it is acknowledged. Returns its revision.
+    pub(crate) async fn put(&self, member: usize, key: &str, value: &str) -> i64 {
+        let (mut kv, request) = (KvClient::new(self.channel(member)), put(key, value));
+        // etcd does not answer a put that it has sent to a lost leader.
+        let limit = std::time::Duration::from_secs(2);
+        let put = async || tokio::time::timeout(limit, kv.put(request.clone())).await.ok()?.ok();
+        eventually("a put", put).await.into_inner().header.unwrap().revision
+    }
+
+    /// Reads all keys at a revision.
+    pub(crate) async fn read(&self, revision: i64) -> RangeResponse {
+        let all = RangeRequest {
+            key: "\0".into(),
+            range_end: "\0".into(),
+            revision,
+            ..Default::default()
+        };
+        let mut kv = KvClient::new(self.channel(1)).max_decoding_message_size(usize::MAX);
+        eventually("a read", async || kv.range(all.clone()).await).await.into_inner()
+    }
+
+    pub(crate) fn leader(&self) -> usize {
+        wait_for("a leader", || {
+            let lines = String::from_utf8(self.run("endpoint status").stdout).unwrap();
+            let line = lines.lines().find(|line| line.contains("true, false"))?;
+            Some(self.urls.iter().position(|url| line.starts_with(&format!("{url},")))? + 1)
+        })
+    }
+
+    fn in_folder(&self, program: &Path) -> Command {
+        let (own, search) = (crate::raft_ctl().with_file_name(""), std::env::var("PATH").unwrap());
+        let mut command = Command::new(program);
+        command.current_dir(self.folder.path()).env_clear().envs(self.variables.clone());
+        command.env("PATH", format!("{}:{search}", own.display()));
+        command.env("ETCDCTL_ENDPOINTS", self.urls.join(",")).env("ETCDCTL_COMMAND_TIMEOUT", "60s");
+        command
+    }
+
+    /// Returns a call of `raft-ctl` with all members as endpoints.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = self.in_folder(&crate::raft_ctl());
+        command.args(line.split_whitespace().map(|word| word.trim_matches('\'')));
+        command
+    }
+
+    pub(crate) fn run(&self, line: &str) -> Output {
+        self.command(line).output().unwrap()
+    }
+
+    /// Runs `raft-ctl`, which must succeed. Returns its standard output and standard error.
+    #[track_caller]
+    pub(crate) fn ctl(&self, line: &str) -> String {
+        text(&self.run(line), true, line)
+    }
+
+    /// Runs `raft-ctl`, which must fail with a message that has `words`.
+    #[track_caller]
+    pub(crate) fn refuses(&self, line: &str, words: &str) {
+        assert_has(&text(&self.run(line), false, line), words);
+    }
+
+    #[track_caller]
+    pub(crate) fn json(&self, line: &str) -> Value {
+        let output = self.run(&format!("{line} -w json"));
+        text(&output, true, line);
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    #[track_caller]
+    pub(crate) fn shell(&self, script: &str) -> String {
+        text(&self.in_folder("sh".as_ref()).args(["-ec", script]).output().unwrap(), true, script)
+    }
+
+    /// Starts `backup --continuous`, and waits for its first snapshot.
+    pub(crate) fn record(&self, flags: &str) -> Process {
+        let recorder = Process::start(&mut self.command(&format!("backup --continuous {flags}")));
+        recorder.wait_for_output("verified");
+        recorder
+    }
+
+    /// Waits until a chain in a place reaches the cluster's revision, and returns the revision.
+    pub(crate) async fn wait_until_recorded(&self, place: &str) -> i64 {
+        let revision = self.read(0).await.header.unwrap().revision;
+        wait_for("the recorder", || {
+            let list = String::from_utf8(self.run(&format!("recover list {place} -w json")).stdout)
+                .unwrap();
+            let last: Value = serde_json::from_str(list.lines().last().unwrap_or("null")).unwrap();
+            (last["lastRevision"].as_i64() >= Some(revision)).then_some(revision).ok_or(list)
+        })
+    }
+}
+
+async fn proxy(
+    listener: UnixListener,
+    target: PathBuf,
+    ends: [usize; 2],
+    side: watch::Receiver<Vec<usize>>,
+) {
+    let mut connections = JoinSet::new();
+    while let Ok((mut caller, _)) = listener.accept().await {
+        let (target, mut side) = (target.clone(), side.clone());
+        connections.spawn(async move {
+            let forward = async {
+                tokio::io::copy_bidirectional(&mut caller, &mut UnixStream::connect(target).await?)
+                    .await
+            };
+            tokio::select! {
+                biased;
+                _ = side.wait_for(|side| side.contains(&ends[0]) != side.contains(&ends[1])) => {}
+                _ = forward => {}
+            }
+        });
+    }
+}
+
+pub(crate) fn put(key: &str, value: &str) -> PutRequest {
+    PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..Default::default() }
+}
+
+#[track_caller]
+fn text(output: &Output, must_succeed: bool, line: &str) -> String {
+    let text = String::from_utf8_lossy(&[&*output.stdout, &output.stderr].concat()).into_owned();
+    assert_eq!(output.status.success(), must_succeed, "{line}: {text}");
+    text
+}
+
+#[track_caller]
+pub(crate) fn assert_has(text: &str, words: &str) {
+    assert!(text.contains(words), "no {words:?} in: {text}");
+}
+
+/// Returns the files below a directory whose names end with `suffix`, sorted.
+pub(crate) fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
+    let all =
+        entries.flat_map(|path| if path.is_dir() { files(&path, suffix) } else { vec![path] });
+    let mut found: Vec<_> = all.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
+    found.sort();
+    found
+}
+
+/// Returns the names and hashes of all files below a directory.
+pub(crate) fn hashes(dir: &Path) -> Vec<(Vec<u8>, PathBuf)> {
+    files(dir, "")
+        .into_iter()
+        .map(|it| (Sha256::digest(fs::read(&it).unwrap()).to_vec(), it))
+        .collect()
+}
+
+pub(crate) fn edit(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(file).unwrap();
+    change(&mut bytes);
+    fs::write(file, bytes).unwrap();
+}
+
+/// Returns the first shell block after a heading of a page of the book.
+pub(crate) fn book(page: &str, heading: &str) -> String {
+    let text = fs::read_to_string(testkit::repository().join("book/src").join(page)).unwrap();
+    let section = text.split_once(&format!("# {heading}\n")).expect(heading).1;
+    section.split_once("```sh\n").unwrap().1.split("```").next().unwrap().to_owned()
+}

@@ -1,0 +1,237 @@
+//! The snapshot of an etcd's directory has what that etcd has after a restart, also after damage.
+
+use std::fs;
+use std::path::Path;
+
+use etcd_api::etcdserverpb as pb;
+use node_restore::directory::wal::split_length;
+use pb::alarm_request::AlarmAction;
+use pb::auth_client::AuthClient;
+use pb::maintenance_client::MaintenanceClient;
+
+use super::group::{Group, assert_has, book, edit, etcd, files, hashes, ours};
+use super::random_writes::RandomWrites;
+use super::survivors::tear_tail;
+
+const DATABASE: &str = "member/snap/db";
+
+pub(super) fn word(bytes: &[u8], at: usize) -> u64 {
+    u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap())
+}
+
+/// Returns the offset of each record of a log file, and that of its end.
+pub(super) fn record_offsets(log: &[u8]) -> Vec<usize> {
+    let next = |at: &usize| {
+        let (length, padding) = split_length(word(log, *at));
+        (length > 0).then(|| at + 8 + (length + padding) as usize)
+    };
+    std::iter::successors(Some(0), next).collect()
+}
+
+/// Returns everything that clients can read, and checks a changed password.
+fn content(group: &Group) -> Vec<String> {
+    let read = |line: &str| group.ctl(&format!("--user root:r --dial-timeout 60s {line}"));
+    testkit::wait_for("a login", || group.run("--user ann:new get k10").status.success());
+    let mut all =
+        Vec::from(["user list", "role list", "user get ann --detail", "alarm list"].map(read));
+    let keys = group.json("--user root:r get '' --prefix");
+    let revision = keys["header"]["revision"].as_i64().unwrap();
+    let earlier = group.json(&format!("--user root:r get '' --prefix --rev {}", revision - 30));
+    all.extend([revision.to_string(), keys["kvs"].to_string(), earlier["kvs"].to_string()]);
+    all.extend(
+        (1..5).map(|id| {
+            read(&format!("lease timetolive {id}")).split(',').next().unwrap().to_owned()
+        }),
+    );
+    group.refuses("--user root:r get k10 --rev 19", "compacted");
+    group.refuses("--user ann:new get k39", "permission denied");
+    all
+}
+
+/// Compares a rescue with a restart. The database is an early one, so nearly all is in the log.
+pub(crate) async fn compare_with_restart(seed: u64) {
+    let mut group = Group::started(&etcd(), 1, "--bcrypt-cost=4").await;
+    let (mut writes, channel) = (RandomWrites::new(seed), group.channel(1));
+    writes.send(&channel, 100).await;
+    group.ctl("snapshot save early.db");
+    writes.send(&channel, 200).await;
+    group.ctl("compaction 20");
+    for alarm in [pb::AlarmType::Nospace, pb::AlarmType::Corrupt] {
+        for action in [AlarmAction::Activate, AlarmAction::Deactivate] {
+            let request =
+                pb::AlarmRequest { action: action.into(), member_id: 1, alarm: alarm.into() };
+            MaintenanceClient::new(channel.clone()).alarm(request).await.unwrap();
+            for line in ["put alarm 1", "del k1 --prefix", "put k11 1"] {
+                group.run(line);
+            }
+        }
+    }
+    let setup = "user add root:r; user add ann:old; user add gone:g; role add a; role add b; role add c; \
+        user grant-role ann a; user grant-role ann b; user grant-role ann c; user grant-role root root; \
+        role grant-permission a read k10 k25; role grant-permission a readwrite k10 k25; \
+        role grant-permission b readwrite k25 k32; role grant-permission b write k32 k37; \
+        role grant-permission b read k39; role revoke-permission b k39; role delete c; user delete gone";
+    setup.split(';').for_each(|line| drop(group.ctl(line)));
+    group.shell("echo new | raft-ctl user passwd ann --interactive=false; raft-ctl auth enable");
+    let login = pb::AuthenticateRequest { name: "ann".into(), password: "new".into() };
+    writes.token = Some(
+        AuthClient::new(channel.clone()).authenticate(login).await.unwrap().into_inner().token,
+    );
+    writes.send(&channel, 200).await;
+    group.refuses("--user ann:new role add denied", "permission denied");
+    group.ctl("--user root:r del k35 --from-key");
+    group.crash(1);
+
+    group.shell(&format!("head -c -32 early.db > m1.etcd/{DATABASE}"));
+    let before = hashes(&group.path("m1.etcd"));
+    group.ctl("snapshot save --data-dir m1.etcd rescued.db");
+    assert_eq!(hashes(&group.path("m1.etcd")), before);
+    group.start(1);
+    let expected = content(&group);
+    for program in [etcd(), ours()] {
+        assert_eq!(content(&group.restored(&program, "rescued.db")), expected, "seed {seed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rescue_has_the_keys_leases_and_users_of_a_restart() {
+    compare_with_restart(1).await;
+}
+
+/// Changes the database. `change` also gets the offset of the newer meta page, and the page size.
+fn edit_database(dir: &Path, change: fn(&mut Vec<u8>, usize, usize)) {
+    edit(&dir.join(DATABASE), |bytes| {
+        let size = word(bytes, 24) as u32 as usize;
+        let newer = if word(bytes, 64) > word(bytes, size + 64) { 0 } else { size };
+        change(bytes, newer, size);
+    });
+}
+
+/// Makes the root page the list of free pages, with a correct checksum.
+fn break_free_list(bytes: &mut [u8], meta: usize) {
+    bytes.copy_within(meta + 32..meta + 40, meta + 48);
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+    let checksum = bytes[meta + 16..meta + 72].iter().fold(0xcbf2_9ce4_8422_2325, step);
+    bytes[meta + 72..meta + 80].copy_from_slice(&checksum.to_le_bytes());
+}
+
+fn use_early_database(dir: &Path) {
+    fs::copy(dir.with_file_name("early.db"), dir.join(DATABASE)).unwrap();
+}
+
+/// Overwrites a sector in the middle of the log.
+fn damage_log(dir: &Path, byte: u8) {
+    edit(&files(dir, ".wal")[0], |bytes| {
+        let middle = record_offsets(bytes).pop().unwrap() / 1024 * 512;
+        bytes[middle..middle + 512].fill(byte);
+    });
+}
+
+/// The words that name a damage, whether it is repaired, and the function that causes it.
+type Case = (&'static str, bool, fn(&Path));
+
+const CASES: [Case; 13] = [
+    ("torn tail", true, tear_tail),
+    ("bad meta page", true, |dir| edit_database(dir, |bytes, meta, _| bytes[meta + 40] ^= 1)),
+    ("older than the newest .snap", true, use_early_database),
+    ("broken free list", true, |dir| {
+        edit_database(dir, |bytes, meta, _| break_free_list(bytes, meta))
+    }),
+    ("before the last transaction is used", true, |dir| {
+        edit_database(dir, |bytes, meta, size| {
+            let root = word(bytes, meta + 32) as usize * size;
+            bytes[root..root + size].fill(0);
+        });
+    }),
+    ("missing database", true, |dir| fs::remove_file(dir.join(DATABASE)).unwrap()),
+    (".snap.db is used", true, |dir| {
+        fs::rename(dir.join(DATABASE), dir.join("member/snap/00000000000000ff.snap.db")).unwrap();
+    }),
+    ("damaged log record", true, |dir| damage_log(dir, 7)),
+    ("gap between database and log", false, |dir| {
+        damage_log(dir, 0);
+        use_early_database(dir);
+    }),
+    ("damaged database", false, |dir| {
+        edit_database(dir, |bytes, _, size| bytes[..2 * size].fill(0))
+    }),
+    ("pages need", false, |dir| edit_database(dir, |bytes, _, size| bytes.truncate(3 * size))),
+    ("foreign database", false, |dir| {
+        fs::copy(dir.with_file_name("other").join(DATABASE), dir.join(DATABASE)).unwrap();
+    }),
+    ("no log in", false, |dir| fs::rename(dir.join("member/wal"), dir.join("elsewhere")).unwrap()),
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_is_repaired_or_refused_by_name() {
+    let mut group =
+        Group::started(&etcd(), 1, "--snapshot-count=50 --backend-batch-interval=1h").await;
+    group.ctl("snapshot save early.db");
+    group.ctl("snapshot restore early.db --data-dir other");
+    RandomWrites::new(1).send(&group.channel(1), 230).await;
+    // This commits the database, so no transaction is in progress at the crash.
+    group.ctl("snapshot save late.db");
+    group.put(1, "only in the log", "1").await;
+    let expected = group.json("get '' --prefix");
+    group.crash(1);
+    group.shell("rm -f m1.etcd/member/wal/*.tmp; truncate -s 1M m1.etcd/member/wal/*");
+    for (name, is_repaired, damage) in CASES {
+        group.shell("rm -rf copy rescued.db; cp -r m1.etcd copy");
+        damage(&group.path("copy"));
+        let (before, save) =
+            (hashes(&group.path("copy")), "snapshot save --data-dir copy rescued.db");
+        if is_repaired {
+            assert_has(&group.ctl(save), name);
+            assert_eq!(
+                group.json("recover get rescued.db '' --prefix")["kvs"],
+                expected["kvs"],
+                "{name}"
+            );
+        } else {
+            group.refuses(save, name);
+            assert!(!group.path("rescued.db").exists() && !group.path("rescued.db.part").exists());
+        }
+        assert_has(&group.ctl("recover plan copy early.db"), name);
+        assert_eq!(hashes(&group.path("copy")), before, "{name}");
+    }
+    assert_has(&group.ctl("recover plan copy --wal-dir copy/elsewhere"), "restart is enough");
+    let plan = group
+        .shell("! raft-ctl recover report copy > 1.json; raft-ctl recover plan early.db 1.json");
+    assert_has(&plan, "copy/member/snap/db --skip-hash-check --name m1");
+    group.refuses("recover plan m1.etcd other", "cannot be compared");
+    group.refuses(&format!("snapshot save --data-dir m1.etcd m1.etcd/{DATABASE}"), "own files");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_releases_treat_differently_needs_a_decision() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    group.shell("raft-ctl snapshot save early.db; raft-ctl role add r");
+    group.run("role grant-permission r read z a");
+    group.crash(1);
+    use_early_database(&group.path("m1.etcd"));
+    group.refuses("snapshot save --data-dir m1.etcd rescued.db", "disputed request");
+    for (decision, is_granted) in [("apply", true), ("skip", false)] {
+        group.ctl(&format!("snapshot save --data-dir m1.etcd --disputed {decision} rescued.db"));
+        let restored = group.restored(&ours(), "rescued.db");
+        restored.read(0).await;
+        assert_eq!(restored.ctl("role get r").contains("[z, a)"), is_granted);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_book_moves_a_cluster_from_etcd_and_back() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    group.variables =
+        vec![("PEER", "unix://localhost:1".into()), ("CLUSTER", "m1=unix://localhost:1".into())];
+    for (heading, program, dir) in
+        [("To raft-node", ours(), "m1.moved"), ("Back to etcd", etcd(), "m1.back")]
+    {
+        RandomWrites::new(2).send(&group.channel(1), 50).await;
+        let before = group.read(0).await.kvs;
+        group.crash(1);
+        group.shell(&book("moving.md", heading));
+        group.program = program;
+        group.start_on(1, &group.path(dir));
+        assert_eq!(group.read(0).await.kvs, before);
+    }
+}

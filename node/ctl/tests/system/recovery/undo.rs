@@ -1,0 +1,47 @@
+//! The book's commands find a deletion in a backup and undo it.
+
+use super::group::{Group, assert_has, book, ours};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undo_writes_only_what_was_asked_for() {
+    let group = Group::started(&ours(), 1, "").await;
+    let _recorder = group.record("");
+    let [living, ended] = ["living", "ended"].map(|key| {
+        let id = group.ctl("lease grant 5000").split(' ').nth(1).unwrap().to_owned();
+        group.ctl(&format!("put orders/{key} old --lease {id}"));
+        id
+    });
+    group.put(1, "orders/changed", "old").await;
+    while group.put(1, "orders/plain", "old").await < 41 {}
+    group.shell(&format!(
+        "raft-ctl del --prefix orders/; raft-ctl lease revoke {ended}; raft-ctl del first
+         raft-ctl put orders/changed new; raft-ctl put orders/new new"
+    ));
+    let revision = group.wait_until_recorded("backups").await;
+    group.ctl(&format!("compaction {revision}"));
+    let run = |heading| group.shell(&book("any-moment.md", heading));
+    let seen = run("Look into a backup");
+    for words in ["42, delete \"orders/plain\"", "orders/plain\nold", "added \"orders/new\""] {
+        assert_has(&seen, words);
+    }
+    let keys = || group.ctl("get '' --prefix").replace("orders/", "").replace('\n', " ");
+    assert_has(&run("Undo a change"), &format!("--apply --previewed {revision}"));
+    assert_eq!(keys(), "changed new new new ");
+
+    let undo = |flags: &str| {
+        group.ctl(&format!("recover undo backups orders/ --to-revision 41 --apply {flags}"))
+    };
+    assert_has(&undo(""), "skip \"orders/ended\": its lease has ended");
+    assert_eq!(keys(), "changed new living old new new plain old ");
+    group.put(1, "orders/changed", "newer").await;
+    undo(&format!("--overwrite --delete-new --previewed {revision}"));
+    assert_eq!(keys(), "changed newer living old plain old ");
+    undo("--overwrite --without-ended-leases");
+    assert_eq!(group.ctl("lease list"), format!("found 1 leases\n{living}\n"));
+    group.ctl(&format!("lease revoke {living}"));
+    assert_eq!(keys(), "changed old ended old plain old ");
+
+    assert_has(&run("Restore a moment"), "up to revision 41");
+    assert_has(&run("Test a restore"), "Restore test passed");
+    group.refuses("recover test backups --to-revision 41", "restored, but not compared");
+}
