@@ -78,6 +78,7 @@ fn only_files(recovery: &RecoverySummary) -> RecoverySummary {
     RecoverySummary {
         old: None,
         new: None,
+        logs: Vec::new(),
         files: files.map(|file| FileCard { lost: LostCard::default(), ..file }).collect(),
         fogged: true,
     }

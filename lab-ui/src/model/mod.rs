@@ -28,6 +28,7 @@ pub mod requests;
 pub mod step;
 pub mod store;
 pub mod summary;
+pub mod survivors;
 pub mod twins;
 pub mod typing;
 pub mod wording;

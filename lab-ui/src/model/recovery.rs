@@ -8,7 +8,10 @@ use lab_state::{
 };
 use node_protocol::Role;
 
-use super::{typing, wording};
+use super::{
+    survivors::{self, SurvivorLog},
+    typing, wording,
+};
 
 /// Maximum number of lost writes that are listed.
 const MAX_LISTED: usize = 7;
@@ -22,6 +25,8 @@ pub struct RecoverySummary {
     pub new: Option<ClusterCard>,
     /// The snapshot files, the most relevant one first.
     pub files: Vec<FileCard>,
+    /// The logs that are left of the old cluster, if most of its members are down.
+    pub logs: Vec<SurvivorLog>,
     /// The page hides everything except the files, because of a drill.
     pub fogged: bool,
 }
@@ -94,6 +99,17 @@ pub struct LostCard {
     /// If a running member still has some of these writes: a sentence about this member, and what
     /// to do.
     pub holder: Option<(String, String)>,
+    /// The moment that the file restores, if writes were acknowledged after it.
+    pub moment: Option<RestoredMoment>,
+}
+
+/// The moment of a file on the time axis of all acknowledged writes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RestoredMoment {
+    /// Share of the axis before the moment.
+    pub percent: u64,
+    /// The time of the first write, the moment, and the time of the last write.
+    pub labels: [String; 3],
 }
 
 impl RecoverySummary {
@@ -127,6 +143,10 @@ impl RecoverySummary {
             old: old.map(|record| cluster_card(state, record, false)),
             new: restored.map(|(record, _)| cluster_card(state, record, true)),
             files: files.into_iter().map(|(_, card)| card).collect(),
+            logs: old
+                .filter(|_| restored.is_none())
+                .map(|old| survivors::logs(state, old))
+                .unwrap_or_default(),
             fogged: false,
         }
     }
@@ -241,7 +261,7 @@ fn file_card(
 /// whether the restored cluster was made from this snapshot; it is `None` if no cluster was
 /// restored.
 fn lost_card(state: &LabState, old: &ClusterRecord, revision: i64, used: Option<bool>) -> LostCard {
-    let WriteLoss { count, at_least, newest, .. } =
+    let WriteLoss { count, at_least, newest, span_micros } =
         state.recovery.writes_after(old.cluster, revision);
     let number = match (count, at_least) {
         (1, false) => "1 write".to_owned(),
@@ -268,7 +288,14 @@ fn lost_card(state: &LabState, old: &ClusterRecord, revision: i64, used: Option<
         .collect();
     let more = count.saturating_sub(rows.len() as u64);
     let holder = if count > 0 && used.is_none() { find_holder(state, old, revision) } else { None };
-    LostCard { title, any: count > 0, rows, more, holder }
+    let all = state.recovery.writes_after(old.cluster, 0).span_micros;
+    let moment = all.zip(span_micros).map(|((first, last), (at, _))| {
+        let (time, revision) = (run_time(at), grouped(revision));
+        let moment = format!("This file goes back to {time}, revision {revision}");
+        let percent = (at - first) * 100 / (last - first);
+        RestoredMoment { percent, labels: [run_time(first), moment, run_time(last)] }
+    });
+    LostCard { title, any: count > 0, rows, more, holder, moment }
 }
 
 /// Describes the running member of the old cluster that has the highest revision. Returns `None` if
@@ -387,9 +414,40 @@ mod tests {
         let lost = &seen.files[0].lost;
         assert_eq!(lost.title, "Acknowledged, and not in this snapshot: 2 writes");
         assert_eq!(lost.rows[0].0, "1\u{a0}205");
+        assert_eq!(lost.moment.as_ref().expect("two of four writes").percent, 57);
         assert_eq!(lost.holder.as_ref().expect("m3 runs").0, "m3 still holds them.");
         let why = seen.files[0].restore.as_ref().expect_err("m3 runs");
         assert!(why.contains("m3"), "{why}");
+    }
+
+    #[test]
+    fn the_log_with_the_higher_last_term_is_chosen_although_it_is_shorter() {
+        use node_protocol::{Index, Term, telemetry::TermRun};
+        let mut state = lab();
+        assert!(RecoverySummary::of(&state).logs.is_empty());
+        for (no, last, commit, terms) in
+            [(1, 50, 10, &[(1, 2)][..]), (2, 20, 20, &[(1, 2), (11, 3)])]
+        {
+            let run = |&(first, term)| TermRun { first: Index(first), term: Term(term) };
+            let (last, commit, terms) =
+                (Index(last), Index(commit), terms.iter().map(run).collect());
+            let status =
+                Box::new(Status { last, persisted: last, commit, terms, ..Status::default_at(0) });
+            apply(&mut state, Event::Status { member: MemberNo(no), status });
+            stop_member(&mut state, no, false);
+        }
+        stop_member(&mut state, 3, true);
+        let logs = RecoverySummary::of(&state).logs;
+        let seen: Vec<_> = logs.iter().map(|log| (log.is_newest, &log.parts[..])).collect();
+        let [old, new] =
+            [[(0, 20, 2, true), (20, 80, 2, false)], [(0, 20, 2, true), (20, 20, 3, true)]].map(
+                |parts| {
+                    parts.map(|(left_percent, width_percent, term, is_committed)| {
+                        survivors::LogPart { left_percent, width_percent, term, is_committed }
+                    })
+                },
+            );
+        assert_eq!(seen, [(false, &old[..]), (true, &new[..])]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::{
     model::{
         fog,
         recovery::{ClusterCard, FileCard, LostCard, MemberCard, MemberLook, RecoverySummary},
+        survivors::{LogPart, SurvivorLog},
         typing,
     },
     scene::palette,
@@ -55,6 +56,9 @@ pub fn Recovery(props: &RecoveryProps) -> Html {
     let show_clusters = !recovery.fogged;
     html! {
         <div class="recovery" id="recovery">
+            if !recovery.logs.is_empty() {
+                {render_logs(&recovery.logs)}
+            }
             <div class="clusters">
                 if show_clusters {
                     {render_cluster("Old cluster", recovery.old.as_ref(), None, on_action)}
@@ -83,6 +87,37 @@ pub fn Recovery(props: &RecoveryProps) -> Html {
                 {render_lost(&file.lost)}
             }
         </div>
+    }
+}
+
+/// Renders the logs of the survivors on one scale.
+fn render_logs(logs: &[SurvivorLog]) -> Html {
+    let part = |&LogPart { left_percent, width_percent, term, is_committed }: &LogPart| {
+        let class = format!("term{}", palette::term_hue(term));
+        let (x, width) = (format!("{left_percent}%"), format!("{width_percent}%"));
+        html! {
+            <svg {class} {x} {width} data-committed={is_committed.to_string()}>
+                <rect width="100%" height="100%" /><text x="50%" y="72%">{term}</text>
+            </svg>
+        }
+    };
+    let rows = logs.iter().map(|log| {
+        html! {
+            <li><b>{log.no.to_string()}</b>
+                <svg aria-hidden="true">{for log.parts.iter().map(part)}</svg>
+                <span>{log.words.clone()}</span>
+                if log.is_newest {
+                    <b class="holds">{"newest log"}</b>
+                }
+            </li>
+        }
+    });
+    html! {
+        <section class="survivors" id="survivors">
+            <h2 class="heading">{"The logs of the survivors"}</h2>
+            <ul>{for rows}</ul>
+            <p class="sub">{"The numbers are terms. Dashed entries were not known to be committed."}</p>
+        </section>
     }
 }
 
@@ -203,7 +238,7 @@ fn render_file(file: &FileCard, can_act: bool, on_action: &Callback<Action>) -> 
 
 /// Renders the acknowledged writes that are not in the file.
 fn render_lost(card: &LostCard) -> Html {
-    let LostCard { title, any, rows, more, holder } = card;
+    let LostCard { title, any, rows, more, holder, moment } = card;
     let rows = rows.iter().map(|(revision, key, at)| {
         html! {
             <li key={revision.clone()}><span>{revision.clone()}</span><span>{key.clone()}</span>
@@ -214,6 +249,16 @@ fn render_lost(card: &LostCard) -> Html {
         <section class="lost-writes" id="lost" aria-label="Writes that are not in the snapshot"
             data-any={any.to_string()}>
             <h2 class="heading"><span class={if *any { "fault" } else { "holds" }}>{title.clone()}</span></h2>
+            if let Some(moment) = moment {
+                <p class="restored-moment" id="restored-moment">
+                    <svg aria-hidden="true">
+                        <line x2="100%" y1="50%" y2="50%" />
+                        <rect width={format!("{}%", moment.percent)} y="25%" height="50%" />
+                        <circle cx={format!("{}%", moment.percent)} cy="50%" r="6" />
+                    </svg>
+                    {for moment.labels.iter().map(|label| html! { <span>{label.clone()}</span> })}
+                </p>
+            }
             <ol>{for rows}
                 if *more > 0 {
                     <li class="more">{format!("and {more} before them")}</li>

@@ -448,6 +448,7 @@ fn the_recovery_view_shows_the_old_cluster_the_file_and_the_lost_writes() {
                 rows: vec![("1 205".into(), "k/0172".into(), "acked 41.3 s".into())],
                 more: 45,
                 holder: Some(("m1 still holds them.".into(), " Did you look?".into())),
+                moment: None,
             },
         };
         RecoveryProps {
@@ -455,6 +456,7 @@ fn the_recovery_view_shows_the_old_cluster_the_file_and_the_lost_writes() {
                 old: Some(ClusterCard { id: 0xcdf8_1819_0000_0000, members: vec![member] }),
                 new: None,
                 files: vec![file],
+                logs: Vec::new(),
                 fogged: false,
             }),
             disabled_reason: None,

@@ -67,6 +67,8 @@ pub(super) async fn recovery(environment: &Environment) -> Result<()> {
     lab_page.tab.click("[data-view='Recovery']").await?;
     let holds = format!("{LOST}.includes('m3 still holds them')");
     lab_page.tab.wait("the survivor is named", &holds, LOST, TIMEOUT).await?;
+    let drawn = "document.querySelectorAll('#survivors li, #restored-moment').length === 2";
+    lab_page.tab.wait("its log and the file's moment are drawn", drawn, LOST, TIMEOUT).await?;
     check_appearance(&lab_page, environment, &axe, "recovery-survivor").await?;
 
     lab_page.tab.click("[data-view='Cluster']").await?;
