@@ -19,6 +19,13 @@ pub enum Play {
 }
 
 impl Play {
+    /// Whether this is another solution that is as good as the best one.
+    pub fn is_as_good(&self, scenario: &Scenario) -> bool {
+        let mut others = scenario.drill.iter().flat_map(|drill| &drill.other);
+        others
+            .any(|other| other.as_good && matches!(self, Self::Other(name) if *name == other.name))
+    }
+
     /// Lists the ways to play a scenario: the best solution, no action, and then the other and the
     /// wrong solutions of its drill.
     pub fn all(scenario: &Scenario) -> Vec<Self> {
@@ -49,7 +56,10 @@ impl Play {
             Self::Nothing => !won,
             // Without a result of the best solution, there is nothing to compare with.
             Self::Other(_) => {
-                won && score.zip(best_points).is_none_or(|(score, best)| score.points < best)
+                let as_good = self.is_as_good(scenario);
+                won && score
+                    .zip(best_points)
+                    .is_none_or(|(it, best)| (it.points >= best) == as_good)
             }
             Self::Wrong(name) => {
                 let wrong = scenario.drill.iter().flat_map(|drill| &drill.wrong);

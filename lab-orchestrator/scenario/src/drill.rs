@@ -106,6 +106,9 @@ impl Default for Deductions {
 pub struct OtherSolution {
     /// Name, such as `force`.
     pub name: String,
+    /// Whether it wins with as many points as the best solution instead.
+    #[serde(default)]
+    pub as_good: bool,
     /// The steps.
     #[serde(rename = "step")]
     pub steps: Vec<Step>,

@@ -75,6 +75,10 @@ fn judge_way(performance: &Performance, report: &Report, best: &mut Option<u32>)
     // A way that is not simulated was not played, so it was not lost.
     let is_played = report.play.is_some();
     *best = best_points(play, is_played.then_some(report), *best);
+    if !is_played && play.is_as_good(scenario) {
+        eprintln!("{}", printable(&format!("{name} by {play}: left out; it needs real processes")));
+        return Judgement::Valid.into();
+    }
     if !is_played {
         return Outcome::Unknown;
     }

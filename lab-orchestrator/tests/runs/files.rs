@@ -72,7 +72,8 @@ fn not_simulated() -> Vec<(String, LabCommand)> {
             return test("not_simulated", "run --every-way", file);
         }
         let (name, command) = test("not_simulated", "run", file);
-        (format!("{name}::{}", way.replace(' ', "-")), command.with(["--variant", way]))
+        let flag = if file.starts_with("drills/") { "--play" } else { "--variant" };
+        (format!("{name}::{}", way.replace(' ', "-")), command.with([flag, way]))
     };
     lines.map(run).collect()
 }
