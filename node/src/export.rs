@@ -260,6 +260,9 @@ mod tests {
     use node_core::recover::Beginning;
     use node_core::storage::{Batch, Identity};
 
+    /// The rule of Raft's elections (Raft paper §5.4.1).
+    const CHOICE: &str = "last entry has the highest term, and among these the highest index";
+
     /// The numbers in the summary of an export, and the snapshot.
     struct Saved {
         revision: u64,
@@ -299,7 +302,8 @@ mod tests {
         drop((opened, directory));
 
         let mut file = Vec::new();
-        let summary = export(folder.path(), &mut file).expect("a stopped member");
+        let report = export(folder.path(), Output::Everything, &mut file);
+        let summary = report.expect("a stopped member").summary(false);
         assert!(summary.contains(CHOICE), "{summary}");
         let number = |label: &str| {
             let (_, rest) = summary.split_once(label).expect("the summary has this number");
