@@ -167,6 +167,10 @@ impl Group {
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = self.in_folder(&crate::raft_ctl());
         command.args(line.split_whitespace().map(|word| word.trim_matches('\'')));
+        // The limit for dialling includes the login. These tests do not judge its speed.
+        if line.contains("--user") || self.variables.iter().any(|it| it.0 == "ETCDCTL_USER") {
+            command.env("ETCDCTL_DIAL_TIMEOUT", "60s");
+        }
         command
     }
 

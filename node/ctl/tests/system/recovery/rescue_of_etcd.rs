@@ -30,7 +30,7 @@ pub(super) fn record_offsets(log: &[u8]) -> Vec<usize> {
 
 /// Returns everything that clients can read, and checks a changed password.
 fn content(group: &Group) -> Vec<String> {
-    let read = |line: &str| group.ctl(&format!("--user root:r --dial-timeout 60s {line}"));
+    let read = |line: &str| group.ctl(&format!("--user root:r {line}"));
     testkit::wait_for("a login", || group.run("--user ann:new get k10").status.success());
     let mut all =
         Vec::from(["user list", "role list", "user get ann --detail", "alarm list"].map(read));
