@@ -25,7 +25,7 @@ const PLACEHOLDER = /\{([^{}]*?)([!-]?)\}/g;
 const SENTENCE_END = /(?<=[.!?]) (?=\S)/;
 
 // Places where texts are joined, the loosest first.
-const JOINTS = [/( [·–—→] )/, /(; )/, /(: )/, /( ?[()] ?)/, /(, )/];
+const JOINTS = [/( [·–—→] )/, /(; )/, /(: )/, /(?<=\))( )/, /( ?[()] ?)/, /(, )/];
 
 // Punctuation, numbers and members' names before and after a text.
 const EDGES = /^((?:[^\p{L}`]|\bm\d+\b)*)(.*?)((?:[^\p{L}`]|\bm\d+\b){0,40})$/su;
