@@ -81,7 +81,8 @@ pub(crate) fn judge(operations: &Operations<'_>) -> Result<Finding, InputError> 
     for object in objects.values() {
         if let Some((element, adders)) = object.added.iter().find(|(_, adders)| adders.len() > 1) {
             let because = format!(
-                "{element} was added twice, so reads do not tell the order: {} and {}",
+                "{element} was added twice, so reads do not tell the order: {} and {}; if this is the \
+                 model `counter`, the lab cannot judge it",
                 all[adders[0]].describe(),
                 all[adders[1]].describe()
             );

@@ -125,7 +125,9 @@ fn entry(line: usize, mut value: Edn<'_>) -> Result<Option<Entry<'_>>, InputErro
         fields.remove(&Edn::key(name)).or_else(|| fields.remove(&Edn::Str(name.into())))
     };
     let missing = |name: &str| InputError::at(line, format!("the entry has no `:{name}`"));
-    let process = match &take("process").ok_or_else(|| missing("process"))? {
+    let no_process = "the entry has no `:process`; the lab cannot judge the models that need none, \
+                      such as `long-fork` and `comments`";
+    let process = match &take("process").ok_or_else(|| InputError::at(line, no_process))? {
         Edn::Int(process) => process.to_string(),
         Edn::Str(name) if name.trim_start_matches(':') != "nemesis" => name.to_string(),
         Edn::Key(_) | Edn::Str(_) => return Ok(None),

@@ -36,6 +36,7 @@ mod text;
 pub use entry::InputError;
 pub use text::decode;
 
+use clojure_reader::edn::Edn;
 use lab_protocol::{CheckResult, Judgement, Verdict};
 
 use entry::Entry;
@@ -59,6 +60,12 @@ pub fn judge(name: &str, text: &str) -> Result<Verdict, InputError> {
 /// Judges a history without revisions. The kind of its objects decides the check.
 fn check(entries: &[Entry<'_>]) -> Result<CheckResult, InputError> {
     let operations = Operations::of(entries)?;
+    // Reads of accounts without a transfer would look like reads of a value that was never written.
+    if entries.iter().all(|entry| entry.f == "read")
+        && let Some(read) = entries.iter().find(|entry| matches!(entry.value, Edn::Map(_)))
+    {
+        return Err(InputError::at(read.line, registers::BANK));
+    }
     let (check, rule, finding) = match operations.kind {
         Kind::Registers | Kind::VersionedRegisters | Kind::Locks => (
             "linearizable",

@@ -139,9 +139,7 @@ fn effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputError> {
             return Err(operation.input_error(cause));
         }
         ("transfer", _) => {
-            return Err(
-                operation.input_error("this is the model `bank`, which the lab cannot judge")
-            );
+            return Err(operation.input_error(BANK));
         }
         (other, _) => {
             let cause = format!(
@@ -152,6 +150,8 @@ fn effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputError> {
         }
     }))
 }
+
+pub(crate) const BANK: &str = "this is the model `bank`, which the lab cannot judge";
 
 impl Register<'_> {
     /// Returns the reason for which the register is invalid or unknown; `None` if there is an

@@ -312,6 +312,8 @@ fn deep_values_and_other_models_are_refused_by_name() {
         "line 8: a value is inside more than 100",
     );
     check_error("0 :invoke :transfer {}", "`bank`");
+    check_error("0 :invoke :read nil\n0 :ok :read {0 10}", "`bank`");
+    check_error("{:type :invoke, :f :read, :value [[:r 0 nil]]}", "`long-fork`");
     check_error("0 :invoke :txn [[:w :x 1]]", "`rw-register`");
     check_error("0 :invoke :add 1\n1 :invoke :read nil\n1 :ok :read 1", "`counter`");
 }
