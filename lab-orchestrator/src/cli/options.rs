@@ -63,12 +63,14 @@ impl NodeChoice {
     /// Real etcd was chosen, or the training program was not built.
     pub fn training(&self) -> Result<PathBuf> {
         const NAME: &str = "raft-node-training";
+        const BUILD: &str = "raft-node --features training --bin raft-node-training";
         let node = self.program()?;
         let training = node.with_file_name(NAME);
         anyhow::ensure!(
             training.is_file(),
-            "find the training program {}, which this scenario needs: `cargo build --release -p \
-             raft-node --features training --bin {NAME}` builds it",
+            "find the training program {}, which this scenario needs. The tarball and the Debian \
+             package of raft-lab have it. After `cargo install`, run `cargo install --locked --git \
+             REPOSITORY {BUILD}`; in a clone, `cargo build --release -p {BUILD}`",
             training.display()
         );
         Ok(training)

@@ -32,6 +32,7 @@ kill $lab
 wait $lab || fail "the end of the lab"
 raft-lab run leader-dies >run.log 2>&1 || fail "the run of the lesson"
 raft-lab check last >check.log 2>&1 || fail "the last run"
+raft-lab run power-cut >power.log 2>&1 || fail "a scenario with the training program"
 raft-lab drill two-disks >drill.log 2>&1 || fail "the drill"
 
 members=

@@ -21,6 +21,9 @@ const QUICK_PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab -p xtask -p b
 /// The programs that users get.
 pub(crate) const PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab";
 
+/// The same for the member with planted bugs.
+pub(crate) const TRAINING: &str = "--features training --bin raft-node-training";
+
 /// Builds the release programs and nothing else.
 pub(crate) fn build_programs() -> Result<()> {
     PlainCommand::cargo(&format!("build --release {PACKAGES} {PROGRAMS}"))

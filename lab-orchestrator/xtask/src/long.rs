@@ -89,8 +89,8 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
 /// Builds the programs as they ship, and then the member with planted bugs. Returns their folder.
 fn build_release() -> Result<String> {
     lab::build_programs()?;
-    let training = "--features training --bin raft-node-training";
-    PlainCommand::cargo(&format!("build --release {} {training}", lab::PACKAGES))
+
+    PlainCommand::cargo(&format!("build --release {} {}", lab::PACKAGES, lab::TRAINING))
         .without_clippy()
         .run()?;
     Ok(places::target().join("release").display().to_string())

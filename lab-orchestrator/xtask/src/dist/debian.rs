@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::Result;
 
-use super::programs::{PROGRAMS, Program, Programs};
+use super::programs::{PROGRAMS, Program, Programs, TRAINING};
 use super::release::Release;
 use super::tree::{Tree, gzip};
 use crate::command::PlainCommand;
@@ -29,8 +29,12 @@ pub(super) fn write(
                 add_service(&tree)?;
                 "Recommends: raft-ctl"
             }
-            "raft-lab" => "Depends: raft-ctl, raft-node",
-            _ => "Suggests: raft-node",
+            "raft-lab" => {
+                let name = TRAINING.name;
+                tree.copy_program(&format!("usr/bin/{name}"), programs.files.path(name))?;
+                "Depends: raft-ctl, raft-node"
+            }
+            _ => "Suggests: age, raft-node",
         };
         let files = files_below(tree.root())?;
         let bytes: u64 = files.iter().filter_map(|path| Some(fs::metadata(path).ok()?.len())).sum();

@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::programs::{PROGRAMS, Program, Programs};
+use super::programs::{PROGRAMS, Program, Programs, TRAINING};
 use super::release::Release;
 use super::tree::{Tree, gzip, sha256};
 
@@ -38,7 +38,7 @@ fn add_image(
     output: &Tree,
 ) -> Result<Value> {
     let files = Tree::temporary("layer")?;
-    for Program { name, .. } in PROGRAMS {
+    for Program { name, .. } in PROGRAMS.into_iter().chain([TRAINING]) {
         files.copy_program(&format!("usr/local/bin/{name}"), programs.files.path(name))?;
     }
     files.copy("usr/local/share/doc/raftlab/LICENSES.txt", output.path("LICENSES.txt"))?;

@@ -35,6 +35,9 @@ pub(super) const PROGRAMS: [Program; 3] = [
     },
 ];
 
+/// The member with planted bugs. It is installed with the lab, and has no package or manual.
+pub(super) const TRAINING: Program = Program { name: "raft-node-training", ..PROGRAMS[0] };
+
 /// A kind of processor.
 pub(super) struct Architecture {
     /// The name in Debian and in OCI.
@@ -96,22 +99,24 @@ pub(super) fn build(architecture: &'static Architecture, release: &Release) -> R
     let variable = target.replace('-', "_");
     let of_cargo = |setting| format!("CARGO_TARGET_{}_{setting}", variable.to_uppercase());
     let cargo_home = places::cargo_home().display().to_string();
-    PlainCommand::cargo(&format!(
-        "build --locked --profile static {} {}",
-        lab::PACKAGES,
-        lab::PROGRAMS
-    ))
-    .with(["--target", &target])
-    .env(&of_cargo("LINKER"), &architecture.gnu_tool("gcc"))
-    .env(&format!("CC_{variable}"), &architecture.c_compiler())
-    .env(&format!("CFLAGS_{variable}"), &format!("'-ffile-prefix-map={cargo_home}=cargo'"))
-    .env("CC_SHELL_ESCAPED_FLAGS", "1")
-    .env("SOURCE_DATE_EPOCH", &release.epoch)
-    .without_local_paths(&target)
-    .run()?;
+    // The feature must not reach `raft-node`, so it has a build of its own.
+    for programs in [lab::PROGRAMS, lab::TRAINING] {
+        PlainCommand::cargo(&format!(
+            "build --locked --profile static {} {programs}",
+            lab::PACKAGES
+        ))
+        .with(["--target", &target])
+        .env(&of_cargo("LINKER"), &architecture.gnu_tool("gcc"))
+        .env(&format!("CC_{variable}"), &architecture.c_compiler())
+        .env(&format!("CFLAGS_{variable}"), &format!("'-ffile-prefix-map={cargo_home}=cargo'"))
+        .env("CC_SHELL_ESCAPED_FLAGS", "1")
+        .env("SOURCE_DATE_EPOCH", &release.epoch)
+        .without_local_paths(&target)
+        .run()?;
+    }
 
     let files = Tree::temporary(&format!("programs-{}", architecture.name))?;
-    for Program { name, max_bytes, .. } in PROGRAMS {
+    for Program { name, max_bytes, .. } in PROGRAMS.into_iter().chain([TRAINING]) {
         let built = places::target().join(&target).join("static").join(name).display().to_string();
         let objcopy = |arguments: &[&str]| {
             let tool = PlainCommand::new(architecture.gnu_tool("objcopy"), arguments.to_vec());

@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 
-use super::programs::{PROGRAMS, Program, Programs};
+use super::programs::{PROGRAMS, Program, Programs, TRAINING};
 use super::release::Release;
 use super::tree::{Tree, gzip};
 
@@ -16,8 +16,11 @@ pub(super) fn write(
 ) -> Result<()> {
     let (tree, symbols) = (Tree::temporary("tarball")?, Tree::temporary("symbols")?);
     for Program { name, .. } in PROGRAMS {
-        tree.copy_program(&format!("raftlab/bin/{name}"), programs.files.path(name))?;
         tree.copy("raftlab/share", manuals.path(name))?;
+    }
+    for Program { name, .. } in PROGRAMS.into_iter().chain([TRAINING]) {
+        tree.copy_program(&format!("raftlab/bin/{name}"), programs.files.path(name))?;
+
         let debug = format!("{name}.debug");
         symbols.copy(&format!("raftlab/bin/{debug}"), programs.files.path(&debug))?;
     }
