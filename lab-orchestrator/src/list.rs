@@ -32,6 +32,8 @@ pub enum Kind {
     Drills,
     /// Scenarios in which a person breaks a cluster that lacks one rule of Raft.
     Puzzles,
+    /// Scenarios that test your program: `raft-lab run NAME -- COMMAND`.
+    Situations,
     /// Recorded runs, newest first: `raft-lab replay RUN`.
     Runs,
 }
@@ -62,12 +64,21 @@ struct Listed {
     lesson: bool,
     drill: bool,
     puzzle: bool,
+    situation: bool,
 }
 
 impl Listed {
     fn new(file: PathBuf, scenario: Scenario) -> Self {
         let (lesson, drill) = (scenario.learn.is_some(), scenario.drill.is_some());
-        Self { file, title: scenario.title, lesson, drill, puzzle: scenario.puzzle.is_some() }
+        let situation = scenario.programs.iter().any(|program| program.command.is_none());
+        Self {
+            file,
+            title: scenario.title,
+            situation,
+            lesson,
+            drill,
+            puzzle: scenario.puzzle.is_some(),
+        }
     }
 }
 
@@ -101,6 +112,7 @@ pub fn list(args: &ListArgs) -> Result<()> {
             Kind::Lessons => listed.lesson,
             Kind::Drills => listed.drill,
             Kind::Puzzles => listed.puzzle,
+            Kind::Situations => listed.situation,
             Kind::Scenarios | Kind::Runs => true,
         });
         if *json {
@@ -187,12 +199,13 @@ fn table_of_scenarios(found: &[Listed], kind: Kind) -> String {
     let width = found.iter().map(|listed| listed.file.display().to_string().len()).max();
     let width = width.unwrap_or(0);
     let mut text = String::new();
-    for Listed { file, title, lesson, drill, puzzle } in found {
+    for Listed { file, title, lesson, drill, puzzle, situation } in found {
         let mark = match (kind, lesson, drill) {
             (Kind::Scenarios, true, true) => "  [lesson, drill]",
             (Kind::Scenarios, true, false) => "  [lesson]",
             (Kind::Scenarios, false, true) => "  [drill]",
             (Kind::Scenarios, ..) if *puzzle => "  [puzzle]",
+            (Kind::Scenarios, ..) if *situation => "  [situation]",
             _ => "",
         };
         text.push_str(&format!("{:<width$}  {title}{mark}\n", file.display().to_string()));
@@ -201,10 +214,11 @@ fn table_of_scenarios(found: &[Listed], kind: Kind) -> String {
         Kind::Lessons => "Take one:  raft-lab lesson",
         Kind::Drills => "Play one:  raft-lab up --drill",
         Kind::Puzzles => "Play them on the page of `raft-lab up`. See a solution:  raft-lab run",
-        Kind::Scenarios | Kind::Runs => "Run one:  raft-lab run",
+        Kind::Situations | Kind::Scenarios | Kind::Runs => "Run one:  raft-lab run",
     };
     if let Some(first) = found.first() {
-        text.push_str(&format!("\n{start} {}\n", quoted(&first.file)));
+        let command = if first.situation { " -- COMMAND" } else { "" };
+        text.push_str(&format!("\n{start} {}{command}\n", quoted(&first.file)));
     }
     text
 }

@@ -22,6 +22,10 @@ use crate::journal::{FollowError, Journal};
 /// Time between two writes.
 const WRITE_EVERY: Duration = Duration::from_millis(100);
 
+/// Size of the largest journal that is read, unless the variable sets another one.
+const MAX_JOURNAL_MIB: u64 = 1024;
+const LIMIT_VARIABLE: &str = "RAFTLAB_MAX_JOURNAL_MIB";
+
 /// Why a recording cannot be written or read.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]
@@ -32,6 +36,8 @@ pub enum RecordError {
     NotARun(PathBuf),
     #[error("{} is not a journal of this version of raft-lab", .0.display())]
     OtherVersion(PathBuf),
+    #[error("{} is larger than {max_mib} MiB; with enough memory, raise {LIMIT_VARIABLE}", .path.display())]
+    TooLarge { path: PathBuf, max_mib: u64 },
     #[error("{} is damaged at byte {at}: {what}", .path.display())]
     Damaged { path: PathBuf, at: usize, what: &'static str },
     #[error("events {from} to {to} were overwritten before they could be recorded")]
@@ -140,6 +146,11 @@ pub fn save_verdict(verdict: &Verdict, dir: &Path) -> Result<(), RecordError> {
 /// incomplete last event is not an error: all events before it are returned.
 pub fn read(dir: &Path) -> Result<Recording, RecordError> {
     let path = dir.join(JOURNAL_FILE);
+    let max_mib = std::env::var(LIMIT_VARIABLE).ok().and_then(|text| text.parse().ok());
+    let max_mib = max_mib.unwrap_or(MAX_JOURNAL_MIB);
+    if path.metadata().is_ok_and(|file| file.len() >> 20 > max_mib) {
+        return Err(RecordError::TooLarge { path, max_mib });
+    }
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

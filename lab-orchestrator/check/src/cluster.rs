@@ -89,8 +89,7 @@ impl Cluster {
                 }
             }
             Event::LinkChanged { link, condition } => {
-                let of_clients = link.from == MemberNo::CLIENTS || link.to == MemberNo::CLIENTS;
-                if condition.blocks() && !of_clients {
+                if condition.blocks() && !link.is_of_clients() {
                     self.cut_links.insert(*link);
                 } else {
                     self.cut_links.remove(link);

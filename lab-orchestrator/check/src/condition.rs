@@ -21,6 +21,11 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
     let members = |target: &Target| -> Vec<&MemberState> {
         counters.members_of(target).iter().filter_map(|no| state.members.get(no)).collect()
     };
+    let have_process = |target: &Target, is_wanted: fn(&Process) -> bool| {
+        let all = counters.members_of(target);
+        let mut processes = all.iter().filter_map(|no| state.process(*no)).peekable();
+        processes.peek().is_some() && processes.all(is_wanted)
+    };
     let have_standing =
         |target: &Target, standing| every(members(target), |member| member.standing == standing);
     let replicate_in_state = |target: &Target, wanted: ProgressState| {
@@ -37,10 +42,10 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         Condition::Lead(target) => followed_leader(counters)
             .is_some_and(|(no, _)| counters.members_of(target).contains(&no)),
         Condition::Resigned(target) => every(members(target), |member| !leads(member)),
-        Condition::Up(target) => every(members(target), is_up),
-        Condition::Down(target) => every(members(target), |member| {
-            matches!(member.process, Process::Down { .. } | Process::Planned)
-        }),
+        Condition::Up(target) => have_process(target, |it| matches!(it, Process::Up { .. })),
+        Condition::Down(target) => {
+            have_process(target, |it| matches!(it, Process::Down { .. } | Process::Planned))
+        }
         Condition::Lost(target) => every(members(target), knows_no_leader),
         Condition::Voter(target) => have_standing(target, Standing::Voter),
         Condition::Learner(target) => have_standing(target, Standing::Learner),
@@ -57,12 +62,13 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         Condition::Quorum => are_faults_tolerable(counters),
         Condition::Settled => convergence::converged(state) && counters.open() == 0,
         Condition::Paused(target) => {
-            every(members(target), |member| matches!(member.process, Process::Paused { .. }))
+            have_process(target, |it| matches!(it, Process::Paused { .. }))
         }
         Condition::Campaigning(target) => every(members(target), campaigns),
         Condition::Probed(target) => replicate_in_state(target, ProgressState::Probe),
         Condition::Replicating(target) => replicate_in_state(target, ProgressState::Replicate),
         Condition::FedASnapshot(target) => replicate_in_state(target, ProgressState::Snapshot),
+        Condition::Printed(target, words) => counters.printed(since, target, words).is_some(),
         Condition::Said(words) => has_said(counters, words),
         Condition::Compare(comparison) => compares(comparison, counters, since).unwrap_or(false),
         Condition::Not(condition) => !holds(condition, counters, since),

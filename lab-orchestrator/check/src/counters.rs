@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use lab_protocol::node_protocol::{ClusterId, Index, Role, Term, TraceEvent};
 use lab_protocol::{
-    Call, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, TxnOp, WatchContent,
+    Call, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, ProgramEvent, TxnOp,
+    WatchContent,
 };
-use lab_scenario::{Operations, Quantile, Scenario, Target, TimeUnitLengths};
+use lab_scenario::{Operations, Program, Quantile, Scenario, Target, TimeUnitLengths};
 use lab_state::LabState;
+
+use crate::printed::PrintedLines;
 
 /// The members that each name of a scenario stands for.
 pub type Names = BTreeMap<String, BTreeSet<MemberNo>>;
@@ -54,6 +57,8 @@ pub struct RunCounters {
     leaderless_micros: u64,
     /// Start of the current period without a leader, microseconds; `None` while there is a leader.
     leaderless_since: Option<u64>,
+    programs: Vec<(MemberNo, Program)>,
+    printed: PrintedLines,
 }
 
 /// Counters of the whole cluster.
@@ -111,6 +116,8 @@ pub struct Baseline {
     acked: usize,
     leaderless_micros: u64,
     backups: u32,
+    /// Number of lines that programs had printed.
+    printed: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -139,6 +146,9 @@ impl RunCounters {
         let leaderless_since = state.leader().is_none().then_some(state.at_micros);
         let links = state.links.iter().map(|(link, it)| (*link, (0, it.traffic.lost))).collect();
         let mut counters = Self { state, leaderless_since, links, ..Self::new(unit_lengths) };
+        for program in counters.state.programs.clone() {
+            counters.observe_program(program.copy, &ProgramEvent::Planned(program.name));
+        }
         for (no, member) in counters.state.members.clone() {
             if matches!(member.process, Process::Paused { .. }) {
                 counters.paused.insert(no);
@@ -156,7 +166,8 @@ impl RunCounters {
 
     /// Creates empty counters, with the zones and the time units of a scenario.
     pub fn of(scenario: &Scenario) -> Self {
-        Self { names: zones(scenario), ..Self::new(scenario.cluster.unit_lengths()) }
+        let programs = scenario.copies().map(|(copy, program)| (copy, program.clone())).collect();
+        Self { names: zones(scenario), programs, ..Self::new(scenario.cluster.unit_lengths()) }
     }
 
     /// Creates empty counters without a scenario.
@@ -182,6 +193,8 @@ impl RunCounters {
             unknown_values: BTreeSet::new(),
             leaderless_micros: 0,
             leaderless_since: Some(0),
+            programs: Vec::new(),
+            printed: PrintedLines::default(),
         }
     }
 
@@ -234,6 +247,7 @@ impl RunCounters {
                 self.open.insert(*op, open);
             }
             Event::Returned { op, outcome } => self.observe_return(now, *op, outcome),
+            Event::Program { copy, event } => self.observe_program(*copy, event),
             Event::Reconnected { .. } => self.counts.turns += 1,
             Event::WatchHeard { response, .. } => match &response.content {
                 WatchContent::Events(events) => self.counts.events += events.len() as u64,
@@ -268,6 +282,36 @@ impl RunCounters {
 
     fn member(&mut self, member: MemberNo) -> &mut MemberCounters {
         self.members.entry(member).or_default()
+    }
+
+    fn observe_program(&mut self, copy: MemberNo, event: &ProgramEvent) {
+        match event {
+            ProgramEvent::Planned(name) => {
+                for name in [name.clone(), copy.to_string()] {
+                    self.names.entry(name).or_default().insert(copy);
+                }
+            }
+            ProgramEvent::Line(line) => {
+                if let Some((_, program)) = self.programs.iter().find(|(no, _)| *no == copy)
+                    && program.one_leader.as_ref().and_then(|words| words.leads(line)) == Some(true)
+                {
+                    self.names.insert(program.leader_name(), BTreeSet::from([copy]));
+                }
+                self.printed.lines.push((copy, line.clone()));
+            }
+            ProgramEvent::Process(_) | ProgramEvent::OutputCut => {}
+        }
+    }
+
+    /// A line with these words that one of these copies has printed since the baseline.
+    pub(crate) fn printed(
+        &self,
+        baseline: &Baseline,
+        target: &Target,
+        words: &str,
+    ) -> Option<(MemberNo, &str)> {
+        let line_of = |copy| Some((copy, self.printed.find(copy, words, baseline.printed)?));
+        self.members_of(target).into_iter().find_map(line_of)
     }
 
     fn record_leader(&mut self, member: MemberNo, term: Term) {
@@ -368,6 +412,7 @@ impl RunCounters {
             acked: self.acked.len(),
             leaderless_micros: self.leaderless_micros(),
             backups: self.state.backups.verified,
+            printed: self.printed.lines.len(),
         }
     }
 

@@ -401,6 +401,10 @@ fn measured_values(condition: &Condition, counters: &RunCounters, baseline: &Bas
                 None => String::new(),
             }
         }
+        Condition::Printed(target, words) => counters
+            .printed(baseline, target, words)
+            .map(|(copy, line)| format!("; {copy}: `{line}`"))
+            .unwrap_or_default(),
         Condition::Not(condition) => measured_values(condition, counters, baseline),
         Condition::Both(one, other) => {
             format!(

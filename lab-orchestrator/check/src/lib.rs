@@ -80,6 +80,8 @@ mod membership;
 mod needs_reports;
 mod other_clients;
 mod partition;
+mod printed;
+mod programs;
 mod quorum;
 mod recovery;
 mod score;

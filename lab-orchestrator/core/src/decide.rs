@@ -121,31 +121,34 @@ pub enum Effect {
 pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String> {
     engine::check_ability(state, command)?;
     for member in command.members() {
-        member_state(state, member)?;
+        process(state, member)?;
+        if member.is_program() && !suits_programs(command) {
+            return Err(format!("{member} is a program; this command is for members"));
+        }
     }
     match command {
-        Command::Crash { member } => match &member_state(state, *member)?.process {
+        Command::Crash { member } => match process(state, *member)? {
             Process::Up { .. } | Process::Paused { .. } => Ok(vec![Effect::Crash(*member)]),
             Process::Planned | Process::Down { .. } => Err(already_down(state, *member)),
         },
-        Command::Stop { member } => match &member_state(state, *member)?.process {
+        Command::Stop { member } => match process(state, *member)? {
             Process::Up { .. } | Process::Paused { .. } => Ok(vec![Effect::Stop(*member)]),
             Process::Planned | Process::Down { .. } => Err(already_down(state, *member)),
         },
-        Command::Pause { member } => match &member_state(state, *member)?.process {
+        Command::Pause { member } => match process(state, *member)? {
             Process::Up { .. } => Ok(vec![Effect::Pause(*member)]),
             Process::Paused { .. } => Err(format!("{member} is paused already; resume it")),
             Process::Planned | Process::Down { .. } => Err(already_down(state, *member)),
         },
-        Command::Resume { member } => match &member_state(state, *member)?.process {
+        Command::Resume { member } => match process(state, *member)? {
             Process::Paused { .. } => Ok(vec![Effect::Resume(*member)]),
             Process::Up { .. } => Err(format!("{member} is not paused, it runs")),
             Process::Planned | Process::Down { .. } => {
                 Err(format!("{member} is not paused, it is down; restart it"))
             }
         },
-        Command::Restart { member } => match &member_state(state, *member)?.process {
-            _ if state.members[member].standing == Standing::Removed => {
+        Command::Restart { member } => match process(state, *member)? {
+            _ if state.members.get(member).is_some_and(|it| it.standing == Standing::Removed) => {
                 Err(format!("{member} was removed from the cluster, for ever; add a new member"))
             }
             Process::Planned | Process::Down { .. } => Ok(vec![Effect::Start(*member)]),
@@ -176,6 +179,12 @@ pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String
                 })
                 .collect())
         }
+        Command::Isolate { member } if member.is_program() => Ok(state
+            .current_members()
+            .flat_map(|(no, _)| [Link { from: *member, to: no }, Link { from: no, to: *member }])
+            .filter(|link| state.client_links.get(link) != Some(&LinkCondition::Cut))
+            .map(|link| Effect::Set(link, LinkCondition::Cut))
+            .collect()),
         Command::Isolate { member } => Ok(state
             .links
             .iter()
@@ -184,6 +193,9 @@ pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String
             .map(|(link, _)| Effect::Set(*link, LinkCondition::Cut))
             .collect()),
         Command::UndoFaults => Ok(undo_faults(state)),
+        Command::StartOver if !state.programs.is_empty() => {
+            Err("a lab with programs cannot start over".into())
+        }
         Command::StartOver => Ok(vec![Effect::StartOver]),
         Command::SetWorkload { spec } => {
             check_workload(state, spec)?;
@@ -325,7 +337,13 @@ fn undo_faults(state: &LabState) -> Vec<Effect> {
     let clients = state.client_links.keys().map(|link| Effect::Set(*link, LinkCondition::Open));
     // Faults end first, so that none acts on a process that is started again.
     let faults = state.faults.iter().map(|active| Effect::Lift(active.fault));
-    faults.chain(links).chain(clients).chain(processes).collect()
+    // A program that ended by itself stays down.
+    let programs = state.programs.iter().filter_map(|program| match program.process {
+        Process::Paused { .. } => Some(Effect::Resume(program.copy)),
+        Process::Down { asked: true, .. } => Some(Effect::Start(program.copy)),
+        Process::Planned | Process::Up { .. } | Process::Down { .. } => None,
+    });
+    faults.chain(links).chain(clients).chain(processes).chain(programs).collect()
 }
 
 fn already_down(state: &LabState, member: MemberNo) -> String {
@@ -338,6 +356,27 @@ fn already_down(state: &LabState, member: MemberNo) -> String {
         }
         _ => format!("{member} is already down; restart it first"),
     }
+}
+
+/// Whether a command can name a copy of a program.
+fn suits_programs(command: &Command) -> bool {
+    match command {
+        Command::For { command, .. } => suits_programs(command),
+        Command::Inject { fault } | Command::Lift { fault } => fault.member().is_none(),
+        Command::Crash { .. }
+        | Command::Stop { .. }
+        | Command::Pause { .. }
+        | Command::Resume { .. }
+        | Command::Restart { .. }
+        | Command::Isolate { .. }
+        | Command::SetLink { .. }
+        | Command::ResetLink { .. } => true,
+        _ => false,
+    }
+}
+
+fn process(state: &LabState, no: MemberNo) -> Result<&Process, String> {
+    state.process(no).map_or_else(|| Ok(&member_state(state, no)?.process), Ok)
 }
 
 fn member_state(state: &LabState, member: MemberNo) -> Result<&MemberState, String> {

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Call, ChangesSeen, ClientNo, Command, Damage, DrillEvent, Fault, LessonEvent, Link,
-    LinkCondition, MemberFile, MemberNo, OpId, Outcome, Score, Verdict, WatchId, WatchRequest,
-    WatchResponse, WorkloadSpec,
+    LinkCondition, MemberFile, MemberNo, OpId, Outcome, ProgramEvent, Score, Verdict, WatchId,
+    WatchRequest, WatchResponse, WorkloadSpec,
 };
 
 /// The text of the [`Event::Step`] after a scenario's last step, when faults are healed and all keys
@@ -186,6 +186,8 @@ pub enum Event {
     ChangesSeen(Box<ChangesSeen>),
     /// The lab learned whether the cluster has authentication, or is about to enable it.
     Authentication(Authentication),
+    /// An event of a program of the scenario.
+    Program { copy: MemberNo, event: ProgramEvent },
 }
 
 /// Whether a cluster checks the rights of its users.

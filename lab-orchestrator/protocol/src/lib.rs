@@ -21,6 +21,7 @@ pub mod gather;
 mod lesson;
 pub mod mix;
 mod operation;
+mod program;
 pub mod recording;
 mod retired;
 mod transaction;
@@ -47,6 +48,7 @@ pub use lesson::{
 };
 pub use mix::{Endpoints, MixSpec, Shares};
 pub use operation::{Answer, Call, ClientNo, OpId, Outcome};
+pub use program::ProgramEvent;
 pub use retired::{PutsAndReads, RetiredCommand};
 pub use transaction::{
     Compare, CompareResult, CompareTarget, KeyRange, Row, TxnAnswer, TxnOp, TxnResult,
@@ -61,7 +63,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The number of a member, 1 to 9, printed `m1` to `m9`.
+/// The number of a member, 1 to 9, printed `m1` to `m9`. The other ends of links have numbers too:
+/// the clients, and the copies of programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MemberNo(pub u8);
@@ -69,12 +72,28 @@ pub struct MemberNo(pub u8);
 impl MemberNo {
     /// All clients of the lab, as an end of a link.
     pub const CLIENTS: Self = Self(0);
+
+    /// The copies of a scenario's programs, printed `p1` to `p9`.
+    pub fn programs() -> impl Iterator<Item = Self> {
+        (101..=109).map(Self)
+    }
+
+    /// Whether this is a copy of a program.
+    pub fn is_program(self) -> bool {
+        self.0 > 100
+    }
+
+    /// Whether this end of a link is not a member.
+    pub fn is_client(self) -> bool {
+        self == Self::CLIENTS || self.is_program()
+    }
 }
 
 impl fmt::Display for MemberNo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::CLIENTS => f.write_str("clients"),
+            Self(number) if self.is_program() => write!(f, "p{}", number - 100),
             Self(number) => write!(f, "m{number}"),
         }
     }
@@ -91,13 +110,20 @@ impl std::str::FromStr for MemberNo {
     }
 }
 
-/// One direction between two members, or between the lab's clients and a member.
+/// One direction between two members, or between clients and a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Link {
     /// The sender.
     pub from: MemberNo,
     /// The receiver.
     pub to: MemberNo,
+}
+
+impl Link {
+    /// Whether the link carries calls of clients, and no messages of members.
+    pub fn is_of_clients(self) -> bool {
+        self.from.is_client() || self.to.is_client()
+    }
 }
 
 impl fmt::Display for Link {

@@ -162,6 +162,10 @@ impl Runner<'_> {
         repetition: u32,
         step: &Step,
     ) -> Result<(), ActionError> {
+        // Programs start inside the first step, so that its conditions see their first lines.
+        for member in std::mem::take(&mut self.unstarted) {
+            self.submit(Command::Restart { member }).await?;
+        }
         let unit_lengths = self.session.unit_lengths();
         let now = self.session.now();
         let drawn = match step.one_of.len() {

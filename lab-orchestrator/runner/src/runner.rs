@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use lab_check::{CheckSuite, LessonObserver, RunCounters, Scorer};
 use lab_protocol::{
-    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, MemberNo, Score, Verdict,
+    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, MemberNo, Process, Score,
+    Verdict,
 };
 use lab_scenario::{Condition, Drill, Learn, Scenario, THE_END};
 
@@ -64,6 +65,9 @@ pub struct Runner<'a> {
     progress: Progress<'a>,
     /// The lesson, if a person takes it.
     pub(crate) lesson: Option<Learn>,
+    /// The copies of the scenario's programs, and those of them that have not started yet.
+    copies: BTreeSet<MemberNo>,
+    pub(crate) unstarted: BTreeSet<MemberNo>,
 }
 
 impl<'a> Runner<'a> {
@@ -79,7 +83,8 @@ impl<'a> Runner<'a> {
         session.stop_if.clone_from(&scenario.stop_if);
         session.checks.scorer = scenario.drill.as_ref().map(Scorer::new);
         session.checks.lesson = LessonObserver::of(scenario);
-        Self::new(session, seed, progress)
+        let copies: BTreeSet<_> = scenario.copies().map(|(copy, _)| copy).collect();
+        Self { unstarted: copies.clone(), copies, ..Self::new(session, seed, progress) }
     }
 
     /// Joins a lab in the middle of its run, without checks. `lab` has the events that follow the
@@ -108,6 +113,8 @@ impl<'a> Runner<'a> {
             lasts: None,
             progress,
             lesson: None,
+            copies: BTreeSet::new(),
+            unstarted: BTreeSet::new(),
         }
     }
 
@@ -342,13 +349,14 @@ impl<'a> Runner<'a> {
         };
         self.say(&format!("     {guards}, and is read back"));
         let within = converge + self.session.unit_lengths().election_timeout * 10;
-        let session = &mut self.session;
+        let (session, copies) = (&mut self.session, &self.copies);
         let result = async {
             if end == End::Healed {
                 session.submit(Command::UndoFaults).await?;
             }
             session.wait_for(&Condition::Answered, CALL_DEADLINE).await?;
             session.wait_for(&Condition::AllAgree, within).await?;
+            stop_programs(session, copies).await?;
             if workload {
                 session.stop_workload().await?;
             }
@@ -361,6 +369,7 @@ impl<'a> Runner<'a> {
             return Err(error);
         }
         // Stop the writers before reading back, or their newest writes look lost.
+        stop_programs(&mut self.session, &self.copies).await?;
         if workload
             && !converged
             && let Err(ActionError::Lab(error)) = self.session.stop_workload().await
@@ -425,6 +434,24 @@ impl<'a> Runner<'a> {
     pub(crate) fn say(&mut self, line: &str) {
         (self.progress)(line);
     }
+}
+
+/// Ends the copies that still run.
+async fn stop_programs(
+    session: &mut JournalSession,
+    copies: &BTreeSet<MemberNo>,
+) -> Result<(), LabFailure> {
+    for &member in copies {
+        session.catch_up()?;
+        let has_ended = matches!(session.known_state().process(member), Some(Process::Down { .. }));
+        // The command is refused if the copy has just ended.
+        if !has_ended
+            && let Err(ActionError::Lab(error)) = session.submit(Command::Stop { member }).await
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// Leaves out the expectations that end before the person's turn. They test the drill, and the

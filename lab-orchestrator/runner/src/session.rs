@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use lab_check::{Baseline, CheckSuite, LessonObserver, RunCounters, Scorer, convergence, holds};
 use lab_protocol::{Call, Command, Event, LessonEvent, MemberNo, Verdict, WorkloadSpec};
 use lab_scenario::{Condition, TimeUnitLengths};
-use lab_state::LabState;
+use lab_state::{LabState, ProgramState};
 
 use crate::connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
 use crate::observed::Observed;
@@ -278,10 +278,17 @@ impl JournalSession {
 
     /// Returns the error for a condition that did not hold in time.
     pub(crate) fn timeout_error(&self, condition: &Condition, within: Duration) -> ActionError {
+        let mut state = convergence::describe(self.known_state());
+        for ProgramState { copy, lines, .. } in &self.known_state().programs {
+            state += &match lines.back() {
+                Some(line) => format!("; the last line of {copy} is `{line}`"),
+                None => format!("; {copy} has printed nothing"),
+            };
+        }
         ActionError::Violated(format!(
             "waited {:.1} s for `{condition}`; then {}",
             within.as_secs_f64(),
-            convergence::describe(self.known_state())
+            state
         ))
     }
 

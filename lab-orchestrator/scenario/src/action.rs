@@ -472,8 +472,10 @@ fn parse_wait(text: &str) -> Result<Verb, String> {
         return text.parse().map(Verb::Wait);
     };
     let (condition, within) = match condition.rsplit_once(" within ") {
-        Some((condition, within)) => (condition, Some(within.trim().parse()?)),
-        None => (condition, None),
+        Some((condition, within)) if !within.contains('"') => {
+            (condition, Some(within.trim().parse()?))
+        }
+        Some(_) | None => (condition, None),
     };
     Ok(Verb::WaitUntil { condition: condition.parse()?, within })
 }

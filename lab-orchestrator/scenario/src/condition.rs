@@ -50,6 +50,7 @@ pub enum Condition {
     Replicating(Target),
     FedASnapshot(Target),
     Said(String),
+    Printed(Target, String),
     Compare(Comparison),
     Not(Box<Self>),
     Both(Box<Self>, Box<Self>),
@@ -60,7 +61,8 @@ const ALL_PHRASES: &str = "leader, new leader, no leader, TARGET lead, TARGET re
     TARGET down, TARGET lost, TARGET voter, TARGET learner, TARGET removed, TARGET in sync, \
     voters N, all agree, converged, acked N, answered, backups N, damaged backup, total loss, quorum, settled, \
     TARGET paused, TARGET campaigning, TARGET probed, TARGET replicating, TARGET fed a snapshot, \
-    said \"WORDS\", comparisons such as `elections >= 3`, `not` before one, `and` between two";
+    said \"WORDS\", PROGRAM printed \"WORDS\", \
+    comparisons such as `elections >= 3`, `not` before one, `and` between two";
 
 /// Conditions without a target, for suggestions.
 const PHRASES: [&str; 10] = [
@@ -138,7 +140,13 @@ impl FromStr for Condition {
             let near = near.unwrap_or_default();
             format!("`{written}` is not a condition; {near}conditions are {ALL_PHRASES}")
         };
-        if let Some(words) = text.strip_prefix("said ") {
+        let is_unquoted = |at: &usize| text[..*at].matches('"').count().is_multiple_of(2);
+        let split_at = |word: &str| {
+            let at = text.match_indices(word).map(|(at, _)| at).find(is_unquoted)?;
+            Some((&text[..at], &text[at + word.len()..]))
+        };
+        let printed = split_at(" printed ");
+        if let Some(words) = text.strip_prefix("said ").filter(|_| printed.is_none()) {
             if let Some((said, other)) =
                 text.rsplit_once("\" and ").filter(|_| !text.ends_with('"'))
             {
@@ -150,11 +158,17 @@ impl FromStr for Condition {
             let words = words.ok_or("write the words in quotes: `said \"NOSPACE\"`")?;
             return Ok(Self::Said(words.to_owned()));
         }
-        if let Some((one, other)) = text.split_once(" and ") {
+        if let Some((one, other)) = split_at(" and ") {
             return Ok(Self::Both(Box::new(one.parse()?), Box::new(other.parse()?)));
         }
         if let Some(other) = text.strip_prefix("not ") {
             return Ok(Self::Not(Box::new(other.parse()?)));
+        }
+        if let Some((target, words)) = printed {
+            let words = words.trim().strip_prefix('"').and_then(|words| words.strip_suffix('"'));
+            let words = words.filter(|words| !words.is_empty());
+            let words = words.ok_or("write the words in quotes: `app printed \"ready\"`")?;
+            return Ok(Self::Printed(target.parse()?, words.to_owned()));
         }
         if quantity::operator_at(&text.split_whitespace().collect::<Vec<_>>()).is_some() {
             return text.parse().map(Self::Compare);
@@ -238,6 +252,7 @@ impl fmt::Display for Condition {
             Self::Replicating(target) => write!(f, "{target} replicating"),
             Self::FedASnapshot(target) => write!(f, "{target} fed a snapshot"),
             Self::Said(words) => write!(f, "said \"{words}\""),
+            Self::Printed(target, words) => write!(f, "{target} printed \"{words}\""),
             Self::Compare(comparison) => comparison.fmt(f),
             Self::Not(condition) => write!(f, "not {condition}"),
             Self::Both(one, other) => write!(f, "{one} and {other}"),

@@ -18,7 +18,7 @@ mod typed;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use crate::{Scenario, usual_spelling};
+use crate::{Scenario, Verb, usual_spelling};
 use text::Text;
 
 /// A valid scenario file.
@@ -28,6 +28,8 @@ pub struct CheckedFile {
     pub scenario: Scenario,
     /// Warnings about probable mistakes, with their places.
     pub warnings: Vec<(Place, String)>,
+    /// The lines for the terminal that must succeed, with their places.
+    pub typed: Vec<(Place, String)>,
 }
 
 /// All mistakes of a scenario file, in the order of the file; at least one.
@@ -95,7 +97,13 @@ pub fn check_file(path: &Path, bytes: &[u8]) -> Result<CheckedFile, FileMistakes
                 (place(path, &text, find(&text, &lint.words)), message)
             });
             let warnings = warnings.collect();
-            Ok(CheckedFile { scenario, warnings })
+            let typed = lint::all_actions(&scenario).filter_map(|action| match action.verb() {
+                Verb::Type { line, must_fail: false } => {
+                    Some((place(path, &text, find(&text, action.text())), line.clone()))
+                }
+                _ => None,
+            });
+            Ok(CheckedFile { typed: typed.collect(), scenario, warnings })
         }
         _ => {
             mistakes.sort_by_key(|mistake| (mistake.place.line, mistake.place.column));

@@ -34,6 +34,7 @@ mod learn;
 mod measure;
 mod nearest;
 mod only_the_lab;
+mod program;
 mod puzzle;
 mod quantity;
 mod span;
@@ -59,6 +60,7 @@ pub use learn::{
 pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};
 pub use nearest::{did_you_mean, nearest};
 pub use only_the_lab::OnlyTheLab;
+pub use program::{LeaderWords, Program, has_words};
 pub use puzzle::{Move, MoveKind, Puzzle};
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
 pub use span::{Span, TimeUnit, TimeUnitLengths};
@@ -127,6 +129,9 @@ pub struct Scenario {
     /// The workload from the first step on; none when left out.
     #[serde(default)]
     pub workload: Option<WorkloadSettings>,
+    /// Programs under test. They run only if the command line allows it.
+    #[serde(default, rename = "program")]
+    pub programs: Vec<Program>,
     /// The steps, in order. Only a puzzle has none.
     #[serde(default, rename = "step")]
     pub steps: Vec<Step>,

@@ -92,8 +92,9 @@ impl LinkTable {
     ) -> Self {
         let mut links = BTreeMap::new();
         let members = || endpoints.iter().map(|endpoint| endpoint.member);
-        for from in members().chain([MemberNo::CLIENTS]) {
-            for to in members().chain([MemberNo::CLIENTS]).filter(|to| *to != from) {
+        let ends = || members().chain([MemberNo::CLIENTS]).chain(MemberNo::programs());
+        for from in ends() {
+            for to in ends().filter(|to| *to != from && !(from.is_client() && to.is_client())) {
                 let link = Link { from, to };
                 links.insert(link, Arc::new(ProxiedLink::new(link)));
             }

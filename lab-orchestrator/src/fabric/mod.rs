@@ -27,7 +27,8 @@
 //! its frames; the TLS of etcd is opaque bytes ([`Encryption`]).
 //!
 //! The lab's own clients reach each member through another listener. Their bytes are opaque and
-//! pass the links between [`MemberNo::CLIENTS`] and the member.
+//! pass the links between [`MemberNo::CLIENTS`] and the member. Each copy of a program has such
+//! listeners and links of its own.
 //!
 //! Invariants: connections stay established under every condition except refused. A link's
 //! condition survives restarts of its members. A message is reported, or counted as unreported,
@@ -98,7 +99,8 @@ pub struct LinkCounts {
 pub struct Fabric {
     table: Arc<LinkTable>,
     proxies: BTreeMap<MemberNo, SocketAddr>,
-    client_listeners: BTreeMap<MemberNo, SocketAddr>,
+    client_ports: BTreeMap<MemberNo, u16>,
+    client_listeners: BTreeMap<Link, SocketAddr>,
     listeners: TaskTracker,
     connections: TaskTracker,
     ended: CancellationToken,
@@ -117,18 +119,8 @@ impl Fabric {
         let table = Arc::new(LinkTable::new(endpoints, encryption, seed, clock, events));
         let (listeners, connections) = (TaskTracker::new(), TaskTracker::new());
         let ended = CancellationToken::new();
-        let (mut proxies, mut client_listeners) = (BTreeMap::new(), BTreeMap::new());
+        let mut proxies = BTreeMap::new();
         for endpoint in endpoints {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-            client_listeners.insert(endpoint.member, listener.local_addr()?);
-            listeners.spawn(socks::listen_to_clients(
-                listener,
-                endpoint.member,
-                SocketAddr::from((Ipv4Addr::LOCALHOST, endpoint.client_port)),
-                table.clone(),
-                connections.clone(),
-                ended.clone(),
-            ));
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
             proxies.insert(endpoint.member, listener.local_addr()?);
             listeners.spawn(socks::listen(
@@ -139,7 +131,35 @@ impl Fabric {
                 ended.clone(),
             ));
         }
-        Ok(Self { table, proxies, client_listeners, listeners, connections, ended })
+        let client_ports = endpoints.iter().map(|it| (it.member, it.client_port)).collect();
+        let mut fabric = Self {
+            table,
+            proxies,
+            client_ports,
+            client_listeners: BTreeMap::new(),
+            listeners,
+            connections,
+            ended,
+        };
+        fabric.listen_to(MemberNo::CLIENTS).await?;
+        Ok(fabric)
+    }
+
+    /// Opens a listener for each member, whose connections pass the links of this client.
+    pub async fn listen_to(&mut self, from: MemberNo) -> io::Result<()> {
+        for (&to, &port) in &self.client_ports {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+            self.client_listeners.insert(Link { from, to }, listener.local_addr()?);
+            self.listeners.spawn(socks::listen_to_clients(
+                listener,
+                Link { from, to },
+                SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+                self.table.clone(),
+                self.connections.clone(),
+                self.ended.clone(),
+            ));
+        }
+        Ok(())
     }
 
     /// Virtual name and port at which peers dial a member.
@@ -168,11 +188,16 @@ impl Fabric {
 
     /// URL at which the lab's own clients reach a member, over the links between it and clients.
     pub fn client_url(&self, member: MemberNo) -> Option<String> {
+        self.link_url(Link { from: MemberNo::CLIENTS, to: member })
+    }
+
+    /// URL that leads over a link from a client to a member.
+    pub fn link_url(&self, link: Link) -> Option<String> {
         let scheme = match self.table.encryption {
             Encryption::None => "http",
             Encryption::Opaque | Encryption::Ended(_) => "https",
         };
-        self.client_listeners.get(&member).map(|address| format!("{scheme}://{address}"))
+        self.client_listeners.get(&link).map(|address| format!("{scheme}://{address}"))
     }
 
     /// Carries out a command for one held message: releases, drops or duplicates it. The result is
@@ -196,9 +221,7 @@ impl Fabric {
 
     /// Returns the counters of each link between two members, ascending.
     pub fn counts(&self) -> Vec<LinkCounts> {
-        let carries_messages =
-            |link: &Link| link.from != MemberNo::CLIENTS && link.to != MemberNo::CLIENTS;
-        let links = self.table.links.values().filter(|link| carries_messages(&link.id));
+        let links = self.table.links.values().filter(|link| !link.id.is_of_clients());
         links.map(|link| link.counts()).collect()
     }
 

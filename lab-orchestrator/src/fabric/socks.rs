@@ -107,10 +107,10 @@ async fn serve_member(mut stream: TcpStream, from: MemberNo, table: Arc<LinkTabl
     forward_both_ways(&mut flows, stream, target, (sender_ended, receiver_ended)).await;
 }
 
-/// Accepts connections of the lab's own clients to one member until the fabric ends.
+/// Accepts connections of clients to one member until the fabric ends.
 pub(super) async fn listen_to_clients(
     listener: TcpListener,
-    to: MemberNo,
+    link: Link,
     address: SocketAddr,
     table: Arc<LinkTable>,
     connections: TaskTracker,
@@ -126,13 +126,13 @@ pub(super) async fn listen_to_clients(
                 let (table, ended) = (table.clone(), ended.clone());
                 connections.spawn(async move {
                     tokio::select! {
-                        () = serve_client(stream, to, address, table) => {}
+                        () = serve_client(stream, link, address, table) => {}
                         () = ended.cancelled() => {}
                     }
                 });
             }
             Err(error) => {
-                tracing::warn!(member = %to, %error, "cannot accept a client's connection");
+                tracing::warn!(%link, %error, "cannot accept a client's connection");
                 // Most likely, no file descriptor is free. Give other connections time to end.
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
@@ -141,10 +141,10 @@ pub(super) async fn listen_to_clients(
 }
 
 /// Forwards one connection of a client as the links allow; a refused one is reset.
-async fn serve_client(stream: TcpStream, to: MemberNo, address: SocketAddr, table: Arc<LinkTable>) {
+async fn serve_client(stream: TcpStream, link: Link, address: SocketAddr, table: Arc<LinkTable>) {
     // Send small writes at once. If this fails, the lab is only slower.
     stream.set_nodelay(true).ok();
-    let from = MemberNo::CLIENTS;
+    let Link { from, to } = link;
     let receiver_ended = table.end_of_process(to);
     let Ok(target) = dial(None, &table, from, to, address).await else {
         stream.set_zero_linger().ok(); // If this fails, it is closed normally instead of reset.

@@ -8,6 +8,7 @@ use lab_scenario::Scenario;
 
 use super::grade::Grader;
 use super::performance::{Performance, variants};
+use super::programs::ProgramArgs;
 use crate::cli::{NodeChoice, draw_seed};
 use crate::scenario::{BuiltIn, Play, read_scenario};
 use crate::security::SecurityArgs;
@@ -90,6 +91,8 @@ pub struct RunArgs {
     /// The file for --grade. Gradescope reads /autograder/results/results.json.
     #[arg(long, value_name = "PATH", default_value = "results.json", requires = "grade")]
     pub grade_file: PathBuf,
+    #[command(flatten)]
+    pub(crate) programs: ProgramArgs,
     /// Whether the command was called `matrix`.
     #[arg(skip)]
     pub is_matrix: bool,
@@ -172,6 +175,9 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
         args.solution.is_none() || scenario.drill.is_some(),
         "use --solution: {name} is no drill; `raft-lab list` names the drills"
     );
+    if !args.simulated {
+        args.programs.plans(file, &scenario)?;
+    }
     args.security.add_to(&mut scenario.cluster);
     let mut chosen = variants(&name, &scenario);
     if let Some(wanted) = &args.variant {
@@ -197,6 +203,7 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
                 play,
                 seed,
                 script: args.solution.clone(),
+                programs: args.programs.clone(),
                 without_faults: args.without_faults,
                 second_client: args.second_client,
             });

@@ -14,6 +14,7 @@ mod junit;
 mod language;
 mod lines;
 mod performance;
+mod programs;
 mod recheck;
 mod report;
 mod run;

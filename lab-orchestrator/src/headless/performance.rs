@@ -10,6 +10,7 @@ use lab_protocol::{CheckResult, Judgement, Numbered, Score, Verdict};
 use lab_scenario::{Scenario, Span, Variant};
 
 use super::junit::{JUnitFile, JUnitRun};
+use super::programs::ProgramArgs;
 use super::{Report, runbook};
 use crate::cli::{NodeChoice, Signalled, signalled};
 use crate::engine::{Engine, EngineError, EngineName};
@@ -53,6 +54,7 @@ pub(super) struct Performance {
     pub(super) play: Play,
     /// The user's script that solves the drill. `play` then only has its name.
     pub(super) script: Option<PathBuf>,
+    pub(super) programs: ProgramArgs,
     pub(super) seed: u64,
     /// Whether the scenario is performed without its faults.
     pub(super) without_faults: bool,
@@ -140,7 +142,8 @@ impl Performance {
             lines.iter().for_each(|line| say(line));
             return Ok(report);
         }
-        let plan = plan(node, scenario, seed)?;
+        let programs = self.programs.plans(file, scenario)?;
+        let plan = LabPlan { programs, ..plan(node, scenario, seed)? };
         if let Some(why) = why_unsuitable(&plan, scenario).await.context("start the lab")? {
             return Ok(report_without_run(name, scenario, seed, why));
         }
@@ -241,6 +244,7 @@ pub(super) fn command_to_repeat(performance: &Performance, node: &NodeChoice) ->
     if performance.second_client {
         words.push("--second-client".into());
     }
+    words.extend(performance.programs.words().map(OsString::from));
     let words: Vec<_> = words.iter().map(|word| quoted(Path::new(word))).collect();
     words.join(" ")
 }
@@ -273,7 +277,10 @@ pub(super) fn write_report(
     // Recordings of earlier versions do not have this file.
     let command = std::fs::read_to_string(run.join(COMMAND_FILE)).ok();
     let command = command.as_deref();
-    let page = Page { title, run, command, about: &about, verdict, score, figures, more: &[] };
+    let output =
+        report::program_output(events, verdict, run).context("save the programs' output")?;
+    let more = output.as_slice();
+    let page = Page { title, run, command, about: &about, verdict, score, figures, more };
     let path = run.join(REPORT_FILE);
     std::fs::write(&path, report::page(page))
         .with_context(|| format!("write {}", path.display()))?;

@@ -16,7 +16,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::lab::Lab;
 use crate::steps::StepListener;
-use crate::supervisor::{DIR_VARIABLE, end_with_lab, find};
+use crate::supervisor::{DIR_VARIABLE, end_with_lab, find, set_users_environment};
 
 /// File in a run's folder with both outputs of the script.
 pub(super) const OUTPUT_FILE: &str = "solution.log";
@@ -103,25 +103,17 @@ fn command(lab: &Lab, script: &Path, run: &Path) -> Result<tokio::process::Comma
     let running = find(Some(lab.directory().root())).context("read the lab's addresses")?;
     let mut command = tokio::process::Command::new("sh");
     command.arg("-c").arg(crate::env::shell(&running)? + "exec \"$0\"").arg(script);
-    // The user's own settings would lead the script's clients to another cluster.
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("ETCD") {
-            command.env_remove(name);
-        }
-    }
+    set_users_environment(&mut command).context("add the lab's programs to PATH")?;
     let state = lab.handle().journal().state();
     let peers = running.members.iter().map(|it| format!("{}={}", it.member, it.peer_url));
     let ids = state.members.iter().filter_map(|(no, member)| Some((no.0, member.id?.0)));
-    let programs = std::env::current_exe().context("find this program")?.with_file_name("");
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let path = std::env::join_paths([programs].into_iter().chain(std::env::split_paths(&path)));
+
     let output = File::create(run.join(OUTPUT_FILE)).context("create the script's log")?;
     command
         .env(DIR_VARIABLE, &running.directory)
         .env("CLUSTER", Vec::from_iter(peers).join(","))
         .envs(ids.map(|(no, id)| (format!("M{no}_ID"), id.to_string())))
         .envs(state.backups.last_good().map(|last| ("BACKUP", &last.file)))
-        .env("PATH", path.context("add the lab's programs to PATH")?)
         .current_dir(&running.desk)
         .stdin(Stdio::null())
         .stderr(output.try_clone().context("open the script's log")?)

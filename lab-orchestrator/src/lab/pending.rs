@@ -1,6 +1,6 @@
 //! Commands in progress, and the events that complete them.
 
-use lab_protocol::{CommandId, Ended, Event, Link, MemberNo, OpId, Process};
+use lab_protocol::{CommandId, Ended, Event, Link, MemberNo, OpId, Process, ProgramEvent};
 use tokio::sync::oneshot;
 
 use crate::handle::SubmitError;
@@ -62,6 +62,10 @@ impl PendingCommands {
         &mut self,
         event: &Event,
     ) -> Vec<(Pending, Result<(), String>)> {
+        if let Event::Program { copy, event: ProgramEvent::Process(process) } = event {
+            return self
+                .complete_by_event(&Event::Process { member: *copy, process: process.clone() });
+        }
         if !can_complete_commands(event) {
             return Vec::new();
         }

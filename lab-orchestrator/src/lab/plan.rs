@@ -24,7 +24,8 @@ use crate::journal::{self, RING_BYTES};
 use crate::observer::{FOUND_CAPACITY, Finder, OBSERVATIONS_CAPACITY, Observer};
 use crate::security::{Certificates, IssueError, ROOT, Security, credentials};
 use crate::supervisor::{
-    DirectoryError, LabDirectory, LabRecord, MAX_MEMBERS, Output, PortError, Supervisor, reserve,
+    DirectoryError, LabDirectory, LabRecord, MAX_MEMBERS, Output, PortError, ProgramPlan,
+    Supervisor, reserve,
 };
 use crate::workload::Dialler;
 
@@ -61,6 +62,8 @@ pub struct LabPlan {
     pub power: bool,
     /// Constructor of the lab's own clients; without it workloads, puts and gets are refused.
     pub clients: Option<MakeClients>,
+    /// The copies of programs; the command *restart* starts them.
+    pub programs: BTreeMap<MemberNo, ProgramPlan>,
 }
 
 impl LabPlan {
@@ -78,6 +81,7 @@ impl LabPlan {
             hold_back: BTreeSet::new(),
             power: false,
             clients: None,
+            programs: BTreeMap::new(),
         }
     }
 }
@@ -96,6 +100,7 @@ impl fmt::Debug for LabPlan {
             hold_back,
             power,
             clients,
+            programs,
         } = self;
         f.debug_struct("LabPlan")
             .field("members", members)
@@ -108,6 +113,7 @@ impl fmt::Debug for LabPlan {
             .field("seed", seed)
             .field("hold_back", hold_back)
             .field("power", power)
+            .field("programs", programs)
             .field("clients", &clients.is_some())
             .finish()
     }
@@ -194,9 +200,12 @@ impl Lab {
                 client_port: ports.client,
             })
             .collect();
-        let fabric = Fabric::open(&endpoints, encryption, plan.seed, clock, link_event_sender)
+        let mut fabric = Fabric::open(&endpoints, encryption, plan.seed, clock, link_event_sender)
             .await
             .map_err(StartError::Fabric)?;
+        for &copy in plan.programs.keys() {
+            fabric.listen_to(copy).await.map_err(StartError::Fabric)?;
+        }
         // Members without telemetry are polled, and their output is read.
         let (telemetry_ports, client_urls): (Vec<_>, Vec<_>) = match engine.has_control_socket() {
             true => {
@@ -260,6 +269,7 @@ impl Lab {
                 supervisor,
                 power: plan.power,
                 make_clients: plan.clients,
+                programs: plan.programs,
             },
             writer,
             link_events,

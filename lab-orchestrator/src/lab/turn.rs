@@ -16,6 +16,7 @@ mod journal;
 mod links;
 mod members;
 mod processes;
+mod programs;
 mod snapshots;
 mod starts;
 mod terminal;
@@ -25,7 +26,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lab_protocol::{
-    CommandId, CommandSource, Ended, Event, MemberNo, MemberPlan, Process, TerminalOutput,
+    CommandId, CommandSource, Ended, Event, MemberNo, MemberPlan, Process, ProgramEvent,
+    TerminalOutput,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -41,6 +43,7 @@ use self::journal::CommandJournal;
 use self::links::LinkReports;
 use self::members::MemberChanges;
 use self::processes::Processes;
+use self::programs::Programs;
 use self::snapshots::Snapshots;
 use self::terminal::Terminal;
 use super::change::ChangeResult;
@@ -53,7 +56,9 @@ use crate::handle::Request;
 use crate::journal::JournalWriter;
 use crate::observer::{Finder, FoundProcess, Observer};
 use crate::security::Certificates;
-use crate::supervisor::{LabDirectory, LabRecord, Output, ProcessEvent, Reservation, Supervisor};
+use crate::supervisor::{
+    LabDirectory, LabRecord, Output, ProcessEvent, ProgramPlan, Reservation, Supervisor,
+};
 use crate::workload::Dialler;
 
 /// Maximum number of inputs of one kind that are handled in one turn.
@@ -84,6 +89,7 @@ pub(super) struct Parts {
     /// Whether the members' program can simulate power losses.
     pub(super) power: bool,
     pub(super) make_clients: Option<MakeClients>,
+    pub(super) programs: BTreeMap<MemberNo, ProgramPlan>,
 }
 
 /// Sources of the loop's inputs that belong to none of its fields.
@@ -108,6 +114,7 @@ pub(super) struct Loop {
     clients: LabClients,
     faults: Faults,
     links: LinkReports,
+    programs: Programs,
     snapshots: Snapshots,
     terminal: Terminal,
 }
@@ -120,6 +127,7 @@ enum Input {
     /// Reports of the members.
     Observed(Vec<Event>),
     Clients(ClientInput),
+    Program(MemberNo, ProgramEvent),
     /// `None`: the supervisor's thread is gone.
     Process(Option<ProcessEvent>),
     /// A process answers at the port of a member that is down.
@@ -172,6 +180,7 @@ impl Loop {
             clients: LabClients::default(),
             faults: Faults::default(),
             links: LinkReports::new(link_events),
+            programs: Programs::new(),
             snapshots: Snapshots::default(),
             terminal: Terminal::default(),
         }
@@ -210,6 +219,7 @@ impl Loop {
                         lab.processes.append_report(&mut lab.journal, event);
                     }
                 }
+                Input::Program(copy, event) => self.programs.append(lab, copy, event),
                 Input::Clients(input) => self.clients.handle(lab, input),
                 Input::Process(Some(event)) => self.handle_process_event(event).await,
                 // The supervisor's thread is gone, and with it every process.
@@ -249,6 +259,7 @@ impl Loop {
             Some(found) = inputs.found.recv() => Input::Found(found),
             events = self.links.next() => Input::LinkEvents(events),
             _ = inputs.observed.recv_many(&mut observed, BATCH) => Input::Observed(observed),
+            Some((copy, event)) = self.programs.next() => Input::Program(copy, event),
             input = self.clients.next() => Input::Clients(input),
             Some((id, answer)) = self.changes.next() => Input::MembersChanged { id, answer },
             Some(result) = self.authentication.next() => Input::AuthenticationTested(result),
@@ -278,6 +289,10 @@ impl Loop {
         self.clients.start(parts);
         self.links.reset_counters();
         self.lab.journal.append(event);
+        for (&copy, plan) in &self.lab.parts.programs {
+            let event = ProgramEvent::Planned(plan.name.clone());
+            self.lab.journal.append(Event::Program { copy, event });
+        }
         self.authentication.plan_users(&mut self.lab);
     }
 

@@ -11,6 +11,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use super::arguments::{self, Attach, Command, Do, Env, Replay, Up};
 use crate::cli::Outcome;
 use crate::scenario::{BuiltIn, Group};
+use crate::supervisor::{KEEPER_ARGUMENT, keep};
 use crate::up::{self, ScenarioFile, UpOptions};
 use crate::{attach, env, list, steps};
 
@@ -19,6 +20,12 @@ const WORKERS: usize = 2;
 
 /// Runs the program with the arguments of this process. `commit` is that of the build.
 pub fn main(commit: Option<&str>) -> ExitCode {
+    if let [_, first, line] = &Vec::from_iter(std::env::args_os())[..]
+        && first == KEEPER_ARGUMENT
+    {
+        let code = keep(line).inspect_err(|error| println!("raft-lab: failed to run sh: {error}"));
+        return code.unwrap_or(u8::MAX).into();
+    }
     let command = arguments::read(commit);
     // Simulated members run in this process. They would only warn about the faults that the
     // scenario injects.

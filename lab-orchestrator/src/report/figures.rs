@@ -129,6 +129,10 @@ impl Figures {
             Event::MemberAdded { plan, .. } | Event::MemberDiscovered { plan } => {
                 self.add_member(plan.member)
             }
+            Event::Program { copy, event: lab_protocol::ProgramEvent::Process(process) } => {
+                self.add_member(*copy);
+                self.add_process_change(*copy, process, at);
+            }
             Event::Process { member, process } => self.add_process_change(*member, process, at),
             Event::Status { member, status } => {
                 self.update_leader(*member, status.role, status.term, at);

@@ -3,7 +3,8 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use lab_scenario::{FileMistakes, Place, Scenario, check_file};
+use lab_scenario::{CheckedFile, FileMistakes, Place, Scenario, check_file};
+use lab_terminal::{Desk, Variables};
 
 use super::embedded::{BuiltIn, NameError};
 
@@ -51,7 +52,17 @@ pub fn read_built_in(built_in: &BuiltIn) -> Result<Scenario, FileError> {
 /// Returns the warnings about a scenario file, with their places.
 pub fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileError> {
     let (path, bytes) = read_bytes(argument)?;
-    Ok(check_file(&path, &bytes)?.warnings)
+    let CheckedFile { mut warnings, typed, .. } = check_file(&path, &bytes)?;
+    for (place, line) in typed {
+        // The rest of a line depends on the running lab.
+        let name = line.split_whitespace().find(|word| !word.contains('=')).unwrap_or_default();
+        if let Err(why) = lab_terminal::read(name, &Variables::default(), &Desk::real(".".into()))
+            && why.starts_with(&format!("there is no `{name}` here"))
+        {
+            warnings.push((place, format!("{why}. A program of your own goes into [[program]]")));
+        }
+    }
+    Ok(warnings)
 }
 
 /// Reads a file or a pipe, unless it is larger than the limit.

@@ -22,17 +22,21 @@
 mod adopted;
 mod child;
 mod directory;
+mod keeper;
 mod output;
 mod ports;
 mod process;
+mod program;
 mod running_lab;
 mod thread;
 
 pub use adopted::Adoption;
 pub use child::{Launch, end_with_lab};
 pub use directory::{DirectoryError, Joined, LabDirectory, LabRecord, MARKER, has_cluster};
+pub use keeper::{KEEPER_ARGUMENT, keep};
 pub use output::{Lines, Output, OutputLine};
 pub use ports::{MAX_MEMBERS, MemberPorts, PortError, Reservation, reserve};
 pub use process::ProcessEvent;
+pub use program::{ProgramPlan, run_program, set_users_environment};
 pub use running_lab::{DIR_VARIABLE, FindError, RunningLab, RunningMember, find, quoted};
 pub use thread::{Order, Supervisor};

@@ -188,7 +188,7 @@ impl RotatingFile {
 }
 
 /// Removes everything from a line that could control a terminal or change the direction of text.
-fn without_control_codes(raw: &[u8]) -> String {
+pub(super) fn without_control_codes(raw: &[u8]) -> String {
     let text = String::from_utf8_lossy(&raw[..raw.len().min(LINE_BYTES)]);
     let mut clean = String::with_capacity(text.len());
     let mut chars = text.chars().peekable();

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// Time for a process to end after SIGTERM; then it is killed.
-const TERM_DEADLINE: Duration = Duration::from_secs(10);
+pub(super) const TERM_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Maximum time to wait until a SIGSTOP has taken effect.
 const STOP_DEADLINE: Duration = Duration::from_secs(1);

@@ -310,6 +310,10 @@ impl Starter {
     }
 
     async fn start_scenario(&self, loaded: LoadedScenario) -> Result<ScenarioLab> {
+        anyhow::ensure!(
+            loaded.scenario.programs.is_empty(),
+            "start the scenario: it has programs, which only `raft-lab run --allow-programs` starts"
+        );
         let seed = self.options.seed.or(loaded.scenario.seed).unwrap_or_else(draw_seed);
         let plan = scenario::plan(&self.options.node, &loaded.scenario, seed)?;
         let hosted = HostedLab::start(plan, &self.token, self.runs.as_deref()).await?;

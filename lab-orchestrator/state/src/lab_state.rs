@@ -10,6 +10,7 @@
 pub mod backups;
 pub(crate) mod drill;
 pub(crate) mod lesson;
+pub(crate) mod programs;
 pub mod recovery;
 pub mod story;
 pub mod subjects;
@@ -31,6 +32,7 @@ use lab_protocol::{
     SnapshotFile, TelemetryState, WorkloadSpec, gather,
 };
 use lesson::LessonState;
+use programs::ProgramState;
 use recovery::ClusterHistory;
 use story::Story;
 use subjects::Subjects;
@@ -100,6 +102,8 @@ pub struct LabState {
     pub lesson_details: Vec<LessonDetail>,
     /// The lease, the watch and the keys that a picture can follow.
     pub subjects: Subjects,
+    /// The copies of the scenario's programs.
+    pub programs: Vec<ProgramState>,
 }
 
 /// A current fault.
@@ -257,6 +261,12 @@ impl LabState {
     /// Returns whether clients reach the members by TLS.
     pub fn has_tls(&self) -> bool {
         self.members.values().any(|member| member.plan.has_tls())
+    }
+
+    /// Returns the process of a member, or of a copy of a program.
+    pub fn process(&self, no: MemberNo) -> Option<&Process> {
+        let of_program = || Some(&self.programs.iter().find(|it| it.copy == no)?.process);
+        self.members.get(&no).map(|member| &member.process).or_else(of_program)
     }
 
     /// Returns the number of the member with this id.
@@ -473,6 +483,9 @@ impl LabState {
                 self.usual_delay_millis.get_or_insert(*millis);
             }
             Event::Step { .. } => self.has_steps = true,
+            Event::Program { copy, event } => {
+                ProgramState::observe(&mut self.programs, *copy, event)
+            }
             Event::Authentication(authentication) => self.authentication = *authentication,
             Event::BackupsChanged { .. }
             | Event::Backup(_)

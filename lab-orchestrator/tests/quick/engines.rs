@@ -43,9 +43,11 @@ fn the_book_lists_the_verdicts_of_both_engines_for_every_scenario() {
         cells.try_into().ok()
     };
     let rows: Vec<_> = page.lines().filter_map(cells).collect();
-    // The course and the puzzles do not run on etcd.
+    // The course and the puzzles do not run on etcd, and a situation judges a program.
     let mut scenarios = scenarios();
-    scenarios.retain(|(name, _)| !name.starts_with("lessons/") && !name.starts_with("puzzles/"));
+    scenarios.retain(|(name, _)| {
+        !["lessons/", "puzzles/", "situations/"].iter().any(|it| name.starts_with(it))
+    });
     let names = |rows: &[[String; 4]]| -> Vec<_> {
         rows.iter().map(|[name, ..]| name.trim_end_matches('`').to_owned()).collect()
     };

@@ -96,6 +96,8 @@ pub struct Summary {
     pub has_faults: bool,
     /// Active faults, oldest first. Cut, delayed and otherwise disturbed links are in `links`.
     pub active_faults: Rc<Vec<Fault>>,
+    /// The copies of the scenario's programs, each with the members to which a link has a fault.
+    pub programs: Vec<(lab_state::ProgramState, Vec<String>)>,
     /// The step mode.
     pub step: Rc<StepSummary>,
     /// The newest log entry, in words: index and text.
@@ -277,6 +279,14 @@ impl Summary {
                 &earlier.active_faults,
                 state.faults.iter().map(|active| active.fault).collect(),
             ),
+            programs: Vec::from_iter(state.programs.iter().map(|program| {
+                let is_faulty = |from, to| state.client_links.contains_key(&Link { from, to });
+                let members = state
+                    .members
+                    .keys()
+                    .filter(|no| is_faulty(program.copy, **no) || is_faulty(**no, program.copy));
+                (program.clone(), members.map(ToString::to_string).collect())
+            })),
             step: reuse_if_equal(&earlier.step, StepSummary::of(state)),
             newest_entry: newest_entry(state),
             terminal: terminal(state, earlier),

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use lab_protocol::MemberNo;
 use lab_state::{
-    Standing,
+    ProgramState, Standing,
     story::{StoryLine, Tone},
 };
 use yew::prelude::*;
@@ -49,12 +49,14 @@ pub fn Right(props: &RightProps) -> Html {
         return html! {
             <aside class="right" id="right" aria-label="What an operator sees">
                 {render_processes(summary)}
+                {render_programs(summary)}
                 <div class="counters">{render_writes(summary.writes)}</div>
             </aside>
         };
     }
     html! {
         <aside class="right" id="right" aria-label="The selected member, and what happened">
+            {render_programs(summary)}
             if let Some(member) = member {
                 <Inspector save={summary.save_line(member.no)} {member} disabled_reason={*disabled_reason}
                     on_action={on_action.clone()} />
@@ -70,6 +72,25 @@ pub fn Right(props: &RightProps) -> Html {
             }
         </aside>
     }
+}
+
+/// Renders a card for each copy of a program, with its newest lines.
+fn render_programs(summary: &Summary) -> Html {
+    let card = |(program, cut_from): &(ProgramState, Vec<String>)| {
+        let ProgramState { copy, name, process, lines } = program;
+        let runs = matches!(process, lab_protocol::Process::Up { .. });
+        html! {
+            <div class="card program">
+                <b translate="no">{name}</b>
+                <span class={(!runs).then_some("fault")}>{ProgramState::describe(*copy, process)}</span>
+                if !cut_from.is_empty() {
+                    <p class="fault">{format!("Links with a fault: {}", cut_from.join(", "))}</p>
+                }
+                <pre translate="no">{Vec::from(lines.clone()).join("\n")}</pre>
+            </div>
+        }
+    };
+    summary.programs.iter().map(card).collect()
 }
 
 /// Renders the members' processes. A drill with fog shows nothing else about the members.

@@ -32,7 +32,7 @@ pub(super) fn set_link(
         LinkCondition::Mangled { percent, .. } if !(1..=100).contains(&percent) => {
             return Err("a link mangles 1 to 100 percent of its messages".into());
         }
-        LinkCondition::Mangled { .. } if is_of_clients(link) => {
+        LinkCondition::Mangled { .. } if link.is_of_clients() => {
             return Err(format!("{link} carries calls, not messages; cut, hold or slow it"));
         }
         _ => {}
@@ -46,20 +46,16 @@ pub(super) fn set_link(
 /// Returns the present condition of a link, or the reason why there is no such link.
 pub(super) fn link_condition(state: &LabState, link: Link) -> Result<LinkCondition, String> {
     for end in [link.from, link.to].into_iter().filter(|end| *end != MemberNo::CLIENTS) {
-        member_state(state, end)?;
+        super::process(state, end)?;
     }
     if link.from == link.to {
         return Err(format!("there is no link from {} to itself", link.from));
     }
-    if is_of_clients(link) {
+    if link.from.is_client() != link.to.is_client() {
         return Ok(state.client_links.get(&link).copied().unwrap_or_default());
     }
     let condition = state.links.get(&link).map(|present| present.condition);
     condition.ok_or_else(|| format!("there is no link {link}"))
-}
-
-fn is_of_clients(link: Link) -> bool {
-    link.from == MemberNo::CLIENTS || link.to == MemberNo::CLIENTS
 }
 
 /// Returns the effects of a command about faults; `None` for other commands.

@@ -24,12 +24,13 @@ pub(super) fn complaints(scenario: &Scenario) -> Vec<(String, String)> {
     {
         found.add(name, format!("write the reason: `{name} = \"the scenario measures …\"`"));
     }
+    check_programs(scenario, &mut found);
     for variant in expected::with_each_variant(scenario) {
         check_variant(&variant, &mut found);
     }
     // Expectations may use the names that the steps of any variant give. Here the steps are checked
     // only to collect these names: their mistakes were already found.
-    let mut names = Names::new(&scenario.cluster);
+    let mut names = Names::new(scenario);
     check_steps(&scenario.steps, &mut names, &mut Complaints::default());
     expected::complaints(scenario, &names, &mut found);
     found.into_vec()
@@ -37,7 +38,7 @@ pub(super) fn complaints(scenario: &Scenario) -> Vec<(String, String)> {
 
 /// Checks one variant.
 fn check_variant(scenario: &Scenario, found: &mut Complaints) {
-    let mut names = Names::new(&scenario.cluster);
+    let mut names = Names::new(scenario);
     check_cluster(&scenario.cluster, &names, found);
     if scenario.level.is_some_and(|level| !(1..=4).contains(&level)) {
         found.add("level", "a level is 1, 2, 3 or 4");
@@ -50,7 +51,7 @@ fn check_variant(scenario: &Scenario, found: &mut Complaints) {
         found.add("step", "a scenario has at least one [[step]]");
     }
     let checks = scenario.checks.names();
-    if checks.is_empty() && scenario.expectations.is_empty() {
+    if checks.is_empty() && scenario.expectations.is_empty() && scenario.programs.is_empty() {
         let all = CHECK_NAMES.join(", ");
         found.add(
             "[checks]",
@@ -69,6 +70,35 @@ fn check_variant(scenario: &Scenario, found: &mut Complaints) {
         }
     }
     check_parameters(&scenario.checks, scenario.steps.len(), found);
+}
+
+fn check_programs(scenario: &Scenario, found: &mut Complaints) {
+    let copies = scenario.programs.iter().map(|it| usize::from(it.copies));
+    if copies.clone().any(|count| count == 0) || copies.sum::<usize>() > scenario.copies().count() {
+        found.add("copies", "each program has at least one copy, and all together at most nine");
+    }
+    let mut used = BTreeSet::from_iter(scenario.copies().map(|(copy, _)| copy.to_string()));
+    for program in &scenario.programs {
+        let name = &program.name;
+        if name.parse() != Ok(Target::Named(name.clone()))
+            || !used.insert(name.clone())
+            || !used.insert(program.leader_name())
+        {
+            found
+                .add(name, "each program needs a name of its own, in lower case, such as `my_app`");
+        }
+        if program.command.as_ref().is_some_and(|line| line.trim().is_empty()) {
+            found.add("command", "write a command, or leave it out and give it after `--`");
+        }
+        if program.sees.as_ref().is_some_and(String::is_empty) {
+            found.add("sees", "write the prefix of the keys, such as `config/`");
+        }
+        if let Some(words) = &program.one_leader
+            && (words.from.is_empty() || words.until.is_empty() || words.from == words.until)
+        {
+            found.add("one_leader", "`from` and `until` need different words");
+        }
+    }
 }
 
 fn check_cluster(cluster: &ClusterSettings, names: &Names, found: &mut Complaints) {

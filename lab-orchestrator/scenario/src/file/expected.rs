@@ -58,6 +58,7 @@ pub(super) fn complaints(scenario: &Scenario, names: &Names, found: &mut Complai
 /// wait and solutions of a drill.
 fn names_of_checks(scenario: &Scenario, with_steps: bool) -> Vec<String> {
     let checks = scenario.checks.names().into_iter().map(str::to_owned);
+    let checks = checks.chain(scenario.programs.iter().flat_map(crate::Program::check_names));
     let expected =
         (1..).zip(&scenario.expectations).map(|(number, expectation)| expectation.name(number));
     let steps = (1..).zip(&scenario.steps).filter(|(_, step)| step.wait_until.is_some());

@@ -40,7 +40,7 @@ fn actions(steps: &[Step]) -> impl Iterator<Item = &Action> {
 }
 
 /// All actions of the file, including those of a drill's solutions.
-fn all_actions(scenario: &Scenario) -> impl Iterator<Item = &Action> {
+pub(super) fn all_actions(scenario: &Scenario) -> impl Iterator<Item = &Action> {
     let drill = scenario.drill.iter().flat_map(|drill| {
         let other = drill.other.iter().map(|other| &other.steps);
         let wrong = drill.wrong.iter().map(|wrong| &wrong.steps);

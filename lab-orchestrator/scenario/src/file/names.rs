@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Action, ClusterSettings, Condition, FaultVerb, LinkTarget, MemberVerb, Shape, Target, Verb,
-    nearest,
+    Action, Condition, FaultVerb, LinkTarget, MemberVerb, Scenario, Shape, Target, Verb, nearest,
 };
 use lab_protocol::MemberNo;
 
@@ -21,6 +20,8 @@ fn started_member(line: &str) -> Option<u8> {
 pub(super) struct Names {
     members: u8,
     targets: BTreeSet<String>,
+    /// The targets that are copies of programs.
+    programs: BTreeSet<String>,
     leases: BTreeSet<String>,
     zones: BTreeSet<String>,
     /// Whether the members run the training program.
@@ -28,10 +29,16 @@ pub(super) struct Names {
 }
 
 impl Names {
-    pub(super) fn new(cluster: &ClusterSettings) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
+        let (cluster, mut programs) = (&scenario.cluster, BTreeSet::new());
+        for (copy, program) in scenario.copies() {
+            programs.extend([copy.to_string(), program.name.clone()]);
+            programs.extend(program.one_leader.as_ref().map(|_| program.leader_name()));
+        }
         Self {
             members: cluster.members,
-            targets: BTreeSet::new(),
+            targets: programs.clone(),
+            programs,
             leases: BTreeSet::new(),
             zones: cluster.zones.keys().cloned().collect(),
             training: cluster.training || cluster.bug.is_some(),
@@ -106,8 +113,30 @@ impl Names {
         name: Option<&String>,
     ) -> Result<(), String> {
         let result = self.check_target(target, false);
+        if self.has_programs(target) {
+            self.programs.extend(name.cloned());
+        }
         self.targets.extend(name.cloned());
         result
+    }
+
+    fn has_programs(&self, target: &Target) -> bool {
+        match target {
+            Target::Named(name) => self.programs.contains(name),
+            Target::Several(parts) => parts.iter().any(|part| self.has_programs(part)),
+            Target::Without(these, _) => self.has_programs(these),
+            _ => false,
+        }
+    }
+
+    fn refuse_programs(&self, target: &Target) -> Result<(), String> {
+        match self.has_programs(target) {
+            false => Ok(()),
+            true => Err(format!(
+                "this is for members, and `{target}` is a program; for a program write \
+                 `isolate {target}` or `cut {target}<>m1`, and wait for `printed`, `up` or `down`"
+            )),
+        }
     }
 
     pub(super) fn check_action(&mut self, action: &Action) -> Result<(), String> {
@@ -138,7 +167,9 @@ impl Names {
                 Shape::Bridge { over: target }
                 | Shape::Star { around: target }
                 | Shape::Mute { target }
-                | Shape::Deafen { target } => self.check_target(target, false),
+                | Shape::Deafen { target } => {
+                    self.check_target(target, false).and(self.refuse_programs(target))
+                }
             },
             FaultVerb::LosePower { .. } | FaultVerb::CrashAt { .. } if !self.training => {
                 Err("only members of the training program can lose power or crash at a failpoint; \
@@ -176,8 +207,9 @@ impl Names {
             Verb::For { verb, .. } => self.check_verb(verb),
             Verb::Fault(fault) => self.check_fault(fault),
             Verb::Partition { groups } => {
-                let result =
-                    groups.iter().try_for_each(|(target, _)| self.check_target(target, true));
+                let result = groups.iter().try_for_each(|(target, _)| {
+                    self.check_target(target, true).and(self.refuse_programs(target))
+                });
                 self.targets.extend(groups.iter().filter_map(|(_, name)| name.clone()));
                 result
             }
@@ -234,22 +266,29 @@ impl Names {
         match condition {
             Condition::Lead(target)
             | Condition::Resigned(target)
-            | Condition::Up(target)
-            | Condition::Down(target)
             | Condition::Lost(target)
             | Condition::Voter(target)
             | Condition::Learner(target)
             | Condition::Removed(target)
             | Condition::InSync(target)
-            | Condition::Paused(target)
             | Condition::Campaigning(target)
             | Condition::Probed(target)
             | Condition::Replicating(target)
-            | Condition::FedASnapshot(target) => self.check_fixed(target),
+            | Condition::FedASnapshot(target) => {
+                self.check_fixed(target).and(self.refuse_programs(target))
+            }
+            Condition::Printed(target, _) if !self.has_programs(target) => {
+                self.check_fixed(target)?;
+                Err(format!("`{target}` is no program; write `p1`, or the name of a [[program]]"))
+            }
+            Condition::Up(target)
+            | Condition::Down(target)
+            | Condition::Paused(target)
+            | Condition::Printed(target, _) => self.check_fixed(target),
             Condition::Compare(comparison) => {
                 comparison.quantity.targets().into_iter().try_for_each(|target| match target {
                     Target::Clients => Ok(()),
-                    target => self.check_fixed(target),
+                    target => self.check_fixed(target).and(self.refuse_programs(target)),
                 })
             }
             Condition::Not(condition) => self.check_condition(condition),

@@ -11,6 +11,9 @@ impl LabSettings {
     /// The scenario needs something that is not simulated.
     pub fn of_scenario(scenario: &Scenario, seed: u64) -> Result<Self, SimulationError> {
         let cluster = &scenario.cluster;
+        if !scenario.programs.is_empty() {
+            return Err(not_simulated("[[program]]"));
+        }
         if cluster.tls || cluster.users {
             return Err(not_simulated("TLS"));
         }

@@ -27,7 +27,7 @@ pub(crate) fn all() -> Vec<String> {
         for entry in fs::read_dir(folder().join(&below)).expect("the repository has scenarios") {
             let entry = entry.expect("the folder can be read");
             let path = format!("{below}{}", entry.file_name().display());
-            if entry.path().is_dir() && path != "puzzles" {
+            if entry.path().is_dir() && path != "puzzles" && path != "situations" {
                 folders.push(path + "/");
             } else if path.ends_with(".toml") {
                 files.push(path);

@@ -64,6 +64,9 @@ impl Loop {
         id: CommandId,
         effect: Effect,
     ) -> Result<Option<Await>, String> {
+        if let Some(result) = self.programs.perform(&mut self.lab, &effect) {
+            return result;
+        }
         let supervisor = &self.lab.parts.supervisor;
         match effect {
             Effect::Start(member) => {

@@ -205,6 +205,9 @@ impl Story {
             Event::Identified { member, cluster, .. } => {
                 self.identified(state, at_micros, *member, *cluster)
             }
+            Event::Program { copy, event: lab_protocol::ProgramEvent::Process(process) } => {
+                self.add_line(at_micros, Tone::Seen, crate::ProgramState::describe(*copy, process));
+            }
             Event::Done { id } => self.done(state, *id, at_micros),
             Event::Refused { id, why } => {
                 self.open.retain(|(open, ..)| open != id);
@@ -312,6 +315,7 @@ impl Story {
             | Event::Drill(_)
             | Event::Lesson(_)
             | Event::ChangesSeen(_)
+            | Event::Program { .. }
             | Event::MemberDiscovered { .. }
             | Event::Snapshots(_)
             | Event::Telemetry { .. }

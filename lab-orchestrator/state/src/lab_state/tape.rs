@@ -347,6 +347,7 @@ impl Tape {
             | Event::Drill(_)
             | Event::Lesson(_)
             | Event::ChangesSeen(_)
+            | Event::Program { .. }
             | Event::Authentication(_)
             | Event::RunEnded => {}
         }

@@ -14,7 +14,7 @@ use crate::socket::LAB_PROTOCOL_VERSION;
 
 /// The versions whose state can be read, each with the number of fields that were appended since.
 /// The default of each field is the byte 0.
-const READABLE: [(u32, usize); 4] = [(LAB_PROTOCOL_VERSION, 0), (12, 3), (11, 4), (10, 5)];
+const READABLE: [(u32, usize); 5] = [(LAB_PROTOCOL_VERSION, 0), (13, 1), (12, 4), (11, 5), (10, 6)];
 
 /// A state in two encodings.
 #[derive(Debug, Serialize, Deserialize)]
