@@ -41,7 +41,7 @@ pub(crate) fn all() -> Vec<String> {
 /// Reads a file. A file of the repository must have no mistake and no warning.
 pub(crate) fn read(file: &str) -> Result<Scenario, Failed> {
     let bytes = fs::read(folder().join(file)).map_err(|error| format!("{file}: {error}"))?;
-    let CheckedFile { scenario, warnings } =
+    let CheckedFile { scenario, warnings, .. } =
         check_file(&Path::new("scenarios").join(file), &bytes)?;
     let warnings: Vec<_> = warnings.iter().map(|(place, why)| format!("{place}: {why}")).collect();
     if warnings.is_empty() { Ok(scenario) } else { Err(warnings.join("\n").into()) }
