@@ -360,6 +360,7 @@ mod tests {
                      brief = 'b'\ndebrief = 'd'\nsolution = []";
         let scenario = toml::from_str(drill).expect("a scenario");
         let mut performance = Performance {
+            programs: ProgramArgs::default(),
             file: "my files/a.toml".into(),
             name: "a [slow disk]".into(),
             variant: Some("slow disk".into()),
