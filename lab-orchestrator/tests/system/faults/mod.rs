@@ -572,11 +572,8 @@ async fn a_member_finds_a_damaged_file_at_its_next_start() {
         cluster.wait_for_event("damage", |event| matches!(event, Event::FileDamaged { .. })).await;
         cluster.run(Command::Restart { member: follower }).await;
         cluster.wait_until("the end of the process", |state| is_down(state, follower)).await;
-        let text = cluster.describe();
-        assert!(
-            text.contains("damaged") || text.contains("corrupt"),
-            "{file:?} {damage:?}: {text}"
-        );
+        // The note with the member's last lines follows the event of its end.
+        cluster.wait_for_event(&format!("the cause, after {file:?} {damage:?}"), |event| matches!(event, Event::Note { text } if text.contains("damaged") || text.contains("corrupt"))).await;
         cluster.run(Command::StartOver).await;
     }
     cluster.end().await;
