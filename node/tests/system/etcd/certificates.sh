@@ -2,6 +2,8 @@
 # Each kind has its own CAs. All trusted ones are in trusted.crt. `good` and `bad` name the kinds
 # that Go accepts and refuses; `weak` those that only Go accepts.
 set -e -o pipefail
+# openssl would read all CAs of the system in each call, which takes most of its time.
+export SSL_CERT_FILE=/dev/null
 IS_CA='basicConstraints=critical,CA:TRUE'
 ec() { openssl ecparam -name "${2:-prime256v1}" -genkey -noout -out "$1.key"; }
 rsa() { openssl genrsa -out "$1.key" "${2:-2048}"; }

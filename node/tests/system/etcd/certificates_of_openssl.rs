@@ -27,6 +27,7 @@ fn start(program: &Path, dir: &Path, name: &str) -> (Process, String) {
 fn is_accepted(dir: &Path, address: &str, kind: &str) -> bool {
     let call = r#"[ ! -f $1.chain ] || chain="-cert_chain $1.chain"
         printf 'GET /version HTTP/1.0\r\n\r\n' | openssl s_client -quiet -connect $0 \
+            -no-CAfile -no-CApath -no-CAstore \
             -cipher DEFAULT@SECLEVEL=0 -cert $1.crt -key $1.key $chain"#;
     let mut bash = Command::new("bash");
     let output = bash.args(["-c", call, address, kind]).current_dir(dir).output().unwrap();
