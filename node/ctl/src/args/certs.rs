@@ -37,6 +37,9 @@ pub(crate) struct Certs {
     /// Number of days for which new certificates are valid
     #[arg(long, default_value = "365", value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) days: u32,
+    /// Create certificates that expired yesterday, for a drill or to test an alert
+    #[arg(long, conflicts_with = "days")]
+    pub(crate) expired: bool,
     /// Replace the files of these members and users; the old certificates stay valid
     #[arg(long)]
     pub(crate) replace: bool,

@@ -41,7 +41,8 @@ pub(crate) fn run(args: &Certs) -> Result<(), Failure> {
     }
     for spec in members.iter().chain(&users) {
         let [cert, key] = paths(dir, &spec.common_name);
-        let spec = CertificateSpec { validity: Validity::days(args.days), ..spec.clone() };
+        let validity = if args.expired { Validity::expired() } else { Validity::days(args.days) };
+        let spec = CertificateSpec { validity, ..spec.clone() };
         let issued = authority.issue(&spec).map_err(failed(&cert))?;
         replace(&key, |path| write_private_file(path, &issued.key_pem))?;
         replace(&cert, |path| fs::write(path, &issued.certificate_pem))?;
