@@ -210,7 +210,14 @@ impl Files for SimulatedFiles {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.describe(from)?;
         let to = self.writable(to)?;
-        self.move_tree(&full_path(from), &self.disk_of(&to), &to);
+        let target = self.disk_of(&to);
+        self.move_tree(&full_path(from), &target, &to);
+        // The new place can contain a member's directory, which is on another disk.
+        for (at, disk) in self.tables.lock().mounts.values() {
+            if at.starts_with(&to) && *at != to {
+                target.move_tree(at, disk, at);
+            }
+        }
         self.raise_version(to);
         Ok(())
     }
