@@ -14,6 +14,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use lab_protocol::without_scheme;
 
+use crate::kubernetes::KUBECONFIG;
 use crate::supervisor::{RunningLab, RunningMember, find};
 
 /// Prints the variables and functions for the lab in this directory. Without a directory, it takes
@@ -85,6 +86,10 @@ pub(crate) fn shell(lab: &RunningLab) -> Result<String> {
             }
             let dir = files.ca.parent().unwrap_or(&files.ca);
             export("RAFTLAB_CERTIFICATES", &dir.display().to_string())?;
+            if dir.join(KUBECONFIG).is_file() {
+                export("KUBECONFIG", &dir.join(KUBECONFIG).display().to_string())?;
+                export("KUBECACHEDIR", &dir.join("cache").display().to_string())?;
+            }
         }
         // With the certificates of an earlier lab, clients would speak TLS to this one.
         None => text.push_str(

@@ -36,6 +36,7 @@ pub mod handle;
 pub mod headless;
 pub mod http;
 pub mod journal;
+pub mod kubernetes;
 pub mod lab;
 pub mod list;
 pub mod observer;

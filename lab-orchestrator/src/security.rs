@@ -9,6 +9,9 @@
 //! Each start of a lab makes a new CA, whose key stays in memory. So no certificate of a resumed
 //! lab has expired. The lab's users have no passwords: their certificates name them. The files are
 //! outside the desk, so the terminal cannot print a key into the journal.
+//!
+//! Some drills let a person manage the members' certificates. Then these files and the CA's key are
+//! on the desk, and `cat` refuses to print a key.
 
 use std::fs;
 use std::io;
@@ -17,7 +20,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use lab_protocol::MemberNo;
 use lab_scenario::ClusterSettings;
-use node_tls::{AuthorityError, CertificateAuthority, CertificateSpec, Credentials, TlsOptions};
+use node_tls::{
+    AuthorityError, CertificateAuthority, CertificateSpec, Credentials, TlsOptions,
+    write_private_file,
+};
 use serde::{Deserialize, Serialize};
 
 /// The user with all rights. The lab changes members, compacts and reads back with this name.
@@ -75,7 +81,7 @@ impl SecurityArgs {
 impl Security {
     /// The level that a scenario asks for.
     pub fn of(cluster: &ClusterSettings) -> Self {
-        SecurityArgs { tls: cluster.tls, users: cluster.users }.level()
+        SecurityArgs { tls: cluster.has_tls(), users: cluster.users }.level()
     }
 
     /// Whether the cluster is unprotected.
@@ -96,6 +102,12 @@ pub struct CertificateFiles {
 }
 
 impl CertificateFiles {
+    /// The files of a member in a directory of `raft-ctl certs`.
+    pub fn in_dir(dir: &Path, member: MemberNo) -> Self {
+        let [cert, key] = ["crt", "key"].map(|ending| dir.join(format!("{member}.{ending}")));
+        Self { ca: dir.join("ca.crt"), cert, key }
+    }
+
     /// Returns the files as the credentials of a client.
     pub fn credentials(&self) -> Credentials {
         let Self { ca, cert, key } = self.clone();
@@ -143,6 +155,27 @@ impl Certificates {
     /// Issues the certificate of a member that is reached at these names and addresses.
     pub fn issue_to_member(&self, member: MemberNo, hosts: &[&str]) -> Result<(), IssueError> {
         self.issue(&CertificateSpec::member(MEMBER_NAME, hosts), &self.of_member(member))
+    }
+
+    /// Issues the certificate of a member as `raft-ctl certs` does in this directory.
+    pub fn issue_in(&self, dir: &Path, member: MemberNo, hosts: &[&str]) -> Result<(), IssueError> {
+        let spec = CertificateSpec::member(&member.to_string(), hosts);
+        self.issue(&spec, &CertificateFiles::in_dir(dir, member))
+    }
+
+    /// Writes `ca.crt` and `ca.key` to a new directory, so that another tool can issue certificates.
+    pub fn write_authority(&self, dir: &Path) -> Result<(), IssueError> {
+        let write = || {
+            fs::create_dir_all(dir)?;
+            fs::write(dir.join("ca.crt"), self.authority.certificate_pem())?;
+            write_private_file(&dir.join("ca.key"), &self.authority.key_pem())
+        };
+        write().map_err(|source| IssueError::Io { path: dir.to_owned(), source })
+    }
+
+    /// The directory of the lab's own certificates.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Issues the certificate of a client, unless it exists. `name` must be a valid file name.

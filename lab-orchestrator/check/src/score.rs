@@ -122,7 +122,11 @@ impl Scorer {
     /// The explanation of the known wrong solution that breaks the same checks as the reader's
     /// solution.
     fn explain_known_mistake(&self, verdict: &Verdict) -> Option<String> {
-        let is_check = |name: &&str| CHECK_NAMES.contains(name);
+        // A failed step counts only if a wrong solution names it.
+        let named = self.drill.wrong.iter().flat_map(|wrong| &wrong.breaks);
+        let is_check = |name: &&str| {
+            CHECK_NAMES.contains(name) || *name != THE_END && named.clone().any(|it| it == name)
+        };
         let broken = verdict.checks.iter().filter(|check| check.is_violated());
         let names = broken.map(|check| &*check.check);
         let mut broken: BTreeSet<_> = names.clone().filter(is_check).collect();

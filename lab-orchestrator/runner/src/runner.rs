@@ -83,7 +83,8 @@ impl<'a> Runner<'a> {
         session.stop_if.clone_from(&scenario.stop_if);
         session.checks.scorer = scenario.drill.as_ref().map(Scorer::new);
         session.checks.lesson = LessonObserver::of(scenario);
-        let copies: BTreeSet<_> = scenario.copies().map(|(copy, _)| copy).collect();
+        let copies: BTreeSet<_> =
+            scenario.copies().map(|(copy, _)| copy).chain(scenario.api_server()).collect();
         Self { unstarted: copies.clone(), copies, ..Self::new(session, seed, progress) }
     }
 

@@ -127,7 +127,8 @@ pub struct WrongSolution {
     /// The explanation of the mistake, which the person reads at the end.
     pub why: String,
     /// The names of the checks that this mistake violates. All others must hold. If it violates
-    /// none, but the members do not agree at the end: `the end`.
+    /// none, but the members do not agree at the end: `the end`. A step of `after` that fails can be
+    /// named too.
     pub breaks: Vec<String>,
     /// The steps.
     #[serde(rename = "step")]

@@ -60,7 +60,7 @@ pub use learn::{
 pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};
 pub use nearest::{did_you_mean, nearest};
 pub use only_the_lab::OnlyTheLab;
-pub use program::{LeaderWords, Program, has_words};
+pub use program::{API_SERVER, LeaderWords, Program, has_words};
 pub use puzzle::{Move, MoveKind, Puzzle};
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
 pub use span::{Span, TimeUnit, TimeUnitLengths};
@@ -189,6 +189,12 @@ pub struct ClusterSettings {
     /// Whether the lab creates the users `root` and `app`, and enables authentication before the
     /// workload starts. This includes `tls`, because a client's certificate names its user.
     pub users: bool,
+    /// Whether the members' certificates and their CA are in the terminal's folder `pki`, where
+    /// `raft-ctl certs` can replace them. This includes `tls`.
+    pub own_certificates: bool,
+    /// Whether the members start from kubeadm's manifest and certificates, and a real API server
+    /// uses m1. This includes `tls`, and needs kubeadm, kube-apiserver and kubectl.
+    pub kubernetes: bool,
     /// Whether the members run the training program, which can lose power and end at failpoints.
     pub training: bool,
     /// A bug that is planted in the members. The members then run the training program.
@@ -213,6 +219,8 @@ impl Default for ClusterSettings {
             strict_reconfig_check: true,
             tls: false,
             users: false,
+            own_certificates: false,
+            kubernetes: false,
             training: false,
             bug: None,
             flags: Vec::new(),
@@ -223,6 +231,11 @@ impl Default for ClusterSettings {
 }
 
 impl ClusterSettings {
+    /// Whether any setting turns TLS on.
+    pub fn has_tls(&self) -> bool {
+        self.tls || self.users || self.own_certificates || self.kubernetes
+    }
+
     /// Returns the election timeout (ET).
     pub fn election_timeout(&self) -> Duration {
         self.unit_lengths().election_timeout

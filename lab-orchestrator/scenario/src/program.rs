@@ -67,7 +67,15 @@ impl LeaderWords {
     }
 }
 
+/// The name of the program that the lab adds with `kubernetes = true`.
+pub const API_SERVER: &str = "apiserver";
+
 impl Scenario {
+    /// The number of the API server: the first one after the copies of the file's programs.
+    pub fn api_server(&self) -> Option<MemberNo> {
+        MemberNo::programs().nth(self.copies().count()).filter(|_| self.cluster.kubernetes)
+    }
+
     /// Returns each copy of each program, with its number.
     pub fn copies(&self) -> impl Iterator<Item = (MemberNo, &Program)> {
         let copies = self.programs.iter().flat_map(|it| (0..it.copies).map(move |_| it));

@@ -137,7 +137,7 @@ impl Etcd {
 }
 
 /// Finds a program at this path, or by this name on the search path.
-fn find_program(program: &Path) -> Option<PathBuf> {
+pub fn find_program(program: &Path) -> Option<PathBuf> {
     let existing = |path: PathBuf| std::fs::canonicalize(path).ok().filter(|path| path.is_file());
     if program.components().count() > 1 {
         return existing(program.to_owned());
@@ -165,6 +165,7 @@ mod tests {
             data_dir: "/d/m2.etcd".into(),
             ports: MemberPorts { client: 1, peer: 2, telemetry: 3 },
             certificates: None,
+            checks_peer_name: true,
             proxy_url: "socks5://127.0.0.1:4".into(),
             control: "/d/m2/control".into(),
             power: None,

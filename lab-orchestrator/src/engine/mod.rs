@@ -24,7 +24,7 @@ pub mod strace;
 mod version;
 
 pub use addresses::Addresses;
-pub use etcd::Etcd;
+pub use etcd::{Etcd, find_program};
 pub use lab_terminal::MemberFiles;
 pub use raft_node::RaftNode;
 pub use restored::{Restored, read_restored};

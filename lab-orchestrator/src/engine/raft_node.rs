@@ -115,6 +115,7 @@ mod tests {
             data_dir: "/d/m2/data".into(),
             ports: MemberPorts { client: 1, peer: 2, telemetry: 3 },
             certificates: None,
+            checks_peer_name: true,
             proxy_url: "socks5://127.0.0.1:4".into(),
             control: "/d/m2/control".into(),
             power: Some("/d/m2/power".into()),

@@ -25,6 +25,8 @@ pub struct StartSettings {
     pub ports: MemberPorts,
     /// Its certificate, if the cluster has TLS.
     pub certificates: Option<CertificateFiles>,
+    /// Whether its peers need the name that the lab puts into the certificates of members.
+    pub checks_peer_name: bool,
     /// Proxy through which it dials its peers.
     pub proxy_url: String,
     /// Path of its control socket.
@@ -68,7 +70,9 @@ impl StartSettings {
                 }
                 all.push(format!("{side}client-cert-auth=true").into());
             }
-            all.push(format!("--peer-cert-allowed-cn={MEMBER_NAME}").into());
+            if self.checks_peer_name {
+                all.push(format!("--peer-cert-allowed-cn={MEMBER_NAME}").into());
+            }
         }
         all
     }

@@ -21,6 +21,7 @@
 //! else may happen. At the end of every run, the lab heals all links and ends all faults.
 
 mod change;
+mod installation;
 mod pending;
 mod plan;
 mod run_name;
@@ -28,5 +29,6 @@ mod traffic;
 mod turn;
 mod users;
 
+pub use installation::Installation;
 pub use plan::{Lab, LabPlan, StartError};
 pub(crate) use run_name::run_name;

@@ -12,8 +12,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::installation::Installation;
 use super::run_name::run_name;
-use super::turn::{Inputs, Loop};
+use super::turn::{Inputs, Loop, run_blocking};
 use super::users::PROBE;
 use crate::clients::MakeClients;
 use crate::clock::RunClock;
@@ -53,6 +54,8 @@ pub struct LabPlan {
     pub node_args: Vec<OsString>,
     /// The least protection of the cluster. The cluster in the directory keeps a higher one.
     pub security: Security,
+    /// The source of the members' certificates and flags, in a new cluster with TLS.
+    pub installation: Installation,
     /// Seed of all random choices.
     pub seed: u64,
     /// Members whose process is not started with the lab; the command *restart* starts them.
@@ -77,6 +80,7 @@ impl LabPlan {
             node,
             node_args: Vec::new(),
             security: Security::Plain,
+            installation: Installation::Lab,
             seed,
             hold_back: BTreeSet::new(),
             power: false,
@@ -96,6 +100,7 @@ impl fmt::Debug for LabPlan {
             node,
             node_args,
             security,
+            installation,
             seed,
             hold_back,
             power,
@@ -110,6 +115,7 @@ impl fmt::Debug for LabPlan {
             .field("node", node)
             .field("node_args", node_args)
             .field("security", security)
+            .field("installation", installation)
             .field("seed", seed)
             .field("hold_back", hold_back)
             .field("power", power)
@@ -135,6 +141,8 @@ pub enum StartError {
     Certificates(#[from] IssueError),
     #[error("cannot read the members' certificates")]
     Keys(#[source] io::Error),
+    #[error(transparent)]
+    Installation(anyhow::Error),
     #[error("cannot start the supervisor's thread")]
     Supervisor(#[source] io::Error),
     #[error("cannot open the fabric's listeners on loopback")]
@@ -203,7 +211,7 @@ impl Lab {
         let mut fabric = Fabric::open(&endpoints, encryption, plan.seed, clock, link_event_sender)
             .await
             .map_err(StartError::Fabric)?;
-        for &copy in plan.programs.keys() {
+        for copy in plan.programs.keys().copied().chain(plan.installation.program()) {
             fabric.listen_to(copy).await.map_err(StartError::Fabric)?;
         }
         // Members without telemetry are polled, and their output is read.
@@ -249,31 +257,31 @@ impl Lab {
             found,
             ended: ended_for_loop,
         };
-        let lab = Loop::new(
-            super::turn::Parts {
-                plans,
-                record,
-                ports,
-                clock,
-                seed: plan.seed,
-                engine,
-                engine_version,
-                addresses,
-                certificates: certificates.clone(),
-                dialler: Dialler::new(credentials(certificates.as_deref(), ROOT)),
-                directory: directory.clone(),
-                outputs: outputs.clone(),
-                fabric,
-                observer,
-                finder,
-                supervisor,
-                power: plan.power,
-                make_clients: plan.clients,
-                programs: plan.programs,
-            },
-            writer,
-            link_events,
-        );
+        let mut parts = super::turn::Parts {
+            plans,
+            record,
+            ports,
+            clock,
+            seed: plan.seed,
+            engine,
+            engine_version,
+            addresses,
+            certificates: certificates.clone(),
+            own_certificates: None,
+            control_plane: None,
+            dialler: Dialler::new(credentials(certificates.as_deref(), ROOT)),
+            directory: directory.clone(),
+            outputs: outputs.clone(),
+            fabric,
+            observer,
+            finder,
+            supervisor,
+            power: plan.power,
+            make_clients: plan.clients,
+            programs: plan.programs,
+        };
+        let parts = run_blocking(move || plan.installation.install(&mut parts).map(|()| parts));
+        let lab = Loop::new(parts.await.map_err(StartError::Installation)?, writer, link_events);
         let mut running = JoinSet::new();
         running.spawn(lab.run(run, plan.hold_back, inputs));
         // Wait for the first event, so that callers never see an empty state.

@@ -13,6 +13,7 @@ mod context;
 mod ending;
 mod faults;
 mod journal;
+mod kubelet;
 mod links;
 mod members;
 mod processes;
@@ -23,6 +24,7 @@ mod terminal;
 mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use lab_protocol::{
@@ -40,6 +42,7 @@ use self::clients::{ClientInput, LabClients};
 use self::context::Context;
 use self::faults::{ControlReply, Faults};
 use self::journal::CommandJournal;
+use self::kubelet::Kubelet;
 use self::links::LinkReports;
 use self::members::MemberChanges;
 use self::processes::Processes;
@@ -54,6 +57,7 @@ use crate::engine::{Addresses, Engine};
 use crate::fabric::{Fabric, LinkEvent};
 use crate::handle::Request;
 use crate::journal::JournalWriter;
+use crate::kubernetes::ControlPlane;
 use crate::observer::{Finder, FoundProcess, Observer};
 use crate::security::Certificates;
 use crate::supervisor::{
@@ -78,6 +82,9 @@ pub(super) struct Parts {
     pub(super) addresses: Addresses,
     /// The lab's CA, if the cluster has TLS.
     pub(super) certificates: Option<Arc<Certificates>>,
+    /// The folder with the first members' certificates, if a person manages them.
+    pub(super) own_certificates: Option<PathBuf>,
+    pub(super) control_plane: Option<ControlPlane>,
     /// Connections as root, for changes of members and users.
     pub(super) dialler: Dialler,
     pub(super) directory: Arc<LabDirectory>,
@@ -90,6 +97,13 @@ pub(super) struct Parts {
     pub(super) power: bool,
     pub(super) make_clients: Option<MakeClients>,
     pub(super) programs: BTreeMap<MemberNo, ProgramPlan>,
+}
+
+impl Parts {
+    /// Whether the members need certificates or manifests on the desk.
+    fn is_installed_on_desk(&self) -> bool {
+        self.own_certificates.is_some() || self.control_plane.is_some()
+    }
 }
 
 /// Sources of the loop's inputs that belong to none of its fields.
@@ -113,6 +127,7 @@ pub(super) struct Loop {
     changes: MemberChanges,
     clients: LabClients,
     faults: Faults,
+    kubelet: Kubelet,
     links: LinkReports,
     programs: Programs,
     snapshots: Snapshots,
@@ -147,6 +162,8 @@ enum Input {
     /// A fault must change or end, or a scheduled command is due.
     FaultsDue,
     ControlReply(ControlReply),
+    /// The manifests must be read again.
+    ManifestsDue,
     /// The traffic of the links must be reported.
     TrafficDue,
     /// The lab must end.
@@ -158,7 +175,11 @@ impl Input {
     fn is_about_processes(&self) -> bool {
         matches!(
             self,
-            Self::Request(_) | Self::Process(_) | Self::Found(_) | Self::MembersChanged { .. }
+            Self::ManifestsDue
+                | Self::Request(_)
+                | Self::Process(_)
+                | Self::Found(_)
+                | Self::MembersChanged { .. }
         )
     }
 }
@@ -179,6 +200,7 @@ impl Loop {
             changes: MemberChanges::default(),
             clients: LabClients::default(),
             faults: Faults::default(),
+            kubelet: Kubelet::default(),
             links: LinkReports::new(link_events),
             programs: Programs::new(),
             snapshots: Snapshots::default(),
@@ -237,6 +259,7 @@ impl Loop {
                 Input::LeavingDue => self.changes.stop_leaving(lab).await,
                 Input::FaultsDue => self.handle_due_faults().await,
                 Input::ControlReply(reply) => self.faults.handle_reply(lab, reply),
+                Input::ManifestsDue => self.follow_manifests().await,
                 Input::TrafficDue => self.links.report_traffic(lab),
             }
             if is_about_processes {
@@ -269,6 +292,7 @@ impl Loop {
             () = wait_until(leaving_at) => Input::LeavingDue,
             Some(reply) = self.faults.next_reply() => Input::ControlReply(reply),
             () = wait_until(faults_at) => Input::FaultsDue,
+            () = wait_until(self.kubelet.due_at()) => Input::ManifestsDue,
             () = wait_until(traffic_at) => Input::TrafficDue,
         }
     }
@@ -364,7 +388,9 @@ async fn wait_until(time: Option<Instant>) {
 }
 
 /// Runs blocking work on a thread of its own.
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(super) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(value) => value,
         Err(error) => std::panic::resume_unwind(error.into_panic()),

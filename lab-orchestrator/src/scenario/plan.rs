@@ -3,20 +3,21 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use lab_protocol::MemberNo;
 use lab_scenario::{Scenario, Span, Target};
 
 use crate::cli::NodeChoice;
 use crate::engine::EngineName;
-use crate::lab::LabPlan;
+use crate::kubernetes::KubernetesPrograms;
+use crate::lab::{Installation, LabPlan};
 use crate::security::Security;
 use crate::workload;
 
 /// Returns the plan of the lab that a scenario needs.
 ///
 /// # Errors
-/// The members' program was not found.
+/// The members' program, or a program of Kubernetes, was not found.
 pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan> {
     let cluster = &scenario.cluster;
     let millis = |span: Span| span.millis(cluster.unit_lengths());
@@ -42,6 +43,14 @@ pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan
         engine: node.engine,
         node_args,
         security: Security::of(cluster),
+        installation: match (cluster.kubernetes, cluster.own_certificates) {
+            (true, _) => Installation::Kubeadm(
+                KubernetesPrograms::find()?,
+                scenario.api_server().context("add the API server to nine copies of programs")?,
+            ),
+            (false, true) => Installation::OwnCertificates,
+            (false, false) => Installation::Lab,
+        },
         hold_back: held_back(scenario),
         clients: Some(workload::make_clients()),
         power: cluster.training && is_raft_node,

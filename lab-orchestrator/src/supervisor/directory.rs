@@ -381,7 +381,7 @@ impl LabDirectory {
 
     /// Removes a directory below the root, if it exists. The parts of the path below the root must
     /// be real directories.
-    fn remove(&self, dir: &Path) -> Result<(), DirectoryError> {
+    pub fn remove(&self, dir: &Path) -> Result<(), DirectoryError> {
         if !is_file(&self.root.join(MARKER)) {
             return Err(DirectoryError::Foreign { path: self.root.clone() });
         }

@@ -99,7 +99,7 @@ impl Output {
     }
 
     /// Records one line of output.
-    pub(super) fn add_line(&self, raw: &[u8]) {
+    pub(crate) fn add_line(&self, raw: &[u8]) {
         let line = without_control_codes(raw);
         let mut buffer = self.buffer.lock();
         if let Some(Listener { lines, lost }) = &mut buffer.listener {

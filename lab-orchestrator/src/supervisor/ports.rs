@@ -48,6 +48,13 @@ pub struct Reservation {
     _sockets: Vec<OwnedFd>,
 }
 
+impl Reservation {
+    /// A port of the block that no member has.
+    pub fn spare_port(&self) -> u16 {
+        self.members[0].peer - 1
+    }
+}
+
 /// Maximum number of members that a lab can ever have, removed ones included. All get ports at the
 /// start, and their numbers are never reused.
 pub const MAX_MEMBERS: u8 = 9;

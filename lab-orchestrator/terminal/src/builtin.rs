@@ -1,13 +1,14 @@
-//! The commands that need no program: `cp mv ls rm cat cmp`. They work only on the *desk*, the
-//! working directory of the terminal.
+//! The commands that need no program: `cp mv ls rm cat cmp sed`. They work only on the *desk*,
+//! the working directory of the terminal.
 
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use lab_protocol::{CommandId, MemberNo, TerminalOutput};
 use node_restore::files::{Files, PathKind, Readers};
 
 use crate::desk::Desk;
+use crate::sed;
 
 /// Maximum number of bytes of a file that are shown.
 const SHOWN_BYTES: u64 = 64 << 10;
@@ -48,6 +49,13 @@ pub enum Builtin {
         /// The file.
         path: String,
     },
+    /// Replaces text in files.
+    Sed {
+        /// The command, such as `s|old|new|`.
+        script: String,
+        /// The files.
+        paths: Vec<String>,
+    },
     /// Compares two files.
     Cmp {
         /// The first file.
@@ -63,6 +71,13 @@ impl Builtin {
     /// # Errors
     /// A message for the user that says how the command is used.
     pub fn read(name: &str, words: &[String]) -> Result<Self, String> {
+        match (name, words) {
+            ("sed", [flag, script, paths @ ..]) if flag == "-i" && !paths.is_empty() => {
+                return Ok(Self::Sed { script: script.clone(), paths: paths.to_vec() });
+            }
+            ("sed", _) => return Err(sed::USAGE.into()),
+            _ => {}
+        }
         let (flags, paths): (Vec<_>, Vec<_>) =
             words.iter().map(String::as_str).partition(|word| word.starts_with('-'));
         let mut recursive = false;
@@ -102,7 +117,7 @@ impl Builtin {
         in_use: &[(MemberNo, PathBuf)],
     ) -> Result<(), String> {
         let overwritten: &[String] = match self {
-            Self::Rm { paths, .. } => paths,
+            Self::Rm { paths, .. } | Self::Sed { paths, .. } => paths,
             Self::Mv { from, to } => &[from.clone(), desk.as_typed(&new_place(desk, from, to)?)],
             Self::Cp { to, .. } => std::slice::from_ref(to),
             Self::Ls { .. } | Self::Cat { .. } | Self::Cmp { .. } => &[],
@@ -188,7 +203,17 @@ impl Builtin {
                 let file = files.open(&desk.resolve(path)?).map_err(|e| failed(path, &e))?;
                 let mut bytes = Vec::new();
                 file.take(SHOWN_BYTES).read_to_end(&mut bytes).map_err(|e| failed(path, &e))?;
-                Ok(String::from_utf8_lossy(&bytes).into_owned())
+                let text = String::from_utf8_lossy(&bytes).into_owned();
+                match text.contains("PRIVATE KEY-----") {
+                    true => Err(format!("`{path}` has a private key, which must not be recorded")),
+                    false => Ok(text),
+                }
+            }
+            Self::Sed { script, paths } => {
+                for path in paths {
+                    edit(files, &desk.resolve(path)?, script).map_err(|e| failed(path, &e))?;
+                }
+                Ok(String::new())
             }
             Self::Cmp { one, other } => {
                 let read =
@@ -206,6 +231,18 @@ impl Builtin {
             }
         }
     }
+}
+
+/// Applies a script of `sed` to a file. A reader sees either the old or the new text.
+fn edit(files: &dyn Files, path: &Path, script: &str) -> io::Result<()> {
+    let text = String::from_utf8(files.read(path)?).ok();
+    let text = text.and_then(|text| sed::substitute(script, &text));
+    let text = text.ok_or_else(|| io::Error::other(sed::USAGE))?;
+    let part = path.with_file_name(".sed.part");
+    let mut file = files.create(&part, Readers::ByUmask)?;
+    file.write_all(text.as_bytes())?;
+    file.flush()?;
+    files.rename(&part, path)
 }
 
 /// Returns the path to which `mv` moves a file or folder.
@@ -266,6 +303,11 @@ mod tests {
         check("ls", Ok("              m1.etcd/\n              m2.etcd/\n           4  x.db\n"));
         fs::write(desk.root().join("x.db"), "kexs").expect("written");
         check("cmp x.db m1.etcd/db", Err("x.db m1.etcd/db differ: byte 3"));
+        check("sed -i s/x/y/ x.db", Ok(""));
+        check("cat x.db", Ok("keys\n"));
+        check("sed s/x/y/ x.db", Err(sed::USAGE));
+        fs::write(desk.root().join("x.db"), "-----BEGIN EC PRIVATE KEY-----").expect("written");
+        check("cat x.db", Err("`x.db` has a private key, which must not be recorded"));
         check("mv m2.etcd old", Ok(""));
         check("mv old old/in", Err("old cannot be moved into itself"));
         check("mv old x.db", Err("`x.db` exists already"));

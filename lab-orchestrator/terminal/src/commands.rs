@@ -9,7 +9,8 @@
 //! The lab runs the lines one after the other. It skips a line if the line before it ends with `&&`
 //! and has failed.
 
-use lab_protocol::{CommandId, MemberNo};
+use lab_protocol::CommandId;
+use lab_scenario::API_SERVER;
 use lab_state::terminal::{LineResult, Terminal};
 
 use crate::process::{VERBS, parse_member};
@@ -56,7 +57,11 @@ fn in_full(ShellCommand { text, words, .. }: ShellCommand) -> Vec<String> {
         return vec![format!("raft-ctl {}", &text[start..])];
     }
     let names = rest.iter().flat_map(|word| word.split_terminator(','));
-    let members: Option<Vec<MemberNo>> = names.map(parse_member).collect();
+    let known = |name| match name {
+        API_SERVER => Some(name.to_owned()),
+        _ => parse_member(name).map(|no| no.to_string()),
+    };
+    let members: Option<Vec<String>> = names.map(known).collect();
     let members = members.filter(|members| !members.is_empty());
     let (Some(members), true) = (members, VERBS.contains(&first.as_str())) else {
         return vec![text];
@@ -99,6 +104,7 @@ mod tests {
             ("$ sudo get watch && ls", &["raft-ctl get watch &&", "ls"]),
             ("stop m1 M2,m3", &["stop m1 &&", "stop m2 &&", "stop m3"]),
             ("sudo restart m3 &&\nls", &["stop m3 &&", "start m3 &&", "ls"]),
+            ("restart apiserver", &["stop apiserver &&", "start apiserver"]),
             ("stop etcd", &["stop etcd"]),
             ("cat m1", &["cat m1"]),
             ("sudo", &["sudo"]),

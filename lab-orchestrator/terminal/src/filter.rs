@@ -14,7 +14,7 @@ use crate::words::{WITH_ERRORS, command};
 pub(crate) const FILTERS: [&str; 5] = ["grep", "head", "tail", "sort", "wc"];
 
 /// Maximum size of a compiled pattern. It bounds the time of a search.
-const PATTERN_BYTES: usize = 16 << 10;
+pub(crate) const PATTERN_BYTES: usize = 16 << 10;
 
 /// One command of a pipeline.
 pub(crate) enum Filter {
@@ -140,7 +140,7 @@ fn read_grep(words: &[&str]) -> Result<Filter, String> {
 }
 
 /// Converts a basic regular expression, in which some operators need a backslash.
-fn extended(basic: &str) -> String {
+pub(crate) fn extended(basic: &str) -> String {
     let (mut pattern, mut letters) = (String::new(), basic.chars());
     while let Some(first) = letters.next() {
         let escaped = if first == '\\' { letters.next() } else { None };

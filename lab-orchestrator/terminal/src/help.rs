@@ -5,8 +5,11 @@ use lab_scenario::nearest;
 use crate::commands::CLIENT_COMMANDS;
 use crate::process::VERBS;
 
+/// The answer to `kubectl` in a lab without an API server.
+pub const NO_KUBERNETES: &str = "`kubectl` works only in the Kubernetes drills";
+
 /// Examples with their descriptions.
-const HELP: [(&str, &str); 16] = [
+const HELP: [(&str, &str); 17] = [
     ("raft-ctl put KEY VALUE", "Writes a key. get and del read and delete it."),
     ("raft-ctl endpoint status -w table", "Asks each member for its state."),
     ("raft-ctl --endpoints $M1 get KEY", "Asks only m1. Without the flag, any member answers."),
@@ -23,6 +26,7 @@ const HELP: [(&str, &str); 16] = [
         "Filters any output. There are also `head`, `tail`, `sort` and `wc -l`.",
     ),
     ("ls, cp, mv, rm, cat, cmp", "Work on the lab's files. m1.etcd is the directory of m1."),
+    ("sed -i 's|OLD|NEW|' FILE", "Replaces text in a file."),
     ("export NAME=VALUE, unset NAME", "Set and remove a variable."),
     ("echo $M1", "Shows the value of a variable."),
     ("clear", "Empties the terminal."),
@@ -37,7 +41,7 @@ const HELP_WITH_TLS: [(&str, &str); 4] = [
 ];
 
 /// The commands that are neither a verb for a process nor a command of the client.
-const PROGRAMS: [&str; 17] = [
+const PROGRAMS: [&str; 19] = [
     "raft-ctl",
     "etcdctl",
     "etcdutl",
@@ -50,6 +54,8 @@ const PROGRAMS: [&str; 17] = [
     "rm",
     "cat",
     "cmp",
+    "sed",
+    "kubectl",
     "export",
     "unset",
     "echo",

@@ -18,7 +18,9 @@ fn variables() -> Variables {
     let mut variables = Variables::of_addresses(addresses, 3, "token");
     variables.endpoints = "m1.test:1,m2.test:1,m3.test:1".to_owned();
     variables.processes.insert(MemberNo(1), Process::Up { pid: 1 });
-    let ids = (1..=5).map(|no| format!("M{no}_ID")).chain(["ADDED_ID".to_owned()]);
+    variables.api_server = MemberNo::programs().next().zip(Some(Process::Planned));
+    let ids =
+        (1..=5).map(|no| format!("M{no}_ID")).chain(["ADDED_ID", "M1_REVISION"].map(str::to_owned));
     variables.values.extend(ids.map(|name| (name, "1".to_owned())));
     variables
 }

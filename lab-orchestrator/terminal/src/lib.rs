@@ -35,6 +35,7 @@ mod names;
 mod output;
 mod passwords;
 mod process;
+mod sed;
 mod snapshots;
 mod words;
 
@@ -43,7 +44,8 @@ pub use certificates::LabCertificates;
 pub use commands::{check_line_before, split};
 pub use desk::Desk;
 pub use filter::filtered;
-pub use line::{NodeLine, Tool, Typed, read};
+pub use help::NO_KUBERNETES;
+pub use line::{NodeLine, Tool, Typed, parse_node, read};
 pub use member_files::MemberFiles;
 pub use names::{MemberAddresses, Variables};
 pub use output::{

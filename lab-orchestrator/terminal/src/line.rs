@@ -65,6 +65,8 @@ pub enum Typed {
     },
     /// Run a built-in command for files.
     Builtin(Builtin),
+    /// Run `kubectl` with these arguments, which are not checked yet.
+    Kubectl(Vec<String>),
     /// Start a member.
     Node(NodeLine),
     /// Perform a command of the lab on the process of one member.
@@ -175,8 +177,11 @@ fn read_other(
 ) -> Result<Option<Typed>, String> {
     let typed = match program {
         "raft-node" | "etcd" => Typed::Node(parse_node(words, desk)?),
-        "cp" | "mv" | "ls" | "rm" | "cat" | "cmp" => Typed::Builtin(Builtin::read(program, words)?),
+        "cp" | "mv" | "ls" | "rm" | "cat" | "cmp" | "sed" => {
+            Typed::Builtin(Builtin::read(program, words)?)
+        }
         "logs" | "journalctl" => Typed::Logs(process::read_logs(words, lab_variables)?),
+        "kubectl" => Typed::Kubectl(words.to_vec()),
         "help" => Typed::Print(help(lab_variables.has_tls)),
         "echo" => Typed::Print(words.join(" ") + "\n"),
         // The page hides the lines before this one.
@@ -266,6 +271,9 @@ fn tool_words(words: &[String], desk: &Desk) -> Result<Vec<String>, String> {
         flags_end |= word == "--";
         out.push(word.clone());
     }
+    if is_command("certs") {
+        plain.iter().try_for_each(|path| desk.resolve(path).map(drop))?;
+    }
     // `r` alone is `role`.
     let is_recover = is_command("recover") && !is_command("role");
     let after = &words[command.map_or(0, |at| at + 1)..];
@@ -306,7 +314,10 @@ fn command_position(words: &[String]) -> Option<usize> {
 }
 
 /// Parses the flags of a member.
-fn parse_node(words: &[String], desk: &Desk) -> Result<NodeLine, String> {
+///
+/// # Errors
+/// A message for the user.
+pub fn parse_node(words: &[String], desk: &Desk) -> Result<NodeLine, String> {
     let mut flags_of_member = Vec::new();
     let (mut name, mut data_dir) = (None, None);
     let mut rest = words.iter().peekable();
@@ -579,6 +590,7 @@ mod tests {
             ("raft-ctl recover plan m1.etcd /tmp/x", "only files on the desk"),
             ("raft-ctl recover diff a.db --from=../x", "only files on the desk"),
             ("raft-ctl snapshot restore s3://bucket", "only files on the desk"),
+            ("raft-ctl certs ../pki", "only files on the desk"),
             ("etcdctl snap save /tmp/x", "only files on the desk"),
             ("raft-ctl snapshot save -- /tmp/x", "only files on the desk"),
             ("raft-ctl --command-timeout 5s snapshot --hex save ../x", "only files on the desk"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lab_protocol::{MemberNo, MemberPlan, Process, without_scheme};
-use lab_scenario::nearest;
+use lab_scenario::{API_SERVER, nearest};
 use lab_state::{LabState, Standing};
 
 /// The addresses that the lab has reserved for a member.
@@ -28,6 +28,7 @@ pub struct MemberAddresses {
 /// | `$M1_PEER` | URL under which other members reach m1 |
 /// | `$M1_LISTEN` | URL on which m1 listens to other members |
 /// | `$M1_ID` | id of m1, if it is known |
+/// | `$M1_REVISION` | revision in the last status of m1 |
 /// | `$ENDPOINTS` | the value of `$M1` of every member, separated by commas |
 /// | `$ADDED_ID` | id that the last `member add` printed |
 /// | `$CLUSTER` | the first members, as `--initial-cluster` takes them |
@@ -43,6 +44,8 @@ pub struct Variables {
     pub exported: BTreeMap<String, String>,
     /// The process of each member.
     pub processes: BTreeMap<MemberNo, Process>,
+    /// The number and the process of the API server, in a lab with Kubernetes.
+    pub api_server: Option<(MemberNo, Process)>,
     /// Whether the members use TLS.
     pub has_tls: bool,
 }
@@ -84,11 +87,16 @@ impl Variables {
         values.insert("ENDPOINTS".to_owned(), join_endpoints(plans.iter()));
         for (no, member) in &state.members {
             self.processes.insert(*no, member.process.clone());
+            if let Some(status) = &member.status {
+                values.insert(format!("M{}_REVISION", no.0), status.revision.to_string());
+            }
             values.extend(member.id.map(|(id, _)| (format!("M{}_ID", no.0), id.to_string())));
         }
         values.extend(added_id.map(|id| ("ADDED_ID".to_owned(), id.to_owned())));
         values
             .extend(state.backups.last_good().map(|last| ("BACKUP".to_owned(), last.file.clone())));
+        let api_server = state.programs.iter().find(|it| it.name == API_SERVER);
+        self.api_server = api_server.map(|it| (it.copy, it.process.clone()));
         self.has_tls = state.has_tls();
         self.endpoints = default_endpoints(state, plans, running);
     }

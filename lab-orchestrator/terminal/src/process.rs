@@ -1,6 +1,7 @@
 //! The commands for the process of a member, such as `stop m3`. They replace a service manager.
 
 use lab_protocol::{Command, MemberNo, Process};
+use lab_scenario::API_SERVER;
 
 use crate::names::Variables;
 
@@ -25,7 +26,9 @@ pub(crate) fn read(
     variables: &Variables,
 ) -> Result<Option<Command>, String> {
     let words: Vec<_> = words.iter().map(String::as_str).collect();
+    let api_server = variables.api_server.as_ref().filter(|_| words == [API_SERVER]);
     let member = match (verb, &*words) {
+        (_, [API_SERVER]) => api_server.map(|(copy, _)| *copy),
         (_, [name]) | ("kill", ["-9" | "-KILL" | "-SIGKILL", name]) => parse_member(name),
         _ => None,
     };
@@ -34,7 +37,8 @@ pub(crate) fn read(
         let names = names.join(" ");
         return Err(format!("name the members, as in `{verb} m1` or `{verb} {names}`"));
     };
-    Ok(match (verb, variables.processes.get(&member)) {
+    let process = variables.processes.get(&member).or(api_server.map(|(_, it)| it));
+    Ok(match (verb, process) {
         ("stop" | "crash" | "kill", Some(Process::Planned | Process::Down { .. }))
         | ("start" | "resume", Some(Process::Up { .. })) => None,
         ("stop", _) => Some(Command::Stop { member }),

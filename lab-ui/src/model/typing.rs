@@ -115,7 +115,7 @@ fn candidates(
             "logs" | "stop" | "start" | "restart" | "crash" | "kill" | "pause" | "resume" | "wipe",
             ..,
         ] => for_members(members, "m# "),
-        ["ls" | "cp" | "mv" | "rm" | "cat" | "cmp", ..] | [.., "--data-dir"] => files(),
+        ["ls" | "cp" | "mv" | "rm" | "cat" | "cmp" | "sed", ..] | [.., "--data-dir"] => files(),
         ["export" | "unset" | "echo" | "clear" | "help", ..] => String::new(),
         ["raft-node" | "etcd", ..] if word.starts_with('-') => NODE_FLAGS.to_owned(),
         _ if word.starts_with('-') => format!("{CLIENT_FLAGS} {}", known.map_or("", |it| it.2)),

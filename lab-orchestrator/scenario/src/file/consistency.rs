@@ -160,7 +160,8 @@ fn check_drill(drill: &Drill, checks: &[&str], names: &Names, found: &mut Compla
         }
     }
     for wrong in &drill.wrong {
-        let is_known = |name: &str| name == THE_END || checks.contains(&name);
+        let is_step = |name: &str| drill.after.iter().any(|it| it.name.as_deref() == Some(name));
+        let is_known = |name: &str| name == THE_END || checks.contains(&name) || is_step(name);
         for name in wrong.breaks.iter().filter(|name| !is_known(name)) {
             let (near, checks) = (did_you_mean(name, checks), checks.join(", "));
             found.add(name, format!("the drill does not check `{name}`; {near}it checks {checks}"));

@@ -31,6 +31,7 @@ pub(super) struct Names {
 impl Names {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let (cluster, mut programs) = (&scenario.cluster, BTreeSet::new());
+        programs.extend(scenario.api_server().map(|_| crate::API_SERVER.to_owned()));
         for (copy, program) in scenario.copies() {
             programs.extend([copy.to_string(), program.name.clone()]);
             programs.extend(program.one_leader.as_ref().map(|_| program.leader_name()));

@@ -70,6 +70,7 @@ impl SimulatedLab {
                 let out = self.terminal.logs.of(member);
                 self.show_output(TerminalOutput { id, out, errors: String::new(), code: 0 });
             }
+            Some(Typed::Kubectl(_)) => return Err(lab_terminal::NO_KUBERNETES.to_owned().into()),
             Some(Typed::Export(exported)) => self.terminal.exported = exported,
             Some(Typed::Builtin(builtin)) => {
                 builtin.check_not_in_use(&desk, &self.dirs_in_use())?;

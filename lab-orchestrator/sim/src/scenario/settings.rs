@@ -14,7 +14,10 @@ impl LabSettings {
         if !scenario.programs.is_empty() {
             return Err(not_simulated("[[program]]"));
         }
-        if cluster.tls || cluster.users {
+        if cluster.kubernetes {
+            return Err(not_simulated("Kubernetes"));
+        }
+        if cluster.has_tls() {
             return Err(not_simulated("TLS"));
         }
         let mut settings = Self { seed, members: cluster.members, ..Self::default() };

@@ -102,6 +102,9 @@ impl Loop {
                 .fabric
                 .set_condition(link, condition)
                 .then_some(Await::LinkChanged(link))),
+            Effect::StartOver if self.lab.parts.is_installed_on_desk() => {
+                Err("this would delete the members' certificates; start the drill again".into())
+            }
             Effect::StartOver => {
                 self.starting_over = true;
                 for member in self.lab.running_members() {

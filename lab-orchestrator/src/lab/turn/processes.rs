@@ -10,6 +10,7 @@ use super::journal::CommandJournal;
 use super::{Parts, run_blocking};
 use crate::engine::{self, Engine, JoinMode, Restored, StartSettings};
 use crate::observer::ExpectedReports;
+use crate::security::CertificateFiles;
 use crate::supervisor::{Order, ProcessEvent};
 
 /// Knowledge about the members' processes that the journal does not have.
@@ -102,7 +103,13 @@ impl Processes {
             token: self.tokens.get(&member).unwrap_or(&record.token).clone(),
             data_dir: self.data_dir(parts, member),
             ports: parts.ports.members[index],
-            certificates: parts.certificates.as_ref().map(|it| it.of_member(member)),
+            certificates: match &parts.own_certificates {
+                Some(dir) if member.0 <= record.members => {
+                    Some(CertificateFiles::in_dir(dir, member))
+                }
+                Some(_) | None => parts.certificates.as_ref().map(|it| it.of_member(member)),
+            },
+            checks_peer_name: !parts.is_installed_on_desk(),
             proxy_url: parts.fabric.proxy_url(member).expect("every member has a proxy"),
             control: parts.directory.control_socket(member),
             power: parts.power.then(|| parts.directory.power_dir(member)),
@@ -170,9 +177,15 @@ impl Processes {
     ) -> Result<(), String> {
         // The member's next start uses the directory that the lab chooses, even if the member last
         // ran in another one.
-        self.data_dirs.remove(&member);
+        let last = self.data_dirs.remove(&member);
+        // But a manifest still names the same directory.
+        let of_manifest = last.filter(|dir| {
+            parts.control_plane.as_ref().is_some_and(|it| dir.starts_with(it.root(member)))
+        });
         let directory = parts.directory.clone();
-        run_blocking(move || directory.wipe(member)).await.map_err(|error| with_causes(&error))?;
+        let wipe =
+            move || of_manifest.map_or_else(|| directory.wipe(member), |it| directory.remove(&it));
+        run_blocking(wipe).await.map_err(|error| with_causes(&error))?;
         let process =
             journal.with_state(|state| state.members.get(&member).map(|m| m.process.clone()));
         if let Some(Process::Down { ended, asked, wiped: _ }) = process {

@@ -4,8 +4,10 @@
 use lab_protocol::{CommandId, Event, MemberNo, Process};
 use lab_terminal::NodeLine;
 
+use super::kubelet::machine;
 use super::members::add_to_record;
 use super::{Loop, run_blocking};
+use crate::kubernetes::MANIFEST;
 use crate::lab::change::AddedMember;
 use crate::lab::pending::Await;
 use crate::supervisor::{MAX_MEMBERS, has_cluster};
@@ -13,7 +15,11 @@ use crate::supervisor::{MAX_MEMBERS, has_cluster};
 impl Loop {
     /// Orders a member's process to start.
     pub(super) async fn start(&mut self, member: MemberNo) -> Result<(), String> {
-        self.start_with(member, None).await
+        let Some(node) = self.kubelet.prepare_start(&self.lab, member).await? else {
+            return self.start_with(member, None).await;
+        };
+        self.lab.processes.data_dirs.insert(member, node.data_dir);
+        self.start_with(member, Some(&node.flags)).await
     }
 
     /// Orders a member's process to start, with flags that a person typed.
@@ -42,7 +48,18 @@ impl Loop {
 
     /// Starts the members that intermittent faults no longer keep down.
     pub(super) async fn start_after_faults(&mut self) {
-        for member in self.faults.take_due_starts() {
+        let members = self.faults.take_due_starts();
+        self.start_each(members).await;
+    }
+
+    /// Stops and starts members as their manifests say.
+    pub(super) async fn follow_manifests(&mut self) {
+        let members = self.kubelet.compare(&mut self.lab).await;
+        self.start_each(members).await;
+    }
+
+    async fn start_each(&mut self, members: impl IntoIterator<Item = MemberNo>) {
+        for member in members {
             if let Err(why) = self.start(member).await {
                 self.lab.journal.note(why);
             }
@@ -65,6 +82,10 @@ impl Loop {
     /// Starts a member with the typed flags.
     pub(super) async fn start_typed_member(&mut self, node: &NodeLine) -> Result<Await, String> {
         let NodeLine { member, data_dir, flags } = node;
+        if machine(&self.lab, *member).is_some() {
+            let file = format!("{member}/{MANIFEST}");
+            return Err(format!("{member} starts only with `{file}`"));
+        }
         match self.lab.process(*member) {
             None if member.0 > MAX_MEMBERS => {
                 return Err(format!(

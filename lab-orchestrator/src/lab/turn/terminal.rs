@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 
 use lab_protocol::{Command, CommandId, Event, MemberNo, TerminalOutput};
 use lab_terminal::{
-    Desk, LabCertificates, MAX_LINES, MemberAddresses, NodeLine, OUTPUT_BYTES, Typed, Variables,
-    added_id, check_line_before, damage_snapshot, filtered, with_causes,
+    Desk, LabCertificates, MAX_LINES, MemberAddresses, NO_KUBERNETES, NodeLine, OUTPUT_BYTES,
+    Typed, Variables, added_id, check_line_before, damage_snapshot, filtered, with_causes,
 };
 use tokio::task::JoinSet;
 
 use super::context::Context;
 use super::run_blocking;
 use super::tools::{installed_program, run_tool};
+use crate::kubernetes::check_kubectl;
 use crate::lab::pending::Await;
 use crate::security::ROOT;
 
@@ -63,6 +64,13 @@ impl Terminal {
             Some(Typed::Logs(member)) => {
                 let path = lab.parts.directory.output_path(member);
                 self.lines.spawn(run_blocking(move || last_lines(id, &path)));
+                Ok(LineWork::Running)
+            }
+            Some(Typed::Kubectl(words)) => {
+                let control_plane = lab.parts.control_plane.as_ref().ok_or(NO_KUBERNETES)?;
+                check_kubectl(&words)?;
+                let (program, variables) = control_plane.kubectl();
+                self.lines.spawn(run_tool(id, program, words, variables, desk));
                 Ok(LineWork::Running)
             }
             Some(Typed::Export(exported)) => {

@@ -58,7 +58,6 @@ pub(super) async fn run_tool(
         .current_dir(desk.root())
         .env_clear()
         .env("ETCDCTL_API", "3")
-        .envs(variables)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -68,6 +67,7 @@ pub(super) async fn run_tool(
             command.env(name, value);
         }
     }
+    command.envs(variables);
     let failed =
         |why: String| TerminalOutput { id, out: String::new(), errors: why + "\n", code: NOT_RUN };
     let mut child = match command.spawn() {
