@@ -24,6 +24,9 @@ const OTHER_FAULTS: [&str; 6] = [
 /// Drills with a restore, a forced new cluster, and a wiped disk.
 const DRILLS: [&str; 3] = ["DR-02-two-disks", "DR-09-force-new-cluster", "M-06-wiped-disk"];
 
+/// Start of the names of the files that need the programs of Kubernetes.
+const WITH_KUBERNETES: &str = "drills/K-";
+
 /// Files beside a second client: clients of every kind, and a drill.
 const WITH_SECOND_CLIENT: [&str; 2] = ["mixed-workload", "drills/DR-05-mixed-snapshots"];
 
@@ -65,6 +68,8 @@ fn not_simulated() -> Vec<(String, LabCommand)> {
     let list = fs::read_to_string(repository().join("scenarios/not-simulated.txt"));
     let list = list.expect("the list of runs that cannot be simulated");
     let lines = list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    // All ways of a drill take minutes, so only the long tests perform them.
+    let lines = lines.filter(|line| !(line.starts_with("drills/") && line.contains("| * |")));
     let run = |line: &str| {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
         let (file, way) = (cells[0].trim_end_matches(".toml"), cells[1]);
@@ -95,11 +100,17 @@ pub(crate) fn long() -> Vec<(String, LabCommand)> {
         ("long::drills", "run --every-way", &["drills/"], 1),
         ("long::course", "matrix --jobs 1", length(&["lessons/"][..], &["lessons/", "drills/"]), 1),
         ("long::etcd", "matrix --jobs 1 --engine etcd", scenarios, some),
+        ("long::kubeadm::raft_node", "run --every-way", &["drills/"], 1),
+        ("long::kubeadm::etcd", "run --every-way --engine etcd", &["drills/"], 1),
         ("long::second_client", "run --second-client --every-way", scenarios, some),
     ];
-    let mut tests = Vec::new();
+    let script = "run --solution lab-orchestrator/tests/runs/apply-contrib.sh";
+    let mut tests = vec![test("long::kubeadm::contrib", script, "drills/K-02-old-directory")];
     for (group, line, folders, step) in groups {
-        for file in files_in(folders).iter().filter(is_wanted).step_by(step) {
+        let mut files = files_in(folders);
+        files
+            .retain(|file| file.starts_with(WITH_KUBERNETES) == group.starts_with("long::kubeadm"));
+        for file in files.iter().filter(is_wanted).step_by(step) {
             let (name, command) = test(group, line, file);
             tests.push((name, command.with(flags.clone())));
         }

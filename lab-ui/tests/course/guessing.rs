@@ -35,7 +35,9 @@ type Strategy = Box<dyn Fn(&[String], usize) -> usize>;
 /// Returns all questions. A run answers the predictions, in a drill with the best solution.
 fn questions() -> Vec<Asked> {
     let mut all = Vec::new();
-    for scenario in scenarios("lessons").chain(scenarios("drills")) {
+    // The simulated lab has no TLS.
+    let drills = scenarios("drills").filter(|drill| !drill.cluster.has_tls());
+    for scenario in scenarios("lessons").chain(drills) {
         let learn = scenario.learn.as_ref().expect("questions");
         let mut observer = LessonObserver::of(&scenario).expect("questions");
         for event in perform(&scenario, Player::Automatic(Play::Solution), 1).1 {
