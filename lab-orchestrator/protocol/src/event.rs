@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Call, ChangesSeen, ClientNo, Command, Damage, DrillEvent, Fault, LessonEvent, Link,
-    LinkCondition, MemberFile, MemberNo, OpId, Outcome, ProgramEvent, Score, Verdict, WatchId,
-    WatchRequest, WatchResponse, WorkloadSpec,
+    LinkCondition, MemberFile, MemberNo, OpId, Outcome, Score, Verdict, WatchId, WatchRequest,
+    WatchResponse, WorkloadSpec,
 };
 
 /// The text of the [`Event::Step`] after a scenario's last step, when faults are healed and all keys
@@ -342,6 +342,19 @@ pub enum Process {
         /// Whether the data directory was deleted afterwards.
         wiped: bool,
     },
+}
+
+/// An event of one copy of a program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProgramEvent {
+    /// The lab can start this copy of the program with this name.
+    Planned(String),
+    /// Its process changed. An end by signal N has the exit code 128 + N, as in a shell.
+    Process(Process),
+    /// It printed a line, to standard output or standard error.
+    Line(String),
+    /// It has printed too much. Its later lines are not in the journal.
+    OutputCut,
 }
 
 /// How a process ended.

@@ -21,7 +21,7 @@ pub mod gather;
 mod lesson;
 pub mod mix;
 mod operation;
-mod program;
+
 pub mod recording;
 mod retired;
 mod transaction;
@@ -35,8 +35,8 @@ pub use drill::{DrillBrief, DrillEvent, Fog, Goal};
 pub use engine::{Ability, EngineKind, ReportKind, SIMULATION};
 pub use event::{
     Authentication, Backup, BackupVerdict, ClockMove, CommandId, CommandSource, Delivery, Ended,
-    Event, Integrity, LinkTraffic, LossReason, MemberPlan, Message, Numbered, Process, ReadBack,
-    SnapshotFile, THE_END, TelemetryState, TerminalOutput, without_scheme,
+    Event, Integrity, LinkTraffic, LossReason, MemberPlan, Message, Numbered, Process,
+    ProgramEvent, ReadBack, SnapshotFile, THE_END, TelemetryState, TerminalOutput, without_scheme,
 };
 pub use fault::{
     Damage, Fault, FaultPlace, HeldOrder, LinkCondition, Mangling, MemberFile, MessageKinds,
@@ -48,7 +48,7 @@ pub use lesson::{
 };
 pub use mix::{Endpoints, MixSpec, Shares};
 pub use operation::{Answer, Call, ClientNo, OpId, Outcome};
-pub use program::ProgramEvent;
+
 pub use retired::{PutsAndReads, RetiredCommand};
 pub use transaction::{
     Compare, CompareResult, CompareTarget, KeyRange, Row, TxnAnswer, TxnOp, TxnResult,

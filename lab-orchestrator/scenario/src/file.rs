@@ -176,7 +176,7 @@ acked_not_lost = { at_least = 20 }
 
     #[test]
     fn a_scenario_is_read() {
-        let CheckedFile { scenario, warnings } =
+        let CheckedFile { scenario, warnings, .. } =
             check_file(Path::new("a.toml"), VALID.as_bytes()).expect("fine");
         let kind = |(_, why): &(Place, String)| why.rsplit('[').next().map(str::to_owned);
         let kinds: Vec<_> = warnings.iter().filter_map(kind).collect();
