@@ -28,6 +28,8 @@ mod process;
 #[cfg(feature = "program")]
 mod program;
 mod quote;
+#[cfg(feature = "program")]
+mod runtime;
 mod show;
 #[cfg(feature = "program")]
 mod store;

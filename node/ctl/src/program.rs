@@ -26,10 +26,8 @@ pub fn main(commit: Option<&str>) -> ExitCode {
 }
 
 fn run(line: args::CommandLine) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
+    let records = matches!(&line.command, args::CtlCommand::Backup(backup) if backup.continuous);
+    let runtime = crate::runtime::start(if records { 1 } else { 2 })
         .map_err(|error| Failure::error(format!("could not start: {error}")))?;
     let result = runtime.block_on(Box::pin(commands::run(line)));
     // A thread can be blocked while it reads standard input. Exit without waiting for this thread.

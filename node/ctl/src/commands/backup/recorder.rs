@@ -174,6 +174,10 @@ impl<'a> Recorder<'a> {
             reason = std::mem::take(&mut response.cancel_reason);
             let added = self.chain.borrow_mut().add(response, now(), connected);
             added.map_err(Interruption::EndOfChain)?;
+            // A pause would slow down catching up, and the questions about leases.
+            if self.chain.borrow().revision > connected && self.leases.try_lock().is_ok() {
+                crate::runtime::pause_reading();
+            }
             while self.chain.borrow().unwritten_bytes >= PIECE_BYTES {
                 self.full.notify_one();
                 self.written.notified().await;
