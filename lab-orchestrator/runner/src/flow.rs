@@ -246,6 +246,10 @@ impl Runner<'_> {
                         } else if *deadline <= now {
                             return Err(self.session.timeout_error(condition, *within));
                         } else {
+                            // Another list could restart a program.
+                            if tracks.len() == 1 {
+                                self.session.check_programs_can_print(condition)?;
+                            }
                             next = Some(next.map_or(*deadline, |next| next.min(*deadline)));
                         }
                     }

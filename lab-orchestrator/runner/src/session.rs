@@ -231,9 +231,26 @@ impl JournalSession {
             if self.holds(condition) {
                 return Ok(());
             }
+            self.check_programs_can_print(condition)?;
             if !self.wait_for_change(deadline).await? {
                 return Err(self.timeout_error(condition, within));
             }
+        }
+    }
+
+    /// Ends a wait for a line if all programs have ended by themselves.
+    pub(crate) fn check_programs_can_print(
+        &self,
+        condition: &Condition,
+    ) -> Result<(), ActionError> {
+        let has_ended = |it: &ProgramState| {
+            matches!(it.process, lab_protocol::Process::Down { asked: false, .. })
+        };
+        match condition {
+            Condition::Printed(..) if self.known_state().programs.iter().all(has_ended) => {
+                Err(ActionError::Violated(format!("all programs have ended before `{condition}`")))
+            }
+            _ => Ok(()),
         }
     }
 

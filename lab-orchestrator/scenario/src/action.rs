@@ -180,7 +180,7 @@ const FIRST_WORDS: &str = "crash, stop, pause, resume, restart, wipe, isolate, c
     backups, damage";
 
 /// Words that people write instead of an action's own word, for suggestions.
-const SYNONYMS: [(&str, &str); 23] = [
+const SYNONYMS: [(&str, &str); 22] = [
     ("kill", "crash"),
     ("terminate", "stop"),
     ("shutdown", "stop"),
@@ -200,7 +200,6 @@ const SYNONYMS: [(&str, &str); 23] = [
     ("write", "put"),
     ("get", "read"),
     ("erase", "wipe"),
-    ("delete", "wipe"),
     ("exec", "type"),
     ("shell", "type"),
     ("latency", "delay"),
@@ -326,7 +325,8 @@ fn parse_verb(text: &str) -> Result<Verb, String> {
             }
             _ => Err("write `time to live NAME at TARGET`".into()),
         },
-        _ => Err(not_an_action(first)),
+        "delete" | "del" => Err("did you mean `wipe`, which deletes the data of a member? For a key, write `type raft-ctl del KEY`".into()),
+_ => Err(not_an_action(first)),
     }
 }
 

@@ -122,6 +122,15 @@ fn suggestion(text: &str) -> Option<String> {
     if let Some(phrase) = suggest(text, &SYNONYMS, &PHRASES) {
         return Some(phrase.to_owned());
     }
+    if let Some((before, words)) = text.split_once('"') {
+        let target = before.trim().rsplit_once(' ').map_or("app", |(target, _)| target);
+        let is_said = before.trim().starts_with("sa") && !before.trim().contains(' ');
+        return Some(if is_said {
+            format!("said \"{words}")
+        } else {
+            format!("{target} printed \"{words}")
+        });
+    }
     let (target, state) = text.rsplit_once(' ')?;
     let state = suggest(state, &STATE_SYNONYMS, &STATES)?;
     target.parse::<Target>().ok().map(|target| format!("{target} {state}"))
@@ -146,7 +155,8 @@ impl FromStr for Condition {
             Some((&text[..at], &text[at + word.len()..]))
         };
         let printed = split_at(" printed ");
-        if let Some(words) = text.strip_prefix("said ").filter(|_| printed.is_none()) {
+        let has_more_quotes = printed.or(split_at(" said ")).is_some();
+        if let Some(words) = text.strip_prefix("said ").filter(|_| !has_more_quotes) {
             if let Some((said, other)) =
                 text.rsplit_once("\" and ").filter(|_| !text.ends_with('"'))
             {

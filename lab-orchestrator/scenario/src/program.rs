@@ -116,6 +116,7 @@ mod tests {
         assert_eq!(r#"NOT P1 printed "A and b" and App printed "x = 1""#.parse(), Ok(both));
         let both = Condition::Both(Box::new(Condition::Said("OK".into())), printed("p2", "x"));
         assert_eq!(both.to_string().parse(), Ok(both));
+        assert!(matches!(r#"said "a" and not said "b""#.parse(), Ok(Condition::Both(..))));
         assert!("p1 printed ready".parse::<Condition>().unwrap_err().contains("in quotes"));
     }
 }

@@ -20,8 +20,8 @@ pub fn normal_width(letter: char) -> char {
 }
 
 /// Returns a sentence as the parsers expect it: with plain spaces, in lower case, and without
-/// full-width letters. Quoted texts, command lines, file names and variables such as `$M1` keep
-/// their letters.
+/// full-width letters. Quoted texts, command lines, file names, keys, values and variables such as
+/// `$M1` keep their letters.
 pub fn usual_spelling(sentence: &str) -> String {
     let sentence = sentence.trim();
     let (first, rest) = sentence.split_once(char::is_whitespace).unwrap_or((sentence, ""));
@@ -31,6 +31,11 @@ pub fn usual_spelling(sentence: &str) -> String {
         let is_blank = |letter: char| letter.is_whitespace() && letter != '\t';
         let rest = rest.replace("\\\n", "").replace(is_blank, " ");
         return format!("{verb} {}", rest.trim()).trim_end().to_owned();
+    }
+    if verb == "put" && rest.contains('=') {
+        let pairs = Vec::from_iter(rest.split('=').map(str::trim)).join("=");
+        let word = |word: &str| if word.contains('=') { word.to_owned() } else { usual_word(word) };
+        return format!("put {}", Vec::from_iter(pairs.split_whitespace().map(word)).join(" "));
     }
     // A quoted text can contain quotes itself, so it goes from the first quote to the last one.
     let (before, quoted) = sentence.split_at(sentence.find('"').unwrap_or(sentence.len()));

@@ -209,6 +209,12 @@ impl Performance {
         let page = write_report(&run, &scenario.title, &recording.events, judged)?;
         say(&format!("     seed {seed}, recorded in {}", run.display()));
         say(&format!("     report: {}", page.display()));
+        if !scenario.programs.is_empty() {
+            say(&format!(
+                "     the programs' output: {}",
+                run.join(report::PROGRAMS_FILE).display()
+            ));
+        }
         say(&format!("     again: {command}"));
         let seconds = began.elapsed().as_secs_f64();
         let play = scenario.drill.as_ref().map(|_| play.to_string());

@@ -95,6 +95,8 @@ pub fn check_files(args: &CheckFileArgs) -> Outcome {
         match read {
             Ok((name, scenario, warnings)) => {
                 let (steps, checks) = (scenario.steps.len(), scenario.checks.names().len());
+                let checks =
+                    checks + scenario.programs.iter().flat_map(|it| it.check_names()).count();
                 let expected = scenario.expectations.len();
                 println!("{name}: {steps} steps, {checks} checks, {expected} expectations");
                 for (position, why) in &warnings {

@@ -30,7 +30,7 @@ pub struct Page<'a> {
     pub score: Option<&'a Score>,
     /// Data of the charts.
     pub figures: &'a Figures,
-    /// Further sections, between the charts and the commands.
+    /// Further sections, between the timeline and the charts.
     pub more: &'a [Section],
 }
 
@@ -79,6 +79,9 @@ pub fn page(page: Page<'_>) -> String {
     }
     push_checks(&mut html, verdict);
     push(&mut html, format_args!("<h2>What happened</h2>\n{}\n", charts::timeline(figures)));
+    for Section { heading, html: below } in more {
+        push(&mut html, format_args!("<h2>{}</h2>\n{below}\n", escape(heading)));
+    }
     let [terms, commits] = charts::progress(figures);
     for (heading, chart) in [
         ("Operations a second", charts::operations(figures)),
@@ -88,9 +91,7 @@ pub fn page(page: Page<'_>) -> String {
     ] {
         push(&mut html, format_args!("<h2>{heading}</h2>\n{}\n", chart.draw()));
     }
-    for Section { heading, html: below } in more {
-        push(&mut html, format_args!("<h2>{}</h2>\n{below}\n", escape(heading)));
-    }
+
     push_steps(&mut html, figures);
     push_commands(&mut html, figures);
     html.push_str("</main></body></html>\n");

@@ -23,7 +23,7 @@ mod svg;
 pub use figures::Figures;
 pub use history::{HISTORY_FILE, history_line, write_history};
 pub use html::{Page, Section, page};
-pub use programs::program_output;
+pub use programs::{PROGRAMS_FILE, program_output};
 pub(crate) use svg::escape;
 pub use svg::{Chart, Series, Style};
 

@@ -9,7 +9,10 @@ use lab_state::ProgramState;
 use super::html::Section;
 use super::svg::escape;
 
-/// Writes `programs.log` into a run's folder, and returns the same lines for the report, with the
+/// File in a run's folder with the output of its programs.
+pub const PROGRAMS_FILE: &str = "programs.log";
+
+/// Writes [`PROGRAMS_FILE`] into a run's folder, and returns the same lines for the report, with the
 /// verdict's evidence marked. Returns `None` for a run without programs.
 pub fn program_output(
     events: &[Numbered],
@@ -41,7 +44,7 @@ pub fn program_output(
         html += &format!("<{tag}>{}</{tag}>", escape(&line));
         log += &line;
     }
-    std::fs::write(run.join("programs.log"), log)?;
+    std::fs::write(run.join(PROGRAMS_FILE), log)?;
     let html = format!("<pre class=\"output\" tabindex=\"0\">{html}</pre>");
     Ok(Some(Section { heading: "Output of the programs".into(), html }))
 }

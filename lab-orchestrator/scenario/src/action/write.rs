@@ -2,7 +2,8 @@
 
 use crate::Target;
 
-const USAGE: &str = "write `put KEY=VALUE at TARGET`, and perhaps `lease NAME` and `if KEY=VALUE`";
+const USAGE: &str = "write `put KEY=VALUE at TARGET`, and perhaps `lease NAME` and `if KEY=VALUE`; \
+    for a value with spaces or `=`, write `type raft-ctl put KEY 'VALUE'`";
 
 /// A write of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,5 +44,14 @@ fn parse_pair(text: &str) -> Result<(String, String), String> {
             Ok((key.into(), value.into()))
         }
         _ => Err(USAGE.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn keys_and_values_keep_their_letters() {
+        let usual = crate::usual_spelling("PUT darkMode=On AT M1 if Lock = P1");
+        assert_eq!(usual, "put darkMode=On at m1 if Lock=P1");
     }
 }
