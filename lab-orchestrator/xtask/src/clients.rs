@@ -1,4 +1,5 @@
-//! Installs the public etcd clients for Python and JavaScript, below the target folder.
+//! Installs the public etcd clients for Python and JavaScript, and Python's checkers, below the
+//! target folder.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,21 +19,30 @@ const JAVASCRIPT: &str = "node/clients/javascript";
 /// variable, and the filterset of these tests.
 pub(crate) fn install_all() -> [(&'static str, Result<PathBuf>, &'static str); 2] {
     [
-        ("RAFTLAB_PYTHON", python(), "package(node-clients) & test(python)"),
+        (
+            "RAFTLAB_PYTHON",
+            python("clients-python", REQUIREMENTS, "import aetcd, etcd3gw"),
+            "package(node-clients) & test(python)",
+        ),
         ("RAFTLAB_NPM", node_modules(), "package(node-clients) & test(node_js)"),
     ]
 }
 
-/// Provides a Python with the clients, in its own environment below the target folder. The
-/// environment is recreated when the requirements change.
-fn python() -> Result<PathBuf> {
-    let environment = places::target().join("clients-python");
+/// Provides a Python with the tools that check the book's examples.
+pub(crate) fn python_tools() -> Result<PathBuf> {
+    python("examples-python", "book/examples/requirements.txt", "import mypy, pytest, ruff")
+}
+
+/// Provides a Python in its own environment below the target folder. The environment is recreated
+/// when the requirements change. If they have hashes, pip checks them.
+fn python(name: &str, requirements: &str, import: &str) -> Result<PathBuf> {
+    let environment = places::target().join(name);
     let python = environment.join("bin").join("python");
-    let wanted = fs::read_to_string(places::root().join(REQUIREMENTS))
-        .with_context(|| format!("read {REQUIREMENTS}"))?;
+    let wanted = fs::read_to_string(places::root().join(requirements))
+        .with_context(|| format!("read {requirements}"))?;
     // Written last, so that a partial environment is not mistaken for a complete one.
     let installed = environment.join("requirements.txt");
-    let imports = || run(&python, &["-c", "import aetcd, etcd3gw"]).succeeds();
+    let imports = || run(&python, &["-c", import]).succeeds();
     if fs::read_to_string(&installed).is_ok_and(|installed| installed == wanted) && imports() {
         return Ok(python);
     }
@@ -45,11 +55,11 @@ fn python() -> Result<PathBuf> {
     }
     let folder = environment.display().to_string();
     PlainCommand::new("python3", ["-m", "venv", "--clear", &folder]).run()?;
-    let install = "-m pip --disable-pip-version-check install --quiet --require-hashes -r";
-    let install: Vec<_> = install.split(' ').chain([REQUIREMENTS]).collect();
-    run(&python, &install).run().context("install the Python clients (they need Python 3.11)")?;
+    let install = "-m pip --disable-pip-version-check install --quiet -r";
+    let install: Vec<_> = install.split(' ').chain([requirements]).collect();
+    run(&python, &install).run().context("install the Python packages (they need Python 3.11)")?;
     if !imports() {
-        bail!("import the Python clients that were just installed");
+        bail!("import the Python packages that were just installed");
     }
     fs::write(&installed, wanted).with_context(|| format!("write {}", installed.display()))?;
     Ok(python)

@@ -79,7 +79,7 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
         ("LAB_CHECK_HISTORIES", histories.unwrap_or(if full { "5000" } else { "500" }).to_owned()),
     ];
     if !WITHOUT_PROGRAMS.contains(&name) {
-        test_build::build_with_the_site()?;
+        test_build::build_with_the_site(|| Ok(()))?;
         let programs = std::env::var("RAFTLAB_PROGRAMS").or_else(|_| build_release())?;
         variables.push(("RAFTLAB_PROGRAMS", programs));
     }

@@ -80,6 +80,13 @@ pub(crate) fn run(tier: Tier, filter: &str, variables: &[(&str, String)]) -> Res
             }
         }
     }
+    let with_tools = "test(with_python_tools)";
+    if !list(tier, &format!("({filter}) & {with_tools}"))?.is_empty() {
+        match clients::python_tools() {
+            Ok(path) => all.push(("RAFTLAB_PYTHON_TOOLS", path.display().to_string())),
+            Err(error) => needs.push((format!("failed to {error:#}"), with_tools)),
+        }
+    }
     let (mut runnable, mut skipped) = (format!("({filter})"), Vec::new());
     for (why, tests) in needs {
         let count = list(tier, &format!("{runnable} & ({tests})"))?.len();

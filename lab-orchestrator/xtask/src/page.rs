@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, anyhow, bail};
 use wasm_bindgen_cli_support::Bindgen;
 
-use crate::command::{PlainCommand, say};
+use crate::command::{PlainCommand, is_ci, say};
 use crate::slim::slim;
 use crate::{course, messages, places};
 
@@ -315,7 +315,13 @@ pub(crate) fn compress(paths: impl IntoIterator<Item = PathBuf>) -> Result<()> {
         return Ok(());
     }
     say(&format!("compress {} files with brotli", changed.len()));
-    PlainCommand::cargo("run --quiet -p compress --").with(changed).quietly().run()
+    // `cargo run` would wait until clippy, which runs at the same time, releases the target folder.
+    let built = places::target().join("debug/compress");
+    let program = match is_ci() && built.is_file() {
+        true => PlainCommand::new(built.display().to_string(), Vec::<String>::new()),
+        false => PlainCommand::cargo("run --quiet -p compress --"),
+    };
+    program.with(changed).quietly().run()
 }
 
 /// Removes files of earlier builds that are no longer part of the page.

@@ -82,23 +82,24 @@ impl Step {
 pub(crate) fn run(steps: &[Step]) -> Result<()> {
     let steps = if steps.is_empty() { &[Step::Build, Step::Quick, Step::System] } else { steps };
     let has = |any: &[Step]| any.iter().any(|step| steps.contains(step));
+    let check = if has(&[Step::Build, Step::Host]) { verify::run_on_the_host } else { || Ok(()) };
     if has(&[Step::Build]) && tools::has_protoc() {
         // The downloads need no core. If one fails, the run of its tests repeats and reports it.
         std::thread::scope(|scope| {
             scope.spawn(clients::install_all);
-            build_with_the_site()
+            scope.spawn(clients::python_tools);
+            build_with_the_site(check)
         })?;
     } else if has(&[Step::Build, Step::System, Step::Page]) {
-        build_with_the_site()?;
+        build_with_the_site(check)?;
     } else {
         build_tests()?;
+        check()?;
     }
     if has(&[Step::Book]) {
         book::build(true)?;
     }
-    if has(&[Step::Build, Step::Host]) {
-        verify::run_on_the_host()?;
-    }
+
     if has(&[Step::Build]) {
         every_name_has_a_test()?;
     }

@@ -10,17 +10,20 @@ pub(crate) fn build_tests() -> Result<()> {
     nextest::builds().iter().try_for_each(PlainCommand::run)
 }
 
-/// Builds the tests, the page as it ships, the book and the site.
-pub(crate) fn build_with_the_site() -> Result<()> {
+/// Builds the tests, the page as it ships, the book and the site. `check` runs after the tests are
+/// built, while the rest needs only one core.
+pub(crate) fn build_with_the_site(check: fn() -> Result<()>) -> Result<()> {
     // Each of the two builds has long phases on a single core.
     std::thread::scope(|scope| {
         let wasm = scope.spawn(|| {
             page::compile_page(page::Profile::Small).and_then(|()| site::compile_workers())
         });
         build_tests()?;
-        wasm.join().expect("the thread only runs commands")
-    })?;
-    page::build()?.within_budget()?;
-    book::build(true)?;
-    site::build()
+        let checked = scope.spawn(check);
+        wasm.join().expect("the thread only runs commands")?;
+        page::build()?.within_budget()?;
+        book::build(true)?;
+        site::build()?;
+        checked.join().expect("the thread only runs commands")
+    })
 }

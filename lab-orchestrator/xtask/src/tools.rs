@@ -9,7 +9,9 @@ use std::sync::OnceLock;
 use crate::command::{PlainCommand, install, install_unless, is_installed, is_root};
 
 /// A tool's programs, its Debian packages, and the filterset of its tests.
-const TOOLS: [(&[&str], &str, &str); 8] = [
+const TOOLS: [(&[&str], &str, &str); 10] = [
+    (&["python3"], "python3", "test(situations::)"),
+    (&["patroni", "psql"], "patroni postgresql python3-etcd", "test(=long::patroni)"),
     (&["age"], "age", "test(/with_age::|with_seaweedfs::/)"),
     (&["strace"], "strace", "test(/^strace::|disk_faults_work_on_etcd/)"),
     (&["openssl"], "openssl", "test(openssl::)"),
@@ -49,6 +51,10 @@ pub(crate) fn missing() -> Vec<(String, &'static str)> {
     if !is_installed("weed") {
         let what = "install SeaweedFS's program `weed` (conda-forge: seaweedfs)";
         missing.push((what.to_owned(), "test(with_seaweedfs::)"));
+    }
+    if !["kubeadm", "kube-apiserver", "kubectl"].into_iter().all(is_installed) {
+        let what = "install Kubernetes (conda-forge: kubernetes-server kubernetes-client)";
+        missing.push((what.to_owned(), "test(/^long::kubeadm::/)"));
     }
     let chromiums = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
     let is_named = std::env::var_os("RAFTLAB_CHROMIUM").is_some();

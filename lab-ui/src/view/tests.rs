@@ -19,7 +19,7 @@ use super::{
     frames::PointerCallbacks,
     links::{Links, LinksProps},
     recovery::{Recovery, RecoveryProps},
-    right::{Counters, CountersProps, StoryItem, StoryItemProps},
+    right::{Counters, CountersProps, Right, RightProps, StoryItem, StoryItemProps},
     states::{NoSession, NoSessionProps},
     tape_bar::{TapeBar, TapeBarProps},
     terminal::{Terminal, TerminalProps},
@@ -209,6 +209,21 @@ fn the_editor_of_partitions_begins_with_the_leader_alone() {
     });
     assert!(html.contains("Side B keeps a majority."), "{html}");
     assert!(html.contains("aria-pressed=\"true\" aria-label=\"m3 on side A\""), "{html}");
+}
+
+#[test]
+fn a_program_is_shown_with_its_links_and_its_lines_as_text() {
+    let html = render::<Right>(|| {
+        let (process, lines) = (lab_protocol::Process::Paused { pid: 1 }, ["<b>".into()].into());
+        let program =
+            lab_state::ProgramState { copy: MemberNo(101), name: "app".into(), process, lines };
+        let programs = vec![(program, vec!["m2".into()])];
+        let summary = Rc::new(crate::model::Summary { programs, ..Default::default() });
+        RightProps { summary, selected: None, disabled_reason: None, on_action: Callback::noop() }
+    });
+    for words in ["Program p1 is paused.", "Links with a fault: m2", "&lt;b&gt;"] {
+        assert!(html.contains(words), "{words} in {html}");
+    }
 }
 
 #[test]

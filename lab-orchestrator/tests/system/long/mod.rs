@@ -29,6 +29,21 @@ fn up(arguments: &[&str]) -> (Process, Vec<Pid>) {
 }
 
 #[test]
+fn patroni() {
+    crate::situations::pass_example("patroni.toml");
+}
+
+mod situations {
+    use crate::situations::{ALL, judge_both};
+
+    #[test]
+    fn on_etcd() {
+        let engine = format!("--engine etcd --etcd {}", testkit::Programs::find().etcd.display());
+        ALL.iter().for_each(|situation| judge_both(*situation, &engine));
+    }
+}
+
+#[test]
 fn idle_cpu() {
     /// Percent of one core, for the lab and its members together.
     const ALLOWED_PERCENT: f64 = 10.0;

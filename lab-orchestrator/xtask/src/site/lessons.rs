@@ -55,11 +55,13 @@ fn entry(name: &str, scenario: &Value) -> String {
         links if links.is_empty() => links,
         links => format!("<p>Variants: {links}</p>"),
     };
-    if ["tls", "users"].iter().any(|setting| scenario["cluster"][setting] == true) {
-        let how = format!(
-            "TLS is not simulated: <code>raft-lab run scenarios/{}.toml</code>",
-            escaped(name)
-        );
+    let with_tls = ["tls", "users", "own_certificates", "kubernetes"];
+    if with_tls.iter().any(|setting| scenario["cluster"][setting] == true) {
+        let command = match scenario.get("drill") {
+            Some(_) => format!("up --drill {name}"),
+            None => format!("run scenarios/{name}.toml"),
+        };
+        let how = format!("TLS is not simulated: <code>raft-lab {}</code>", escaped(&command));
         return format!("<li>{id} {title}<p>{about}</p><p>{how}</p></li>\n");
     }
     format!("<li><a href=\"{link}\">{id} {title}</a><p>{about}</p>{variants}</li>\n")

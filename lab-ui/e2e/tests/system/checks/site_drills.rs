@@ -15,6 +15,9 @@ use crate::browser::Tab;
 use crate::environment::Environment;
 use crate::lab_page::TIMEOUT;
 
+/// The runs that need real processes.
+const NOT_SIMULATED: &str = include_str!("../../../../../scenarios/not-simulated.txt");
+
 /// The button that ends a drill, while it is the player's turn.
 const DONE: &str = "[aria-label='The drill'] .strong[aria-disabled='false']";
 
@@ -37,7 +40,7 @@ pub(super) async fn two_disks(environment: &Environment) -> Result<()> {
     site.end().await
 }
 
-/// Every drill of the list is lost without an action, and won with its solution.
+/// Every simulated drill is lost without an action, and won with its solution.
 pub(super) async fn every_drill(environment: &Environment) -> Result<()> {
     let site = Site::open(environment).await?;
     let (tab, list) = (&site.tab, format!("{}#course", site.url));
@@ -46,7 +49,8 @@ pub(super) async fn every_drill(environment: &Environment) -> Result<()> {
     let names = "[...document.querySelectorAll('[data-entry]:has(.entry-kind)')]\
          .map(link => link.dataset.entry).join()";
     let mut failed = Vec::new();
-    for name in tab.text(names).await?.split(',').step_by(length(5, 1)) {
+    let is_simulated = |name: &&str| !NOT_SIMULATED.contains(&format!("/{name}.toml | * |"));
+    for name in tab.text(names).await?.split(',').filter(is_simulated).step_by(length(5, 1)) {
         tab.open("about:blank").await?;
         tab.open(&list).await?;
         match lose_and_win(tab, name).await {

@@ -1,0 +1,77 @@
+//! Runs the examples of `book/src/your-program.md`.
+
+use std::process::Command;
+
+use testkit::{program, repository, target_folder};
+
+use crate::command::raft_lab;
+
+fn run(arguments: &str) -> (i32, String) {
+    let line = format!("run --runs {} {arguments}", target_folder().join("runs").display());
+    raft_lab(&repository().join("book/examples"), &line)
+}
+
+/// The naive example must fail with these words, and the careful one must pass.
+pub(crate) fn judge_both([situation, example, words]: [&str; 3], options: &str) {
+    std::thread::scope(|scope| {
+        for (way, expected, words) in [("naive", 1, words), ("careful", 0, "")] {
+            scope.spawn(move || {
+                let (code, text) =
+                    run(&format!("app_{situation} {options} -- python3 {example}.py {way}"));
+                assert!(code == expected && text.contains(words), "{way}: {text}");
+            });
+        }
+    });
+}
+
+pub(crate) fn pass_example(file: &str) {
+    let (code, text) = run(&format!("{file} --allow-programs"));
+    assert_eq!(code, 0, "{text}");
+}
+
+macro_rules! situations {
+    ($($name:ident: $example:literal, $words:literal;)*) => {
+        pub(crate) const ALL: &[[&str; 3]] = &[$([stringify!($name), $example, $words]),*];
+        $(
+            #[test]
+            fn $name() {
+                judge_both([stringify!($name), $example, $words], "");
+            }
+        )*
+    };
+}
+
+situations! {
+    silent_watch: "watcher", "`green` at the end, but p1 printed `config/colour=white`";
+    compacted_watch: "watcher", "`green` at the end, but p1 printed `config/colour=white`";
+    dead_endpoint: "watcher", "the last line of p1 is `watch: ";
+    no_leader: "watcher", "for `app printed \"green\"`";
+    revision_goes_back: "watcher", "`yellow` at the end, but p1 printed `config/colour=green`";
+    lost_lease: "election", "two lead at";
+    paused_lock_holder: "lock", "`wrote the result`";
+    unknown_outcome: "orders", "`paid` at the end, but p1 printed `orders/";
+}
+
+#[test]
+fn the_election_of_the_book_passes_with_certificates() {
+    pass_example("election.toml --tls");
+}
+
+#[test]
+fn the_examples_pass_with_python_tools() {
+    let python = std::env::var_os("RAFTLAB_PYTHON_TOOLS").expect("`cargo lab-test` sets it");
+    let state = tempfile::tempdir().expect("a folder");
+    for line in [
+        "ruff check --no-cache",
+        "ruff format --no-cache --check",
+        "mypy --strict --cache-dir /dev/null .",
+        "pytest -p no:cacheprovider",
+    ] {
+        let mut command = Command::new(&python);
+        command.arg("-m").args(line.split(' ')).current_dir(repository().join("book/examples"));
+        command
+            .env("PATH", program("raft-lab").with_file_name(""))
+            .env("XDG_STATE_HOME", state.path());
+        assert!(command.status().expect("it starts").success(), "{line}");
+    }
+}
