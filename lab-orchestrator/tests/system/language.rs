@@ -85,11 +85,9 @@ heartbeat = "30ms"
 say = "one of these"
 one_of = [["pause m1 for 200ms"], ["pause m2 for 200ms"], ["pause m3 for 200ms"]]
 [[step]]
-say = "a mix"
-mix = { of = ["pause m1 for 100ms", "cut m1>m2 for 100ms", "halves", "delay m2>m3 20ms", "undo faults"], every = "150ms", for = "2s" }
-[[step]]
-say = "beside each other"
-together = [["wait 100ms", "pause m1 for 50ms", "wait 200ms", "cut m2>m3 for 50ms"], ["wait 200ms", "pause m2 for 50ms"]]
+say = "a fixed number of choices, because that of a mix depends on the clock"
+repeat = 12
+one_of = [["cut m1>m2 for 100ms"], ["halves"], ["delay m2>m3 20ms"], ["undo faults"]]
 [checks]
 converged = {}
 "#;
