@@ -1,6 +1,7 @@
 //! Tests of the simulated lab and of random lifetimes. The program `scenarios` has the tests of the
 //! scenario files and of the planted bugs.
 
+mod choices;
 mod faults;
 mod lab;
 mod lifetimes;
