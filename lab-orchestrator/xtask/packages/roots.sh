@@ -53,14 +53,14 @@ install_debs() {
   [ -z "$(find "$root/etc/systemd" -name 'raft-node*')" ] || { echo "the service is on"; false; }
 }
 
-install_cargo() { install -D -t "$root/usr/local/bin" "$bin"/raft-{node,ctl,lab}; }
+install_cargo() { install -D -t "$root/usr/local/bin" "$bin"/raft-{node,node-training,ctl,lab}; }
 
 # The tarball for the other processor. Each program is replaced by a script that runs it in qemu.
 install_emulated() {
   mkdir -p "$root/usr/local"
   tar -xzf "$dist/raftlab-linux-$other.tar.gz" -C "$root/usr/local" --strip-components=1
   cp "$(command -v "$qemu")" "$root/test/qemu"
-  for program in /usr/local/bin/raft-{node,ctl,lab}; do
+  for program in /usr/local/bin/raft-{node,node-training,ctl,lab}; do
     mv "$root$program" "$root$program.$other"
     printf '#!/test/busybox sh\nexec /test/qemu %s "$@"\n' "$program.$other" >"$root$program"
     chmod +x "$root$program"
