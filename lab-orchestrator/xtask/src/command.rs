@@ -10,6 +10,9 @@ use anyhow::{Context as _, Result, bail};
 
 static STARTED: OnceLock<Instant> = OnceLock::new();
 
+/// The variable by which CI lets clippy compile.
+const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
+
 /// Starts the clock for the printed times.
 pub(crate) fn start_stopwatch() {
     STARTED.get_or_init(Instant::now);
@@ -78,7 +81,6 @@ impl PlainCommand {
 
     /// Compiles with the plain compiler, also in CI. Clippy optimises less, and this build ships.
     pub(crate) fn without_clippy(self) -> Self {
-        const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
         if std::env::var_os(WRAPPER).is_some() { self.env(WRAPPER, "") } else { self }
     }
 
@@ -162,6 +164,10 @@ impl PlainCommand {
         // For the build scripts of the programs.
         command.env("RAFTLAB_XTASK", "1").envs(commit().map(|commit| ("RAFTLAB_COMMIT", commit)));
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        // For cargo, an empty wrapper gives another build than none.
+        if self.environment.iter().any(|(name, value)| name == WRAPPER && value.is_empty()) {
+            command.env_remove(WRAPPER);
+        }
         command
     }
 
