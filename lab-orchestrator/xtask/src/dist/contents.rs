@@ -38,7 +38,8 @@ impl Contents {
     pub(super) fn read(programs: &Programs) -> Result<Self> {
         let mut linked = BTreeSet::new();
         let native = programs.architecture.target();
-        for (packages, target) in [(lab::PACKAGES, native.as_str()), ("-p lab-ui", page::WASM)] {
+        let in_browser = ("-p lab-ui -p lab-worker", page::WASM);
+        for (packages, target) in [(lab::PACKAGES, native.as_str()), in_browser] {
             let list = "tree --locked --edges normal,no-proc-macro --prefix none --format {p}";
             let list = PlainCommand::cargo(&format!("{list} {packages} --target {target}"));
             let text = list.quietly().read()?;
