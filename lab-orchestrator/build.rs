@@ -5,6 +5,8 @@
 //!   clone.
 //! - Every other build, such as `cargo install`, runs `xtask` from here, with a folder for the page
 //!   in this script's output folder.
+//!
+//! A release build embeds a copy of the folder that has each file only once, compressed if possible.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -65,10 +67,34 @@ fn provide_page() -> io::Result<()> {
     // A debug build embeds nothing: it reads the folders when it runs.
     if !is_debug {
         println!("cargo::rerun-if-changed=../scenarios");
+        let small = output.join("embedded");
+        if small.exists() {
+            fs::remove_dir_all(&small)?;
+        }
+        copy_without_plain_forms(&page, &small)?;
+        page = small;
     }
     let embedded =
         format!("#[derive(RustEmbed)] #[folder = {page:?}] #[allow_missing = true] struct Page;");
     fs::write(output.join("page.rs"), embedded)
+}
+
+/// Copies a folder, except each file that also has a compressed form.
+fn copy_without_plain_forms(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    if !from.exists() {
+        return Ok(());
+    }
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (path, copy) = (entry.path(), to.join(entry.file_name()));
+        if path.is_dir() {
+            copy_without_plain_forms(&path, &copy)?;
+        } else if !path.with_added_extension("br").exists() {
+            fs::copy(&path, &copy)?;
+        }
+    }
+    Ok(())
 }
 
 fn run_xtask(task: &str, output: &Path) -> io::Result<()> {

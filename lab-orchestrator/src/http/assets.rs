@@ -1,4 +1,6 @@
 //! The page and the book, as they were embedded when this program was built.
+//!
+//! Of a file with a compressed form `NAME.br`, a release build has only that form.
 
 use std::fmt::Write;
 
@@ -31,15 +33,35 @@ pub(super) async fn asset(uri: Uri, headers: HeaderMap) -> Response {
     if name.split('/').any(is_refused) || name.ends_with(".br") {
         return not_found(path);
     }
+    let compressed = || Page::get(&format!("{name}.br"));
     if accepts_brotli(&headers)
-        && let Some(compressed) = Page::get(&format!("{name}.br"))
+        && let Some(compressed) = compressed()
     {
         return file_response(&name, &compressed, true, &headers);
     }
-    match Page::get(&name) {
-        Some(uncompressed) => file_response(&name, &uncompressed, false, &headers),
+    if let Some(plain) = Page::get(&name) {
+        return file_response(&name, &plain, false, &headers);
+    }
+    match compressed() {
+        Some(compressed) => decompressed_response(&name, compressed, &headers).await,
         None if name == "index.html" => Html(PLACEHOLDER).into_response(),
         None => not_found(path),
+    }
+}
+
+/// Answers a client that does not accept brotli.
+async fn decompressed_response(name: &str, file: EmbeddedFile, request: &HeaderMap) -> Response {
+    let decompress = move || {
+        let mut plain = Vec::new();
+        brotli_decompressor::BrotliDecompress(&mut &*file.data, &mut plain).ok()?;
+        Some(EmbeddedFile { data: plain.into(), ..file })
+    };
+    match tokio::task::spawn_blocking(decompress).await {
+        Ok(Some(plain)) => file_response(name, &plain, false, request),
+        Ok(None) | Err(_) => {
+            let text = "this file of the page is damaged; install raft-lab again\n";
+            (StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
+        }
     }
 }
 
@@ -82,7 +104,7 @@ fn file_response(name: &str, file: &EmbeddedFile, brotli: bool, request: &Header
     for byte in &file.metadata.sha256_hash()[..12] {
         write!(etag, "{byte:02x}").expect("writing to a String cannot fail");
     }
-    etag.push('"');
+    etag.push_str(if brotli { "-br\"" } else { "\"" });
     let is_unchanged = request
         .get_all(header::IF_NONE_MATCH)
         .iter()
@@ -177,11 +199,29 @@ mod tests {
         assert!(String::from_utf8_lossy(&page).contains("<a href=\"/\">"));
     }
 
+    #[derive(RustEmbed)]
+    #[folder = "src/http/"]
+    struct Files;
+
+    #[tokio::test]
+    async fn a_client_without_brotli_gets_the_content_of_a_compressed_file() {
+        let file = |data: &'static [u8]| EmbeddedFile {
+            data: data.into(),
+            ..Files::get("assets.rs").expect("this file")
+        };
+        let (hello, request) = (b"\x0b\x02\x80hello\x03", HeaderMap::new());
+        let response = decompressed_response("a.txt", file(hello), &request).await;
+        assert!(!response.headers().contains_key(header::CONTENT_ENCODING));
+        let compressed = file_response("a.txt", &file(hello), true, &request);
+        assert_ne!(response.headers()[header::ETAG], compressed.headers()[header::ETAG]);
+        assert_eq!(axum::body::to_bytes(response.into_body(), 99).await.expect("whole"), "hello");
+
+        let cut = decompressed_response("a.txt", file(&hello[..5]), &request).await;
+        assert_eq!(cut.status(), StatusCode::INTERNAL_SERVER_ERROR);
+    }
+
     #[test]
     fn an_unchanged_file_is_not_sent_again() {
-        #[derive(RustEmbed)]
-        #[folder = "src/http/"]
-        struct Files;
         let file = Files::get("assets.rs").expect("this file");
         let mut headers = HeaderMap::new();
         let first = file_response("a.txt", &file, false, &headers);

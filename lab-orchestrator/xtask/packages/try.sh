@@ -25,7 +25,10 @@ lab=$!
 await grep 'predict on the page' lesson.log
 token=$(busybox sed -n 's/.*token=\([0-9A-Za-z_-]*\).*/\1/p' lesson.log | busybox head -n 1)
 get / | grep boot.js >/dev/null || fail "the page"
-[ "$(get /lab-ui_bg.wasm | busybox wc -c)" -gt 100000 ] || fail "the code of the page"
+for code in lab-ui_bg.wasm puzzle-worker/puzzle-worker_bg.wasm; do
+  get /$code >code.wasm && [ "$(busybox wc -c <code.wasm)" -gt 100000 ] || fail "$code is missing"
+  busybox head -c 4 code.wasm | grep asm >/dev/null || fail "$code is no WebAssembly"
+done
 get /book/drills.html | grep -i drill >/dev/null || fail "the book"
 get /api/run | grep leader-dies >/dev/null || fail "the lesson"
 kill $lab
