@@ -142,8 +142,11 @@ impl SharedCluster {
 
     /// Interrupts a proof while it writes, and checks that it ends without a verdict.
     async fn interrupt_proof(&self, signal: Signal, proof: &str) {
-        let child = prove(proof, &self.endpoints).spawn().expect("the program runs");
-        eventually("keys of the proof", async || self.keys("/raft-lab/").await >= 10).await;
+        // The keys of another proof do not show that this one handles signals yet.
+        let prefix = format!("/raft-lab/signal-{}/", signal.as_raw());
+        let proof = format!("{proof} --prefix {prefix}");
+        let child = prove(&proof, &self.endpoints).spawn().expect("the program runs");
+        eventually("keys of the proof", async || self.keys(&prefix).await >= 10).await;
         let id = i32::try_from(child.id().expect("it runs")).expect("small");
         kill_process(Pid::from_raw(id).expect("not zero"), signal).expect("it runs");
         let output = child.wait_with_output().await.expect("it ends");
