@@ -325,8 +325,10 @@ fn parse_verb(text: &str) -> Result<Verb, String> {
             }
             _ => Err("write `time to live NAME at TARGET`".into()),
         },
-        "delete" | "del" => Err("did you mean `wipe`, which deletes the data of a member? For a key, write `type raft-ctl del KEY`".into()),
-_ => Err(not_an_action(first)),
+        "delete" | "del" => Err("did you mean `wipe`, which deletes the data of a member? \
+                                 For a key, write `type raft-ctl del KEY`"
+            .into()),
+        _ => Err(not_an_action(first)),
     }
 }
 
