@@ -1,6 +1,6 @@
 //! The page and the book, as they were embedded when this program was built.
 //!
-//! Of a file with a compressed form `NAME.br`, a release build has only that form.
+//! If a file has a compressed copy `NAME.br`, a release build embeds only this copy.
 
 use std::fmt::Write;
 

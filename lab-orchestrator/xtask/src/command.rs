@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail};
 
 static STARTED: OnceLock<Instant> = OnceLock::new();
 
-/// The variable by which CI lets clippy compile.
+/// CI sets this variable, so that cargo compiles with clippy.
 const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
 
 /// Starts the clock for the printed times.
@@ -164,7 +164,7 @@ impl PlainCommand {
         // For the build scripts of the programs.
         command.env("RAFTLAB_XTASK", "1").envs(commit().map(|commit| ("RAFTLAB_COMMIT", commit)));
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        // For cargo, an empty wrapper gives another build than none.
+        // Remove an empty wrapper: cargo would not reuse a build that was made without the variable.
         if self.environment.iter().any(|(name, value)| name == WRAPPER && value.is_empty()) {
             command.env_remove(WRAPPER);
         }
