@@ -21,6 +21,8 @@ pub enum Assumption {
     NoLostLog,
     /// The keys of the choice are those that its log leads to.
     RightKeys,
+    /// The members that outvote another one have no copy of each other's database.
+    NoCopiedDatabase,
     /// The disk has not changed a value of the choice.
     RightValues,
     /// No restore or forced cluster has left writes behind.
@@ -103,6 +105,7 @@ impl<'a> Checks<'a> {
                     (Assumption::OneHistory, Some(self.one_history(choice))),
                     (Assumption::NoLostLog, Some(self.no_lost_log())),
                     (Assumption::RightKeys, with_evidence(Self::right_keys)),
+                    (Assumption::NoCopiedDatabase, self.no_copied_database(choice)),
                     (Assumption::RightValues, right_values),
                     (Assumption::NoEarlierCluster, Some(self.no_earlier_cluster(choice))),
                     (Assumption::NoBetterBackup, self.no_better_backup(choice)),
@@ -134,7 +137,10 @@ impl<'a> Checks<'a> {
     pub(super) fn restart_is_enough(&self, findings: &[Finding]) -> bool {
         // A restore of the choice would not bring back what these doubts are about.
         let allows_restart = |finding: &Finding| match finding.assumption {
-            Assumption::NoLostLog | Assumption::NoEarlierCluster | Assumption::RightValues => true,
+            Assumption::NoLostLog
+            | Assumption::NoEarlierCluster
+            | Assumption::NoCopiedDatabase
+            | Assumption::RightValues => true,
             // A stranger is not restarted.
             Assumption::OneHistory => {
                 self.history().first().is_some_and(|choice| self.other_history(choice).is_none())
@@ -267,6 +273,36 @@ impl<'a> Checks<'a> {
         })
     }
 
+    /// The directories that have other keys than the choice after the same entries.
+    fn opponents(&self, choice: &Directory<'a>) -> impl Iterator<Item = &'a Directory<'a>> {
+        let choice = choice.report;
+        self.history().iter().filter(move |other| keys_differ(choice, other.report))
+    }
+
+    /// Whether a third member has the keys of the choice, and none has those of its opponent.
+    fn outvotes(&self, choice: &Directory<'a>, opponent: &Directory<'a>) -> bool {
+        let has_ally = self.confirming(opponent).any(|(ally, _)| {
+            ally.trust() != Trust::Wrong && keys_differ(choice.report, ally.report)
+        });
+        let mut confirming = self.confirming(choice);
+        confirming.any(|(other, _)| keys_differ(other.report, opponent.report)) && !has_ally
+    }
+
+    /// A copied database is no second witness, and no file shows the copy. So votes alone do not prove
+    /// that a member is wrong.
+    fn no_copied_database(&self, choice: &Directory<'a>) -> Option<Judgement> {
+        let shows_no_damage = |directory: &&Directory<'_>| {
+            directory.shows(|evidence| evidence.trust != Trust::Wrong && evidence.odd_values == 0)
+        };
+        let mut undamaged = self.opponents(choice).filter(shows_no_damage);
+        let outvoted = self.label(undamaged.find(|opponent| self.outvotes(choice, opponent))?);
+        Some(failed(format!(
+            "{outvoted} has other keys after the same entries, and shows no damage. Two members \
+             outvote it. If you have copied a database between these, {outvoted} can be the right \
+             one: make the plan without the copy. Keep {outvoted} in any case"
+        )))
+    }
+
     fn right_keys(&self, choice: &Directory<'a>, evidence: &Evidence) -> Judgement {
         match evidence.trust {
             Trust::Wrong => return failed("the database of the choice contradicts its log"),
@@ -282,33 +318,16 @@ impl<'a> Checks<'a> {
             }
             Trust::Sound => {}
         }
-        let confirming: Vec<_> = self.confirming(choice).collect();
-        let opponents = self.history().iter().filter(|it| keys_differ(choice.report, it.report));
-        let is_refuted = |opponent: &Directory<'_>| {
-            let has_ally = self.confirming(opponent).any(|(ally, _)| {
-                ally.trust() != Trust::Wrong && keys_differ(choice.report, ally.report)
-            });
-            let is_outvoted =
-                confirming.iter().any(|(other, _)| keys_differ(other.report, opponent.report));
-            opponent.trust() == Trust::Wrong || is_outvoted && !has_ally
+        let is_refuted = |opponent: &Directory<'a>| {
+            opponent.trust() == Trust::Wrong || self.outvotes(choice, opponent)
         };
-        if let Some(opponent) = opponents.clone().find(|opponent| !is_refuted(opponent)) {
+        if let Some(opponent) = self.opponents(choice).find(|opponent| !is_refuted(opponent)) {
             return failed(format!(
                 "{} has other keys after the same entries, and no third member decides between them",
                 self.label(opponent)
             ));
         }
-        // A copied database is no second witness, and no file shows the copy.
-        if let Some(outvoted) = opponents.clone().find(|it| it.trust() != Trust::Wrong) {
-            let outvoted = self.label(outvoted);
-            let text = format!(
-                "no database was copied between the members that agree. {outvoted} has OTHER keys \
-                 after the same entries, and is outvoted. If you have copied one, {outvoted} can be \
-                 the right one: make the plan without the copy. Keep {outvoted} in any case"
-            );
-            return (Verdict::Assumed, text);
-        }
-        match confirming.iter().max_by_key(|(_, revision)| *revision) {
+        match self.confirming(choice).max_by_key(|(_, revision)| *revision) {
             Some((other, revision)) => checked(format!(
                 "{} has the same keys up to revision {revision}",
                 self.label(other)

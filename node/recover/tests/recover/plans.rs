@@ -166,7 +166,9 @@ fn one_of_two_voters_has_every_write_but_cannot_restart() {
 fn members_with_equal_logs_and_other_keys_are_outvoted_or_doubted() {
     let [first, second, third] = [1, 2, 3].map(|id| member(id, "abc"));
     for wrong in ["a", "axc", "abcabc"].map(|values| with_keys(first.clone(), values)) {
-        assert_eq!(plan(&[&wrong, &second, &third]), "2, restart");
+        assert_eq!(plan(&[&wrong, &second, &third]), "2 NoCopiedDatabase, restart");
+        let damaged = with(wrong.clone(), |evidence| evidence.odd_values = 1);
+        assert_eq!(plan(&[&damaged, &second, &third]), "2, restart");
         assert!(plan(&[&wrong, &second]).contains("RightKeys"));
         assert!(plan(&[&wrong, &second, &member(3, "a")]).contains("RightKeys"));
     }
@@ -237,17 +239,6 @@ fn an_emptied_member_has_no_complete_log() {
     let empty = Unusable { why: String::new(), obstacle: Obstacle::NoLog, log: None };
     let both = [&member(1, "a|b"), &stale];
     assert_eq!(plan_with(&both, Some(SurvivorContent::Unusable(empty))), "3 NoLostLog, restart");
-}
-
-#[test]
-fn an_outvoted_member_is_named() {
-    let reports = [member(1, "abc"), member(2, "abc"), with_keys(member(3, "abc"), "axc")];
-    let survivors = reports.map(|report| {
-        Survivor::new(report.member.to_string(), SurvivorContent::Directory(Box::new(report)))
-    });
-    let findings = RecoveryPlan::new(&survivors).unwrap().findings;
-    let finding = findings.iter().find(|it| it.evidence.contains("3 has OTHER keys"));
-    assert_eq!(finding.map(|it| it.verdict), Some(Verdict::Assumed));
 }
 
 #[test]

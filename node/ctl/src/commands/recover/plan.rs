@@ -75,13 +75,17 @@ fn describe_replacement(
             "If it was emptied, restored or forced, a stopped member can have the only copy of your",
             "keys. So look at the keys of the cluster first. If some are missing, start nothing: stop",
             "all members, and repeat this command with all their directories.",
-            "If the cluster has its keys, do not restore. If it was ever restored or forced, start no",
-            "stopped member beside it, but replace that member.",
+            "If the cluster has its keys, do not restore.",
         ],
     };
     lines.extend(advice.iter().map(|line| (*line).to_owned()));
     let repaired = survivors.iter().filter(|survivor| replace::was_repaired(survivor));
     lines.push(match Vec::from_iter(repaired.map(Survivor::label)).join(" or ") {
+        labels if labels.is_empty() && has == Writes::Unknown => {
+            "Start a stopped member again only if it has no damage, and the cluster was never restored \
+             or forced without it. Otherwise replace it:"
+                .to_owned()
+        }
         labels if labels.is_empty() => {
             "If a stopped member has no damage, start it again. Otherwise replace it:".to_owned()
         }

@@ -11,7 +11,7 @@ use node_restore::bolt::schema::Member;
 use node_restore::report::Report;
 use tokio::time::timeout;
 
-use super::replace::stopped_ids;
+use super::replace::{stopped_ids, was_repaired};
 use crate::client::{Client, Timeout};
 use crate::commands::watcher::Watcher;
 use crate::commands::{Context, PASSWORD_PROMPT, new_client};
@@ -72,7 +72,9 @@ pub(super) async fn find(context: &Context, survivors: &[Survivor]) -> Result<Ru
             Err(Failure { text, .. }) => error = Some(text),
         }
     }
-    let reported = survivors.iter().filter_map(Survivor::report).map(|it| &it.members);
+    // A forced or restored directory has other members than the running ones.
+    let unrepaired = survivors.iter().filter(|survivor| !was_repaired(survivor));
+    let reported = unrepaired.filter_map(Survivor::report).map(|report| &report.members);
     let stored = survivors.iter().filter_map(Survivor::snapshot).map(|it| &it.members);
     let members = reported.chain(stored).next().cloned().unwrap_or_default();
     let running = survivors.iter().filter(|it| it.has_obstacle(Obstacle::Running)).count();

@@ -280,6 +280,19 @@ mod with_etcd {
         assert_has(&group.ctl(&line), "Do not start m1.etcd");
     }
 
+    /// The forced member knows only itself, so the running ones were taken for copies of it.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_forced_member_beside_a_majority_is_not_started() {
+        let mut group = Group::started(&etcd(), 3, "").await;
+        // Its answers would tell the others that they are removed.
+        group.partition(&[1]);
+        group.start_with(1, &group.path("m1.etcd"), "--force-new-cluster");
+        group.put(1, "alone", "1").await;
+        group.crash(1);
+        let plan = group.ctl("recover plan m1.etcd m2.etcd m3.etcd");
+        assert_has(&plan, "Do not start m1.etcd");
+    }
+
     /// The number of rows in a page has no checksum.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_missing_revision_is_damage() {
