@@ -232,8 +232,9 @@ impl Search<'_> {
         if is_ahead {
             let text = format!(
                 "database ahead of the log: {name} ends at entry {stored}, but the log at entry {}. \
-                 The log has lost its end, or one of the two was replaced; if etcd had --wal-dir, \
-                 name it",
+                 The log is not used: it has lost its end, or one of the two was replaced. If etcd \
+                 had --wal-dir, name it. If you have copied the database there, the log can have \
+                 other writes: try a copy of this directory without the database",
                 log.terms.last
             );
             start.damage.push(Damage { text, blocks_start: true, may_lose_entries: true });

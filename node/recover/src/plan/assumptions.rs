@@ -103,13 +103,13 @@ impl<'a> Checks<'a> {
                 vec![
                     (Assumption::Majority, Some(self.majority(choice))),
                     (Assumption::OneHistory, Some(self.one_history(choice))),
-                    (Assumption::NoLostLog, Some(self.no_lost_log())),
+                    (Assumption::NoLostLog, Some(self.no_lost_log(choice))),
                     (Assumption::RightKeys, with_evidence(Self::right_keys)),
                     (Assumption::NoCopiedDatabase, self.no_copied_database(choice)),
                     (Assumption::RightValues, right_values),
                     (Assumption::NoEarlierCluster, Some(self.no_earlier_cluster(choice))),
                     (Assumption::NoBetterBackup, self.no_better_backup(choice)),
-                    (Assumption::LastState, Some(self.last_state(choice))),
+                    (Assumption::LastState, Some(self.last_state())),
                 ]
             }
         };
@@ -172,7 +172,8 @@ impl<'a> Checks<'a> {
                  Writes that only the others have would be lost: look for their disks first"
             )),
             None => {
-                let whole = history.iter().filter(|directory| directory.is_whole());
+                let is_voter = |id: u64| choice.report.voters.iter().any(|ids| ids.contains(&id));
+                let whole = history.iter().filter(|it| it.is_whole() && is_voter(it.report.member));
                 let labels: Vec<_> = whole.map(|directory| self.label(directory)).collect();
                 checked(format!(
                     "each majority has one of the complete logs: {}",
@@ -247,18 +248,25 @@ impl<'a> Checks<'a> {
         )))
     }
 
-    fn no_lost_log(&self) -> Judgement {
+    fn no_lost_log(&self, choice: &Directory<'a>) -> Judgement {
         // The first start after a restore has a new log too, and is named by another check.
         let is_emptied = |it: &&Directory<'_>| it.has_lost_log && !it.shows(|it| it.is_restored);
         let with_new_log = self.history().iter().filter(is_emptied).map(|it| self.label(it));
         let without_log = self.survivors.iter().filter(|it| it.has_obstacle(Obstacle::NoLog));
         let labels: Vec<_> = with_new_log.chain(without_log.map(Survivor::label)).collect();
-        match labels.is_empty() {
-            true => checked("no directory shows that it was emptied"),
-            false => failed(format!(
+        if !labels.is_empty() {
+            return failed(format!(
                 "the log of {} was emptied or deleted. If its member has run since the crash, it can \
                  have voted for a leader without the newest writes, or have taken writes alone",
                 labels.join(" and ")
+            ));
+        }
+        match self.history().iter().find(|other| has_entries_of_removed_voters(choice, other)) {
+            None => checked("no directory shows that it was emptied"),
+            Some(other) => failed(format!(
+                "{} has entries that the choice lacks, and voters of that time were removed since. \
+                 If one of them was emptied, these entries can have been acknowledged",
+                self.label(other)
             )),
         }
     }
@@ -389,7 +397,8 @@ impl<'a> Checks<'a> {
                 failed("no key was ever written to this cluster, as after the loss of all disks")
             }
             (None, None) => checked(
-                "as far as the logs reach back, they show no restore and no --force-new-cluster",
+                "as far as the logs of the choice's history reach back, they show no restore and no \
+                 --force-new-cluster",
             ),
         }
     }
@@ -419,7 +428,7 @@ impl<'a> Checks<'a> {
         })
     }
 
-    fn last_state(&self, choice: &Directory<'a>) -> Judgement {
+    fn last_state(&self) -> Judgement {
         if let Some(running) = self.survivors.iter().find(|it| it.has_obstacle(Obstacle::Running)) {
             return failed(format!("a member still runs on {}", running.label()));
         }
@@ -434,15 +443,11 @@ impl<'a> Checks<'a> {
                 twin.label()
             ));
         }
-        let absent = match choice.report.voters.iter().flatten().all(is_here) {
-            true => "",
-            false => ", and the other members were not emptied or forced to go on alone",
-        };
-        let text = format!(
-            "each directory is the last state of its member, not an older copy or a new beginning on \
-             all disks, and has all that its disk had synced{absent}"
-        );
-        (Verdict::Assumed, text)
+        let text = "each directory is the last state of its member, not an older copy or a new \
+                    beginning on all disks, and has all that its disk had synced. No directory that is \
+                    not here was emptied or forced to go on alone, also not that of a member which \
+                    was replaced since";
+        (Verdict::Assumed, text.to_owned())
     }
 }
 
@@ -451,6 +456,13 @@ fn is_stranger(choice: &Directory<'_>, other: &Directory<'_>) -> bool {
     other.at != choice.at
         && other.report.revision > 1
         && !is_same_cluster(choice.report, other.report)
+}
+
+/// Whether a directory has entries that the choice has replaced, and a voter that the choice has removed.
+fn has_entries_of_removed_voters(choice: &Directory<'_>, other: &Directory<'_>) -> bool {
+    let is_removed = |id: &u64| choice.report.members.iter().all(|member| member.id != *id);
+    choice.report.log.first_conflict(&other.report.log).is_some()
+        && other.report.voters.iter().flatten().any(is_removed)
 }
 
 fn can_restart(directory: &Directory<'_>) -> bool {

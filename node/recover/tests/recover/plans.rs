@@ -242,6 +242,18 @@ fn an_emptied_member_has_no_complete_log() {
 }
 
 #[test]
+fn the_removal_of_an_emptied_member_does_not_hide_the_loss() {
+    let new_members = [3, 4].map(|id| Member { id, ..Member::default() }).to_vec();
+    let [stale, added] = [3, 4].map(|id| Report {
+        members: new_members.clone(),
+        voters: vec![vec![3, 4]],
+        ..member(id, "a3x")
+    });
+    assert_eq!(plan(&[&member(1, "a|b"), &stale, &added]), "3 NoLostLog, restart");
+    assert_eq!(plan(&[&member(1, "a"), &stale, &added]), "3, restart");
+}
+
+#[test]
 fn a_member_that_has_voted_with_an_empty_log_must_be_known_as_new() {
     let joined = with(member(2, "a3x"), |evidence| evidence.has_voted_without_log = true);
     assert_eq!(plan(&[&joined, &member(3, "a3x")]), "2 Majority NoLostLog");

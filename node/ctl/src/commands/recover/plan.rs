@@ -60,8 +60,14 @@ fn describe_replacement(
     let mut lines = list("Directories:", survivors);
     let advice: &[&str] = match has {
         Writes::Newest => &[
-            "A majority of the members runs, and has the newest write of each stopped one. So do not",
-            "restore.",
+            "A majority of the members runs, and has the newest change of a key that each stopped one",
+            "has. Older changes, users, roles and leases were not compared. Do not restore.",
+        ],
+        Writes::NotOfSnapshot => &[
+            "A majority of the members runs, but it lacks the newest change of a snapshot that you have",
+            "named, as after a restore or an emptied directory. So look at the keys of the cluster first.",
+            "If some are missing, `recover undo` puts them back from that snapshot or from a stopped",
+            "member's directory. Keep both. If the cluster has its keys, do not restore.",
         ],
         Writes::Committed => &[
             "A majority of the members runs, but it lacks the last writes of a stopped member, which",
@@ -81,13 +87,11 @@ fn describe_replacement(
     lines.extend(advice.iter().map(|line| (*line).to_owned()));
     let repaired = survivors.iter().filter(|survivor| replace::was_repaired(survivor));
     lines.push(match Vec::from_iter(repaired.map(Survivor::label)).join(" or ") {
-        labels if labels.is_empty() && has == Writes::Unknown => {
-            "Start a stopped member again only if it has no damage, and the cluster was never restored \
-             or forced without it. Otherwise replace it:"
-                .to_owned()
-        }
         labels if labels.is_empty() => {
-            "If a stopped member has no damage, start it again. Otherwise replace it:".to_owned()
+            "Start a stopped member again only if it has no damage, and no member was restored, forced \
+             or emptied since that directory last ran. This could not be checked, and such a start \
+             can serve wrong keys. If in doubt, replace it:"
+                .to_owned()
         }
         labels => format!(
             "Do not start {labels}: its log shows a force, a restore or an emptied directory, so it \
@@ -228,7 +232,7 @@ fn loss(plan: &RecoveryPlan) -> Vec<String> {
     for (survivor, other, first) in plan.dropped_entries() {
         let (label, last) = (survivor.label(), other.log.last);
         let verdict = match is_sure {
-            true => "; they were never acknowledged",
+            true => "; under these assumptions they were never acknowledged",
             false => ". A restart erases them too, so copy that directory first",
         };
         lines.push(format!("Entries {first} to {last} of {label} would be lost{verdict}."));
@@ -242,10 +246,16 @@ fn advice(plan: &RecoveryPlan, replacement: &Replacement) -> Vec<String> {
     if plan.restart_is_enough {
         let labels = plan.restartable.iter().map(|rank| plan.ranked[*rank].label());
         let labels = labels.collect::<Vec<_>>().join(", ");
-        let mut lines =
-            vec![format!("A plain restart is enough: start the members of {labels} as before.")];
+        let mut lines = vec![format!(
+            "A plain restart is enough: start the members of {labels} as before, without \
+             --force-new-cluster."
+        )];
         if !replacement.is_empty() {
-            lines.push("Then replace each other member whose directory is damaged or lost:".into());
+            lines.push(
+                "Start no other directory of this list. Replace each other member, unless it has an \
+                 undamaged and untouched directory that is not in the list:"
+                    .to_owned(),
+            );
             lines.extend(replacement.lines());
         }
         lines.push("Only if you want a new cluster instead, run:".to_owned());

@@ -3,12 +3,15 @@
 //! Ids do not show this: members that were emptied or restored have the same ones. So the newest
 //! committed revision of each stopped member is read from the cluster, and compared. A later revision
 //! is compared too, because a crash can come before a member has stored that it is committed.
+//!
+//! The API does not show the log of a cluster. So a match never proves that a stopped member can
+//! start beside it.
 
 use etcd_api::etcdserverpb as pb;
 use node_recover::as_row;
 use node_recover::plan::{Obstacle, Survivor};
 use node_restore::bolt::schema::Member;
-use node_restore::report::Report;
+use node_restore::report::{History, Report, Trust};
 use tokio::time::timeout;
 
 use super::replace::{stopped_ids, was_repaired};
@@ -46,6 +49,8 @@ pub(super) enum Running {
 /// The writes of the stopped members that a cluster was found to have, from least to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Writes {
+    /// It lacks the newest change of a snapshot that was named.
+    NotOfSnapshot,
     /// They could not be compared.
     Unknown,
     /// Those that the members knew to be committed, but not the later ones.
@@ -94,30 +99,31 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
     let header = client.range(Timeout::After(limit), read).await?.header.unwrap_or_default();
     let list = client.member_list(Timeout::After(limit), pb::MemberListRequest::default());
     let members = list.await?.members;
+    let status = client.status(Timeout::After(limit), pb::StatusRequest::default()).await?;
+    let has = async |history: &History, revision: i64| {
+        if header.revision < revision.min(history.newest_change) {
+            return Some(false);
+        }
+        timeout(limit, has_change_up_to(&client, history, revision)).await.ok().flatten()
+    };
     let mut compared = Vec::new();
     for report in survivors.iter().filter_map(Survivor::report) {
-        let committed =
-            report.evidence.as_ref().map_or(report.revision, |it| it.committed_revision);
-        // A restore with the old flags keeps ids and keys, but forgets the terms and who has started.
-        let has_started =
-            report.members.iter().any(|it| it.id == report.member && !it.client_urls.is_empty());
-        let is_member = members.iter().any(|member| {
-            member.id == report.member && (!has_started || !member.client_urls.is_empty())
-        });
-        let is_behind = header.revision < committed
-            || Some(header.raft_term) < report.log.term_at(report.committed);
-        if report.cluster != header.cluster_id || is_behind || !is_member {
+        if !can_continue(report, &header, status.raft_index, &members) {
             return Ok(Running::OtherHistory);
         }
-        let has = async |revision| {
-            timeout(limit, has_change_up_to(&client, report, revision)).await.ok().flatten()
+        let Some(evidence) = &report.evidence else {
+            compared.push(Writes::Unknown);
+            continue;
         };
-        compared.push(match has(committed).await {
+        // The keys of such a directory can be a copy of the cluster's, and its log can have others.
+        let is_doubtful = evidence.trust != Trust::Sound
+            || report.damage.iter().any(|damage| damage.may_lose_entries);
+        compared.push(match has(&evidence.history, evidence.committed_revision).await {
             Some(false) => return Ok(Running::OtherHistory),
             None => Writes::Unknown,
-            Some(true) if report.revision == committed => Writes::Newest,
-            Some(true) if header.revision < report.revision => Writes::Committed,
-            Some(true) => match has(report.revision).await {
+            Some(true) if is_doubtful => Writes::Unknown,
+            Some(true) if report.revision == evidence.committed_revision => Writes::Newest,
+            Some(true) => match has(&evidence.history, report.revision).await {
                 Some(true) => Writes::Newest,
                 Some(false) | None => Writes::Committed,
             },
@@ -125,6 +131,11 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
     }
     // A directory that cannot be read has no report.
     compared.resize(stopped_ids(survivors).count(), Writes::Unknown);
+    for snapshot in survivors.iter().filter_map(Survivor::snapshot) {
+        if has(&snapshot.history, snapshot.revision).await == Some(false) {
+            compared.push(Writes::NotOfSnapshot);
+        }
+    }
     let members = members.into_iter().map(|member| Member {
         id: member.id,
         peer_urls: member.peer_urls,
@@ -136,11 +147,32 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
     Ok(Running::Majority { members: members.collect(), has })
 }
 
-/// Whether the cluster has the newest change that a directory has up to a revision; `None` if one of
+/// Whether a cluster has a stopped member, and has got as far as that member.
+///
+/// A restore with the old flags keeps ids and keys, but forgets the terms, the indexes, and which
+/// members have started.
+fn can_continue(
+    report: &Report,
+    header: &pb::ResponseHeader,
+    raft_index: u64,
+    members: &[pb::Member],
+) -> bool {
+    let committed = report.evidence.as_ref().map_or(report.revision, |it| it.committed_revision);
+    let has_started =
+        report.members.iter().any(|it| it.id == report.member && !it.client_urls.is_empty());
+    let is_member = members.iter().any(|member| {
+        member.id == report.member && (!has_started || !member.client_urls.is_empty())
+    });
+    let is_behind = header.revision < committed
+        || raft_index < report.committed
+        || Some(header.raft_term) < report.log.term_at(report.committed);
+    report.cluster == header.cluster_id && is_member && !is_behind
+}
+
+/// Whether the cluster has the newest change that a history has up to a revision; `None` if one of
 /// the two has compacted it, or if the user may not read it.
-async fn has_change_up_to(client: &Client, report: &Report, revision: i64) -> Option<bool> {
-    let evidence = report.evidence.as_ref()?;
-    let revision = revision.min(evidence.history.newest_change);
+async fn has_change_up_to(client: &Client, history: &History, revision: i64) -> Option<bool> {
+    let revision = revision.min(history.newest_change);
     if revision <= 1 {
         return Some(true);
     }
@@ -154,7 +186,7 @@ async fn has_change_up_to(client: &Client, report: &Report, revision: i64) -> Op
         if !events.is_empty() {
             let changes = events.iter().filter_map(|event| event.kv.as_ref());
             let rows = changes.filter(|change| change.mod_revision == revision).map(as_row);
-            return evidence.history.has_rows(revision, rows);
+            return history.has_rows(revision, rows);
         }
     }
 }

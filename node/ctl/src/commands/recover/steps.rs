@@ -88,8 +88,10 @@ impl NewCluster {
 
     /// Says how the members are started.
     pub(super) fn start_lines(&self) -> Vec<String> {
-        let mut lines =
-            vec!["Start each member with its old flags, but with its new directory:".to_owned()];
+        let mut lines = vec![
+            "Start each member with its old flags, without --force-new-cluster, on its new directory:"
+                .to_owned(),
+        ];
         let flags = |member: &NewMember| format!("  {}: {}", member.name, member.directory_flags());
         lines.extend(self.members.iter().map(flags));
         lines.extend(self.left_out.iter().map(|member| format!("Left out: {member}.")));

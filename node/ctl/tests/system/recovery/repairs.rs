@@ -329,6 +329,41 @@ mod with_etcd {
         assert_has(&group.ctl(&line), "does not continue these directories");
     }
 
+    /// After a restore with the old flags only the index shows that the old directory is from before.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restored_cluster_does_not_continue_its_old_directory() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        pay(&group, 20).await;
+        group.crash(1);
+        group.shell("mv m1.etcd old.etcd");
+        group.ctl(&Group::restore_line("stored.db", &group.path("m1.etcd")));
+        group.start(1);
+        group.put(1, "new", "1").await;
+        let line = format!("recover plan old.etcd --endpoints {} --dial-timeout 60s", group.url(1));
+        assert_has(&group.ctl(&line), "does not continue these directories");
+    }
+
+    /// The cluster was compared with a copy of its own database, and not with the snapshot.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_copied_database_or_another_snapshot_confirms_no_running_cluster() {
+        let mut group = Group::started(&etcd(), 3, "").await;
+        group.crash(3);
+        group.put(1, "later", "1").await;
+        group.ctl(&format!("snapshot save later.db --endpoints {}", group.url(1)));
+        let mut other = Group::started(&etcd(), 1, "").await;
+        pay(&other, 9).await;
+        other.crash(1);
+        let plan = |more: &str| {
+            let url = group.url(1);
+            group.ctl(&format!("recover plan m3.etcd {more} --endpoints {url} --dial-timeout 60s"))
+        };
+        assert_has(&plan("later.db"), "has the newest change of a key");
+        let foreign = other.path("stored.db").display().to_string();
+        assert_has(&plan(&foreign), "lacks the newest change of a snapshot");
+        fs::copy(group.path("later.db"), group.path("m3.etcd").join(DATABASE)).unwrap();
+        assert_has(&plan(""), "its keys were not compared");
+    }
+
     /// The log of a restore counts from 1 again, so the backup seems to have its first entries.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_backup_in_the_place_of_a_restored_database_is_named() {
