@@ -6,7 +6,7 @@ use etcd_api::etcdserverpb::{PutRequest, TxnRequest};
 use etcd_api::mvccpb::KeyValue;
 use node_restore::bolt::schema::MetaRows;
 use node_restore::directory::FIRST_TERM;
-use node_restore::report::{Damage, Evidence, History, LoggedPuts, Row, Terms};
+use node_restore::report::{Damage, Evidence, History, LogSummary, LoggedPuts, Row, Terms};
 use prost::Message as _;
 use raft::eraftpb::Entry;
 
@@ -94,6 +94,21 @@ pub(super) fn of_log(log: &UsableLog) -> Evidence {
     let has_led_entry = log.term_at(log.last()).is_none_or(|term| term > FIRST_TERM);
     evidence.is_log_new = log.metadata.is_none() || !has_led_entry;
     evidence
+}
+
+/// Returns what a log shows without a state; `None` if it does not name its member.
+pub(super) fn summarize(log: &UsableLog) -> Option<LogSummary> {
+    let evidence = of_log(log);
+    let committed = log.hard_state.as_ref().map_or(0, |state| state.commit);
+    Some(LogSummary {
+        member: log.metadata?.member_id.0,
+        committed,
+        committed_term: log.term_at(committed),
+        is_forced: evidence.forced_at.is_some(),
+        // Only the state shows a restore.
+        is_restored: false,
+        beginning: evidence.log_beginning(),
+    })
 }
 
 /// Reads all rows of the state.

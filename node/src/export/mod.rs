@@ -63,6 +63,9 @@ struct Request {
     /// Write the directory's report, as JSON, instead of a snapshot.
     #[arg(long)]
     report: bool,
+    /// Write only what the log shows, as JSON. This needs no state.
+    #[arg(long)]
+    log_summary: bool,
     /// Leave out the entries that the member did not know to be committed.
     #[arg(long)]
     committed_only: bool,
@@ -128,16 +131,26 @@ pub fn run(arguments: &[OsString]) -> ExitCode {
         );
         return ExitCode::from(2);
     };
-    match export(&request, &mut io::stdout().lock()) {
-        Ok(report) => {
-            eprintln!("{}", report.summary(request.committed_only));
-            ExitCode::SUCCESS
-        }
+    let out = &mut io::stdout().lock();
+    let print_summary = |report: Report| eprintln!("{}", report.summary(request.committed_only));
+    let result = match request.log_summary {
+        true => write_log_summary(&request, out),
+        false => export(&request, out).map(print_summary),
+    };
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("raft-node: {}", with_causes(&error));
             ExitCode::FAILURE
         }
     }
+}
+
+fn write_log_summary(request: &Request, out: &mut dyn Write) -> Result<(), ExportError> {
+    let disk = OverlayDisk::default();
+    let directory = lock(&disk, &request.data_dir)?;
+    let log = UsableLog::read(&disk, request.wal_dir.as_deref().unwrap_or(directory.wal_dir()))?;
+    Ok(serde_json::to_writer(out, &evidence::summarize(&log))?)
 }
 
 /// Writes the snapshot or the report to `out`.

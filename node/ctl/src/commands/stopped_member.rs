@@ -124,9 +124,14 @@ impl<'a> StoppedMember<'a> {
         }
     }
 
-    /// Returns what the log of an etcd shows, if it can be read.
+    /// Returns what the log shows, if it can be read.
     pub(super) fn summarize_log(&self, meter: &Meter) -> Option<LogSummary> {
-        self.is_etcd().then(|| self.rescue(&Reading::default()).summarize_log(meter))?
+        if self.is_etcd() {
+            return self.rescue(&Reading::default()).summarize_log(meter);
+        }
+        let mut json = Vec::new();
+        self.export(&Reading::default(), Some("--log-summary"), meter, &mut json).ok()?;
+        serde_json::from_slice(&json).ok()?
     }
 
     /// Reads and checks the whole directory.

@@ -66,6 +66,7 @@ impl Rescue {
             committed_term: log.terms.term_at(log.committed),
             is_forced: log.traces.evidence.forced_at.is_some(),
             is_restored: log.traces.evidence.is_restored,
+            beginning: log.traces.evidence.log_beginning(),
         })
     }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use node_restore::bolt::schema::Member;
 use node_restore::report::{Agreement, Evidence, Trust};
 use serde::Serialize;
 
-use super::comparison::{self, Fork, fork, is_same_cluster, keys_differ};
-use super::ranking::{Directory, Quorum, Ranking, shortfall};
+use super::comparison::{self, Fork, fork, keys_differ};
+use super::ranking::{Directory, Quorum, Ranking, has_lost_log, shortfall};
 use super::survivor::{Obstacle, Survivor};
 
 /// A condition of the promise.
@@ -186,8 +187,9 @@ impl<'a> Checks<'a> {
     fn one_history(&self, choice: &Directory<'a>) -> Judgement {
         let stranger = self.history().iter().find(|it| is_stranger(choice, it)).map(|stranger| {
             format!(
-                "{} has no entry and no revision in common with the choice. It is far behind, or it \
-                 has another history, whose own writes would be lost. It ends at revision {}",
+                "the last writes of {} cannot be compared with the choice. It is far behind, or a \
+                 force or a restore has left it out, and its own writes would be lost. It ends at \
+                 revision {}",
                 self.label(stranger),
                 stranger.report.revision
             )
@@ -252,8 +254,13 @@ impl<'a> Checks<'a> {
         // The first start after a restore has a new log too, and is named by another check.
         let is_emptied = |it: &&Directory<'_>| it.has_lost_log && !it.shows(|it| it.is_restored);
         let with_new_log = self.history().iter().filter(is_emptied).map(|it| self.label(it));
-        let without_log = self.survivors.iter().filter(|it| it.has_obstacle(Obstacle::NoLog));
-        let labels: Vec<_> = with_new_log.chain(without_log.map(Survivor::label)).collect();
+        let is_unusable_and_emptied = |survivor: &&Survivor| {
+            let log = survivor.unusable().and_then(|unusable| unusable.log);
+            survivor.has_obstacle(Obstacle::NoLog)
+                || log.is_some_and(|log| has_lost_log(log.member, log.beginning, self.history()))
+        };
+        let unusable = self.survivors.iter().filter(is_unusable_and_emptied).map(Survivor::label);
+        let labels: Vec<_> = with_new_log.chain(unusable).collect();
         if !labels.is_empty() {
             return failed(format!(
                 "the log of {} was emptied or deleted. If its member has run since the crash, it can \
@@ -354,8 +361,15 @@ impl<'a> Checks<'a> {
 
     fn right_values(&self, choice: &Directory<'a>, evidence: &Evidence) -> Judgement {
         let Evidence { unchecked_values, odd_values, history, .. } = evidence;
-        let has_all_values =
-            |other: &Directory<'_>| other.shows(|it| it.history.has_compaction_of(history));
+        // The log of the choice must have the values that the other member lacks.
+        let has_all_values = |other: &Directory<'_>| {
+            other.shows(|evidence| evidence.history.has_compaction_of(history))
+                && choice
+                    .report
+                    .log
+                    .term_at(other.report.log.last.min(choice.report.log.last))
+                    .is_some()
+        };
         match self.confirming(choice).find(|(other, _)| has_all_values(other)) {
             _ if *unchecked_values == 0 => checked("the log or a checksum confirms each value"),
             Some((other, revision)) => checked(format!(
@@ -417,12 +431,22 @@ impl<'a> Checks<'a> {
                 facts.revision
             )));
         }
-        let (_, newest) = snapshots.first()?;
+        let (at, newest) = snapshots.first()?;
+        let is_removed = |old: &Member| choice.report.members.iter().all(|it| it.id != old.id);
         Some(match choice.compare(newest) {
-            Agreement::UpTo(_) => checked("no snapshot is newer than the choice, or differs from it"),
-            Agreement::Differs(_) | Agreement::Unknown => (
+            Agreement::UpTo(revision) if revision >= newest.history.newest_change => {
+                checked("the choice has all writes of the newest snapshot, and no other differs from it")
+            }
+            // etcd 3.4 stores no term. Its database keeps the members from before a restore.
+            _ if newest.term > 0 && newest.members.iter().any(is_removed) => failed(format!(
+                "the last writes of {} cannot be compared with the choice, and it has members that the \
+                 choice lacks. If a force or a restore has left them out, its own writes would be lost",
+                self.survivors[*at].label()
+            )),
+            Agreement::UpTo(_) | Agreement::Differs(_) | Agreement::Unknown => (
                 Verdict::Assumed,
-                "the snapshots are from the past of the choice, which has compacted their revisions"
+                "the snapshots are from the past of the choice. They are too old for their last writes \
+                 to be compared"
                     .to_owned(),
             ),
         })
@@ -445,17 +469,15 @@ impl<'a> Checks<'a> {
         }
         let text = "each directory is the last state of its member, not an older copy or a new \
                     beginning on all disks, and has all that its disk had synced. No directory that is \
-                    not here was emptied or forced to go on alone, also not that of a member which \
-                    was replaced since";
+                    unusable or not here was emptied, restored or forced to go on alone, also not that \
+                    of a member which was replaced since";
         (Verdict::Assumed, text.to_owned())
     }
 }
 
-/// Whether a directory has keys, and nothing shows that it is from the cluster of the choice.
+/// Whether a directory has keys, and nothing shows that the choice has all of them.
 fn is_stranger(choice: &Directory<'_>, other: &Directory<'_>) -> bool {
-    other.at != choice.at
-        && other.report.revision > 1
-        && !is_same_cluster(choice.report, other.report)
+    other.report.revision > 1 && !other.belongs_to(choice)
 }
 
 /// Whether a directory has entries that the choice has replaced, and a voter that the choice has removed.

@@ -81,6 +81,25 @@ pub(super) fn is_same_cluster(first: &Report, second: &Report) -> bool {
         || matches!(keys(first, second), Agreement::UpTo(_))
 }
 
+/// Whether the end of `other` was compared with `best`. A common beginning does not show that `other`
+/// has no writes of its own.
+pub(super) fn has_end_of(best: &Report, other: &Report) -> bool {
+    let Some(evidence) = &other.evidence else { return true };
+    let newest_change = evidence.history.newest_change;
+    best.log.term_at(other.log.last.min(best.log.last)).is_some() && shares_an_entry(best, other)
+        || matches!(keys(best, other), Agreement::UpTo(revision) if revision >= newest_change)
+}
+
+/// Whether the cluster of `best` has the member of `other`, and has seen it run if it ever ran. A force
+/// removes the other members, and a restore with the old ids forgets their client URLs.
+pub(super) fn has_member_of(best: &Report, other: &Report) -> bool {
+    let has_run = |report: &Report| {
+        let member = report.members.iter().find(|member| member.id == other.member);
+        member.map(|member| !member.client_urls.is_empty())
+    };
+    has_run(best).is_some_and(|is_seen| is_seen || has_run(other) != Some(true))
+}
+
 /// Compares the keys of two directories without a fork, as far as their logs agree.
 pub(super) fn keys(first: &Report, second: &Report) -> Agreement {
     let has_conflict = first.log.first_conflict(&second.log).is_some();

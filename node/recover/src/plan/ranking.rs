@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use node_restore::report::{Agreement, Evidence, Report, Trust};
+use node_restore::report::{Agreement, Evidence, LogBeginning, Report, Trust};
 
-use super::comparison::{fork, is_same_cluster, keys_differ};
+use super::comparison::{fork, has_end_of, has_member_of, is_same_cluster, keys_differ};
 use super::survivor::Survivor;
 use crate::database::SnapshotFacts;
 use crate::error::Result;
@@ -41,6 +41,15 @@ impl Directory<'_> {
             && !self.has_lost_log
             && !self.is_older_copy
             && self.report.damage.iter().all(|damage| !damage.may_lose_entries)
+    }
+
+    /// Whether something shows that all its committed entries are in the history of `best`. The last
+    /// directory of a member of that cluster can only be behind. Of another one, the end must be equal.
+    pub(super) fn belongs_to(&self, best: &Self) -> bool {
+        let is_current = !self.is_older_copy && has_member_of(best.report, self.report);
+        self.at == best.at
+            || is_same_cluster(best.report, self.report)
+                && (is_current || has_end_of(best.report, self.report))
     }
 
     /// The revision by which it is compared with another history. A bump does not count.
@@ -190,7 +199,9 @@ fn sort(history: &mut [Directory<'_>]) {
         let mut opponents = all.iter().filter(|other| keys_differ(directory.report, other.report));
         directory.is_outvoted = directory.trust() == Trust::Wrong
             || opponents.any(|opponent| credit(opponent) > credit(directory));
-        directory.has_lost_log = has_lost_log(directory, &all);
+        let beginning = directory.report.evidence.as_ref().map(Evidence::log_beginning);
+        directory.has_lost_log =
+            has_lost_log(directory.report.member, beginning.unwrap_or_default(), &all);
         let end = |report: &Report| (report.log.last_term(), report.log.last);
         directory.is_older_copy = all.iter().any(|Directory { report, .. }| {
             report.member == directory.report.member && end(report) > end(directory.report)
@@ -218,12 +229,11 @@ fn sort(history: &mut [Directory<'_>]) {
 
 /// Whether a member is known to have run before its log began. One that has voted with an empty log
 /// is taken for such a member, unless a log shows that it was new.
-fn has_lost_log(directory: &Directory<'_>, all: &[Directory<'_>]) -> bool {
-    let Some(own) = &directory.report.evidence else { return false };
+pub(super) fn has_lost_log(id: u64, own: LogBeginning, all: &[Directory<'_>]) -> bool {
     let has_run_before = |&(member, term): &(u64, u64)| {
-        member == directory.report.member && own.joined_term.is_some_and(|joined| term < joined)
+        member == id && own.joined_term.is_some_and(|joined| term < joined)
     };
-    let is_new = all.iter().any(|it| it.shows(|it| it.added.contains(&directory.report.member)));
+    let is_new = all.iter().any(|other| other.shows(|evidence| evidence.added.contains(&id)));
     own.is_log_new
         || own.has_voted_without_log && !is_new
         || all.iter().any(|other| other.shows(|it| it.started.iter().any(has_run_before)))
@@ -249,9 +259,7 @@ pub(super) fn shortfall<'a>(
     if best.report.voters.is_empty() {
         return Some((0, 0));
     }
-    let counts = |it: &&Directory<'a>| {
-        passes(it) && (it.at == best.at || is_same_cluster(best.report, it.report))
-    };
+    let counts = |directory: &&Directory<'a>| passes(directory) && directory.belongs_to(&best);
     let ids: Vec<_> = history.iter().filter(counts).map(|it| it.report.member).collect();
     let count =
         |voters: &Vec<u64>| (voters.iter().filter(|id| ids.contains(id)).count(), voters.len());

@@ -4,7 +4,7 @@ use node_recover::SnapshotFacts;
 use node_recover::plan::{Obstacle, RecoveryPlan, Survivor, SurvivorContent, Unusable, Verdict};
 use node_restore::bolt::schema::{Member, MetaRows};
 use node_restore::report::{
-    Alarm, Damage, Evidence, History, LogSummary, Report, Row, Terms, Trust,
+    Alarm, Damage, Evidence, History, LogBeginning, LogSummary, Report, Row, Terms, Trust,
 };
 
 /// Each letter is the value of one put.
@@ -129,7 +129,7 @@ fn the_log_of_an_unusable_directory_is_compared_too() {
             committed,
             committed_term,
             is_forced,
-            is_restored: false,
+            ..LogSummary::default()
         });
         let unusable = Unusable { why: String::new(), obstacle: Obstacle::Damage, log };
         plan_with(&[&member(1, "ab"), &member(2, "ab")], Some(SurvivorContent::Unusable(unusable)))
@@ -139,6 +139,37 @@ fn the_log_of_an_unusable_directory_is_compared_too() {
     assert_eq!(beside(3, (3, 2), false), "1 OneHistory");
     assert_eq!(beside(3, (2, 3), false), "1 OneHistory");
     assert_eq!(beside(2, (2, 2), false), "1 LastState");
+}
+
+#[test]
+fn an_unusable_directory_does_not_hide_that_it_was_emptied() {
+    let beginning = LogBeginning { has_voted_without_log: true, ..LogBeginning::default() };
+    let log = Some(LogSummary { member: 3, beginning, ..LogSummary::default() });
+    let emptied = Unusable { why: String::new(), obstacle: Obstacle::Damage, log };
+    let others = [&member(1, "ab"), &member(2, "ab")];
+    assert_eq!(
+        plan_with(&others, Some(SurvivorContent::Unusable(emptied))),
+        "1 NoLostLog, restart"
+    );
+}
+
+/// The log no longer shows the force, and the checksums have no sample at the end of the old history.
+#[test]
+fn a_common_beginning_confirms_only_a_current_member() {
+    let common = "a".repeat(1023);
+    let old_keys = format!("{common}x");
+    let mut alone = member(1, &format!("{common}{}", "b".repeat(9000)));
+    alone.log = Terms::at(alone.log.last, 2);
+    alone = with(alone, |evidence| evidence.entries.truncate(0));
+    assert_eq!(plan(&[&alone, &member(2, &old_keys)]), "1, restart");
+    alone.voters.clear();
+    alone.add_configuration(members(1));
+    assert_eq!(plan(&[&alone, &member(2, &old_keys)]), "1 OneHistory, restart");
+    let mut backup = snapshot(&old_keys, 1024, members(3));
+    if let SurvivorContent::Snapshot(facts) = &mut backup {
+        facts.term = 2;
+    }
+    assert_eq!(plan_with(&[&alone], Some(backup)), "1 NoBetterBackup");
 }
 
 #[test]

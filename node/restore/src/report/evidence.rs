@@ -48,7 +48,25 @@ pub struct Evidence {
     pub alarms: Vec<Alarm>,
 }
 
+/// The facts of an [`Evidence`] that show whether its member has run before its log began.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LogBeginning {
+    /// See [`Evidence::is_log_new`].
+    pub is_log_new: bool,
+    /// See [`Evidence::joined_term`].
+    pub joined_term: Option<u64>,
+    /// See [`Evidence::has_voted_without_log`].
+    pub has_voted_without_log: bool,
+}
+
 impl Evidence {
+    /// Returns how the log began.
+    pub fn log_beginning(&self) -> LogBeginning {
+        let Self { is_log_new, joined_term, has_voted_without_log, .. } = *self;
+        LogBeginning { is_log_new, joined_term, has_voted_without_log }
+    }
+
     /// Adds an entry, which replaces all entries from its index on.
     pub fn add_entry(&mut self, index: u64, term: u64, data: &[u8]) {
         // Two clusters with the same flags have the same first and empty entries.

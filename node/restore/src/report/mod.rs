@@ -9,7 +9,7 @@ mod history;
 mod samples;
 mod values;
 
-pub use evidence::{Alarm, Evidence, Trust};
+pub use evidence::{Alarm, Evidence, LogBeginning, Trust};
 pub use history::{Agreement, History, Row};
 pub use samples::Samples;
 pub use values::{
@@ -68,6 +68,9 @@ pub struct LogSummary {
     pub is_forced: bool,
     /// Whether it reaches back to a restore.
     pub is_restored: bool,
+    /// The signs of an emptied directory.
+    #[serde(default)]
+    pub beginning: LogBeginning,
 }
 
 /// One defect of a directory.

@@ -5,7 +5,7 @@ use node_restore::report::{Alarm, Report};
 use serde_json::{Value, json};
 
 use super::replace::{self, Replacement};
-use super::running::{self, Running, Writes};
+use super::running::{self, Majority, Running, Writes};
 use super::source::BUMP_FLAGS;
 use super::steps::NewCluster;
 use super::survivors;
@@ -31,9 +31,9 @@ pub(super) async fn run(
     };
     work.hide();
     let (lines, json) = match running {
-        Running::Majority { members, has } => {
-            let replacement = Replacement::of_stopped(&members, &survivors)?;
-            describe_replacement(&survivors, &replacement, has)
+        Running::Majority(majority) => {
+            let replacement = Replacement::of_stopped(&majority.members, &survivors)?;
+            describe_replacement(&survivors, &replacement, &majority)
         }
         Running::OtherHistory => {
             describe_plan(&plan?.beside_other_cluster("the cluster at --endpoints"), None)
@@ -55,19 +55,43 @@ fn indented(lines: &[String]) -> impl Iterator<Item = String> {
 fn describe_replacement(
     survivors: &[Survivor],
     replacement: &Replacement,
-    has: Writes,
+    majority: &Majority,
 ) -> (Vec<String>, Value) {
-    let mut lines = list("Directories:", survivors);
+    let Majority { has, unconfirmed_snapshots, .. } = majority;
+    let mut lines = list("Survivors:", survivors);
+    if !unconfirmed_snapshots.is_empty() {
+        lines.push(format!(
+            "The running cluster lacks the newest change of {}, or has compacted it. If the cluster was \
+             restored or emptied, keys can be missing: `recover undo` lists those of a snapshot, and \
+             puts them back. Keep each snapshot.",
+            unconfirmed_snapshots.join(" and ")
+        ));
+    }
+    if replacement.is_empty() {
+        lines.push("A majority of the members runs. If it has your keys, do not restore.".into());
+    } else {
+        lines.extend(advice_beside_majority(survivors, *has));
+        lines.extend(replacement.lines());
+    }
+    let json = json!({
+        "survivors": survivors.iter().map(to_json).collect::<Vec<_>>(),
+        "choice": null,
+        "hasEveryAcknowledgedWrite": false,
+        "restartIsEnough": false,
+        "majorityRuns": true,
+        "majorityIsChecked": *has == Writes::Newest && unconfirmed_snapshots.is_empty(),
+        "commands": replacement.commands(),
+        "replace": replacement.to_json(),
+    });
+    (lines, json)
+}
+
+/// Returns the lines before the commands that replace a stopped member.
+fn advice_beside_majority(survivors: &[Survivor], has: Writes) -> Vec<String> {
     let advice: &[&str] = match has {
         Writes::Newest => &[
             "A majority of the members runs, and has the newest change of a key that each stopped one",
             "has. Older changes, users, roles and leases were not compared. Do not restore.",
-        ],
-        Writes::NotOfSnapshot => &[
-            "A majority of the members runs, but it lacks the newest change of a snapshot that you have",
-            "named, as after a restore or an emptied directory. So look at the keys of the cluster first.",
-            "If some are missing, `recover undo` puts them back from that snapshot or from a stopped",
-            "member's directory. Keep both. If the cluster has its keys, do not restore.",
         ],
         Writes::Committed => &[
             "A majority of the members runs, but it lacks the last writes of a stopped member, which",
@@ -84,7 +108,7 @@ fn describe_replacement(
             "If the cluster has its keys, do not restore.",
         ],
     };
-    lines.extend(advice.iter().map(|line| (*line).to_owned()));
+    let mut lines: Vec<_> = advice.iter().map(|line| (*line).to_owned()).collect();
     let repaired = survivors.iter().filter(|survivor| replace::was_repaired(survivor));
     lines.push(match Vec::from_iter(repaired.map(Survivor::label)).join(" or ") {
         labels if labels.is_empty() => {
@@ -98,18 +122,7 @@ fn describe_replacement(
              can stop the others or serve other keys. Replace it:"
         ),
     });
-    lines.extend(replacement.lines());
-    let json = json!({
-        "survivors": survivors.iter().map(to_json).collect::<Vec<_>>(),
-        "choice": null,
-        "hasEveryAcknowledgedWrite": false,
-        "restartIsEnough": false,
-        "majorityRuns": true,
-        "majorityIsChecked": has == Writes::Newest,
-        "commands": replacement.commands(),
-        "replace": replacement.to_json(),
-    });
-    (lines, json)
+    lines
 }
 
 /// `question` asks about the absent members, before a restore is advised.

@@ -38,19 +38,22 @@ pub(super) enum Running {
     /// A majority runs, but it lacks writes of a stopped member.
     OtherHistory,
     /// A majority runs, and nothing speaks against it.
-    Majority {
-        /// All members of its cluster.
-        members: Vec<Member>,
-        /// What it was found to have of the stopped members' writes.
-        has: Writes,
-    },
+    Majority(Majority),
+}
+
+/// A cluster that works.
+pub(super) struct Majority {
+    /// All its members.
+    pub(super) members: Vec<Member>,
+    /// What it was found to have of the stopped members' writes.
+    pub(super) has: Writes,
+    /// Labels of the snapshots whose newest change it lacks, or that could not be compared with it.
+    pub(super) unconfirmed_snapshots: Vec<String>,
 }
 
 /// The writes of the stopped members that a cluster was found to have, from least to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Writes {
-    /// It lacks the newest change of a snapshot that was named.
-    NotOfSnapshot,
     /// They could not be compared.
     Unknown,
     /// Those that the members knew to be committed, but not the later ones.
@@ -65,7 +68,8 @@ pub(super) enum Writes {
 pub(super) async fn find(context: &Context, survivors: &[Survivor]) -> Result<Running, Failure> {
     let stopped = stopped_ids(survivors).count();
     let mut error = None;
-    if stopped > 0 && context.global.endpoints_are_set {
+    let has_snapshot = survivors.iter().any(|survivor| survivor.snapshot().is_some());
+    if (stopped > 0 || has_snapshot) && context.global.endpoints_are_set {
         match ask_cluster(context, survivors).await {
             Ok(running) => return Ok(running),
             Err(Failure { text, .. }) if REFUSALS.iter().any(|words| text.contains(words)) => {
@@ -85,7 +89,11 @@ pub(super) async fn find(context: &Context, survivors: &[Survivor]) -> Result<Ru
     let running = survivors.iter().filter(|it| it.has_obstacle(Obstacle::Running)).count();
     let voters = members.iter().filter(|member| !member.is_learner).count();
     Ok(match stopped > 0 && running * 2 > voters.max(running + stopped) {
-        true => Running::Majority { members, has: Writes::Unknown },
+        true => Running::Majority(Majority {
+            members,
+            has: Writes::Unknown,
+            unconfirmed_snapshots: Vec::new(),
+        }),
         false => Running::NoMajority { error },
     })
 }
@@ -131,9 +139,12 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
     }
     // A directory that cannot be read has no report.
     compared.resize(stopped_ids(survivors).count(), Writes::Unknown);
-    for snapshot in survivors.iter().filter_map(Survivor::snapshot) {
-        if has(&snapshot.history, snapshot.revision).await == Some(false) {
-            compared.push(Writes::NotOfSnapshot);
+    let mut unconfirmed_snapshots = Vec::new();
+    for survivor in survivors {
+        if let Some(snapshot) = survivor.snapshot()
+            && has(&snapshot.history, snapshot.revision).await != Some(true)
+        {
+            unconfirmed_snapshots.push(survivor.label());
         }
     }
     let members = members.into_iter().map(|member| Member {
@@ -144,7 +155,7 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
         client_urls: member.client_urls,
     });
     let has = compared.into_iter().min().unwrap_or(Writes::Unknown);
-    Ok(Running::Majority { members: members.collect(), has })
+    Ok(Running::Majority(Majority { members: members.collect(), has, unconfirmed_snapshots }))
 }
 
 /// Whether a cluster has a stopped member, and has got as far as that member.

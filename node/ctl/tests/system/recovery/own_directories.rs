@@ -62,3 +62,19 @@ async fn damage_is_repaired_and_named() {
     group.refuses("snapshot save --data-dir m1.etcd rescued.db", "--salvage");
     assert_has(&group.ctl("snapshot save --data-dir m1.etcd --salvage rescued.db"), "NOT complete");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_an_unusable_directory_shows_a_force() {
+    let mut group = Group::started(&ours(), 2, "").await;
+    group.crash(2);
+    group.start_with(1, &group.path("m1.etcd"), "--force-new-cluster");
+    group.put(1, "alone", "1").await;
+    group.crash(1);
+    let output = std::process::Command::new(ours())
+        .arg("export")
+        .arg(group.path("m1.etcd"))
+        .arg("--log-summary")
+        .output();
+    let summary: serde_json::Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+    assert_eq!(summary["isForced"], true, "{summary}");
+}

@@ -359,9 +359,14 @@ mod with_etcd {
         };
         assert_has(&plan("later.db"), "has the newest change of a key");
         let foreign = other.path("stored.db").display().to_string();
-        assert_has(&plan(&foreign), "lacks the newest change of a snapshot");
+        assert_has(&plan(&foreign), &format!("lacks the newest change of {foreign}"));
+        let line = format!("recover plan later.db --endpoints {} --dial-timeout 60s", group.url(1));
+        assert_eq!(group.json(&line)["commands"], serde_json::json!([]));
         fs::copy(group.path("later.db"), group.path("m3.etcd").join(DATABASE)).unwrap();
         assert_has(&plan(""), "its keys were not compared");
+        let revision = group.put(1, "later", "2").await;
+        group.ctl(&format!("compaction {revision} --endpoints {}", group.url(1)));
+        assert_has(&plan("later.db"), "newest change of later.db, or has compacted it");
     }
 
     /// The log of a restore counts from 1 again, so the backup seems to have its first entries.
