@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::name::{BackupName, ChainFile, ChainPart, DOUBTFUL};
 use super::piece::Piece;
-use crate::error::{At as _, Result};
+use crate::error::{At as _, RecoveryError, Result};
 use crate::refuse;
 
 /// A file on this machine. A temporary one exists until this is dropped.
@@ -118,6 +118,19 @@ impl Catalog {
         base.map(|base| base.chain)
     }
 
+    /// Returns for each interruption after a chain the first snapshot that has passed a revision.
+    pub(super) fn after_interruptions(&self, chain: Timestamp, revision: i64) -> Vec<BackupName> {
+        let Some(end) = self.end(chain) else { return Vec::new() };
+        let later = self.snapshots.iter().filter(|it| it.at > chain && it.revision >= revision);
+        let mut later: Vec<_> =
+            later.map(|snapshot| (*snapshot, self.chain_of(*snapshot))).collect();
+        // A snapshot without a base that was taken during the chain has the chain's history.
+        let is_after_end = |snapshot: &BackupName| snapshot.at.as_second() >= end.at.as_second();
+        later.retain(|(snapshot, own)| own.map_or(is_after_end(snapshot), |own| own != chain));
+        later.dedup_by_key(|(_, chain)| *chain);
+        later.into_iter().map(|(snapshot, _)| snapshot).collect()
+    }
+
     /// Returns the times that name the chains.
     pub fn chains(&self) -> BTreeSet<Timestamp> {
         self.files.iter().map(|file| file.chain).collect()
@@ -211,12 +224,8 @@ impl Catalog {
             histories.extend(self.snapshots.last().map(|snapshot| vec![(*snapshot, None)]));
         }
         if histories.len() > 1 {
-            let names: Vec<_> = histories.iter().map(|starts| starts[0].0.to_string()).collect();
-            refuse!(
-                "several histories have revision {revision}, as after a restore. Give a time, or \
-                 name one of these files instead of the directory: {}",
-                names.join(", ")
-            );
+            let snapshots: Vec<_> = histories.iter().map(|starts| starts[0].0).collect();
+            return Err(several_histories(revision, &snapshots));
         }
         Ok(histories.pop().unwrap_or_default())
     }
@@ -229,4 +238,14 @@ impl Catalog {
             (alone, _) => alone.map(|snapshot| (*snapshot, None)).into_iter().collect(),
         }
     }
+}
+
+/// Returns the refusal of a revision that is not the same in these snapshots.
+pub(super) fn several_histories(revision: i64, snapshots: &[BackupName]) -> RecoveryError {
+    let names: Vec<_> = snapshots.iter().map(BackupName::to_string).collect();
+    RecoveryError(format!(
+        "several histories have revision {revision}, as after a restore. Give a time, or name one of \
+         these files instead of the directory: {}",
+        names.join(", ")
+    ))
 }

@@ -10,10 +10,10 @@ use etcd_api::mvccpb::KeyValue;
 use jiff::Timestamp;
 use node_restore::bolt::schema::{self, Lease};
 use node_restore::bolt::{Pair, WriteError};
-use node_restore::report::{Alarm, History};
+use node_restore::report::{Agreement, Alarm, History};
 use node_restore::{Amendment, FillError};
 
-use super::catalog::{Archive, Catalog, LocalFile, When};
+use super::catalog::{Archive, Catalog, LocalFile, When, several_histories};
 use super::name::{BackupName, ChainFile};
 use super::piece::{Arrival, LeaseNote};
 use super::sorted::SortedKeys;
@@ -94,6 +94,10 @@ impl BackupMoment {
                     moment.warnings.extend(errors);
                     if let Some(base) = base {
                         moment.add_pieces(archive, catalog, base, when, meter)?;
+                        if let When::Revision(revision) = when {
+                            let later = catalog.after_interruptions(base.chain, revision);
+                            moment.compare_with_later(archive, snapshot, &later, meter)?;
+                        }
                     } else if matches!(when, When::Time(_)) {
                         moment.warnings.push(format!("no changes were recorded after {snapshot}"));
                     }
@@ -103,6 +107,41 @@ impl BackupMoment {
             }
         }
         Err(errors.swap_remove(0))
+    }
+
+    /// Fails if a later snapshot has other keys at this revision. `own` is the moment's snapshot.
+    ///
+    /// While nothing was recorded, the cluster can have been restored, and have reached this revision
+    /// a second time.
+    fn compare_with_later(
+        &mut self,
+        archive: &dyn Archive,
+        own: BackupName,
+        later: &[BackupName],
+        meter: &Meter,
+    ) -> Result<()> {
+        if later.is_empty() {
+            return Ok(());
+        }
+        let (revision, history) = (self.revision, self.facts()?.history);
+        for &snapshot in later {
+            let facts = Self::open_start(archive, snapshot, None, When::Revision(revision), meter)
+                .and_then(|mut moment| moment.facts());
+            match facts.map(|facts| history.compare(&facts.history, revision)) {
+                Ok(Agreement::UpTo(_)) => {}
+                Ok(Agreement::Differs(_)) => {
+                    return Err(several_histories(revision, &[own, snapshot]));
+                }
+                Ok(Agreement::Unknown) | Err(_) => {
+                    self.warnings.push(format!(
+                        "the recording was interrupted before {snapshot}. If the cluster was restored \
+                         or emptied then, this is revision {revision} of the cluster before it"
+                    ));
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Opens a moment of a single snapshot. `name` is the file's name in messages.

@@ -7,9 +7,26 @@
 use etcd_api::etcdserverpb as pb;
 use etcd_api::mvccpb::KeyValue;
 use jiff::Timestamp;
-use node_recover::archive::{Archive, Arrival, Catalog, ChainFile, ChainPart};
+use node_recover::archive::{Archive, Arrival, BackupName, Catalog, ChainFile, ChainPart};
 
 use super::doubt::Position;
+
+/// Why the cluster cannot continue a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum ChainEnd {
+    #[error("the member belongs to another cluster, {found:x} and not {expected:x}")]
+    OtherCluster { expected: u64, found: u64 },
+    #[error("{0} is from another cluster; check --endpoints")]
+    ForeignSnapshot(BackupName),
+    #[error("the cluster's revision went back to {0}")]
+    WentBack(i64),
+    #[error("the cluster has compacted up to revision {0}")]
+    Compacted(i64),
+    #[error("the cluster has other changes for this revision, as after a restore")]
+    OtherChanges,
+    #[error("the watch has a gap at revision {0}")]
+    Gap(i64),
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Chain {
@@ -52,35 +69,30 @@ impl Chain {
         ChainFile { chain: self.id, part, at, revision: self.revision }
     }
 
-    /// Checks the cluster before a watch. The error says why the chain ends.
-    pub(super) fn check(&self, position: Position) -> Result<(), String> {
+    /// Checks the cluster before a watch.
+    pub(super) fn check(&self, position: Position) -> Result<(), ChainEnd> {
         self.check_cluster(position.cluster)?;
         match position.revision < self.revision {
-            true => Err(format!("the cluster's revision went back to {}", position.revision)),
+            true => Err(ChainEnd::WentBack(position.revision)),
             false => Ok(()),
         }
     }
 
-    fn check_cluster(&self, found: u64) -> Result<(), String> {
+    fn check_cluster(&self, found: u64) -> Result<(), ChainEnd> {
         let expected = self.cluster;
-        let other =
-            || format!("the member belongs to another cluster, {found:x} and not {expected:x}");
-        (found == expected).then_some(()).ok_or_else(other)
+        (found == expected).then_some(()).ok_or(ChainEnd::OtherCluster { expected, found })
     }
 
     /// Adds a response of the watch. `connected` is the cluster's revision at the start of the
-    /// watch. The error says why the chain ends.
+    /// watch.
     pub(super) fn add(
         &mut self,
         response: pb::WatchResponse,
         at: Timestamp,
         connected: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), ChainEnd> {
         if response.compact_revision > 0 {
-            return Err(format!(
-                "the cluster has compacted up to revision {}",
-                response.compact_revision
-            ));
+            return Err(ChainEnd::Compacted(response.compact_revision));
         }
         response.header.map_or(Ok(()), |header| self.check_cluster(header.cluster_id))?;
         let changes = response.events.into_iter().filter_map(|event| event.kv);
@@ -90,15 +102,13 @@ impl Chain {
         let mut known = self.last_changes.iter();
         let is_same = changes.drain(..repeated).all(|change| known.any(|it| *it == change));
         if !is_same && !self.last_changes.is_empty() {
-            return Err(
-                "the cluster has other changes for this revision, as after a restore".to_owned()
-            );
+            return Err(ChainEnd::OtherChanges);
         }
         let revisions = || changes.chunk_by(|a, b| a.mod_revision == b.mod_revision);
         let mut expected = revisions().zip(self.revision + 1..);
         if let Some((_, missing)) = expected.find(|(it, revision)| it[0].mod_revision != *revision)
         {
-            return Err(format!("the watch has a gap at revision {missing}"));
+            return Err(ChainEnd::Gap(missing));
         }
         let Some(last) = revisions().next_back() else { return Ok(()) };
         let is_late = self.revision < connected;
@@ -133,7 +143,7 @@ mod tests {
         };
         assert_eq!(add(&[(5, "a"), (5, "b"), (6, "a"), (6, "c"), (7, "a")]), Ok(7));
         assert_eq!(add(&[(5, "b")]), Ok(5));
-        assert!(add(&[(5, "c"), (6, "a")]).unwrap_err().contains("other changes"));
-        assert!(add(&[(6, "a"), (8, "a")]).unwrap_err().contains("gap at revision 7"));
+        assert_eq!(add(&[(5, "c"), (6, "a")]), Err(ChainEnd::OtherChanges));
+        assert_eq!(add(&[(6, "a"), (8, "a")]), Err(ChainEnd::Gap(7)));
     }
 }

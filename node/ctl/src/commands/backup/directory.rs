@@ -228,6 +228,11 @@ impl BackupDirectory {
         self.write_records();
     }
 
+    /// Whether the operator has accepted a new cluster after this backup.
+    pub(super) fn is_accepted_after(&self, backup: BackupName) -> bool {
+        self.records.accepted_after >= Some(backup)
+    }
+
     /// Records that the operator accepts a cluster that does not continue the backup `last`.
     pub(super) fn accept_new_cluster(&mut self, last: Option<BackupName>) {
         self.records.protected_until = None;

@@ -8,14 +8,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
-use node_recover::archive::{Arrival, ChainFile, ChainPart, Piece};
+use node_recover::archive::{Arrival, Catalog, ChainFile, ChainPart, Piece};
 use node_recover::{Meter, RecoveryError, SnapshotFacts};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 
-use super::chain::Chain;
+use super::chain::{Chain, ChainEnd};
 use super::doubt::EMPTY_REVISION;
 use super::leases::KnownLeases;
 use super::shared::{NewSnapshot, Shared};
@@ -45,7 +45,7 @@ const NOT_RECORDING: &str = "notRecording";
 enum Interruption {
     /// Another attempt can continue the chain.
     Error(String),
-    EndOfChain(String),
+    EndOfChain(ChainEnd),
 }
 
 impl From<Status> for Interruption {
@@ -99,11 +99,23 @@ impl<'a> Recorder<'a> {
                     let text = format!("the chain ends at revision {revision}: {why}");
                     self.shared.report("chainEnded", &text);
                     self.has_chain = false;
+                    if why == ChainEnd::OtherChanges {
+                        self.announce_other_history();
+                    }
                 }
             }
             self.shared.context.client.disconnect().await;
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Has a period protect the backups of the chain. The periods compare only ids and revisions, so
+    /// they do not see that the history is another one.
+    fn announce_other_history(&self) {
+        let catalog = Catalog::read(&self.store).unwrap_or_default();
+        let last = catalog.bases(self.chain.borrow().id).pop().map(|(snapshot, _)| snapshot);
+        self.shared.other_history_after.set(last);
+        self.shared.snapshot_wanted.notify_one();
     }
 
     /// Writes the changes that were received since the last piece.
@@ -207,8 +219,7 @@ impl<'a> Recorder<'a> {
             (previous, expected) =
                 (revision, read_position(&self.shared.context.client).await?.revision);
             if let Some((snapshot, _)) = waiting.take_if(|(it, _)| it.cluster != cluster) {
-                let why = format!("{} is from another cluster; check --endpoints", snapshot.name);
-                return Err(Interruption::EndOfChain(why));
+                return Err(Interruption::EndOfChain(ChainEnd::ForeignSnapshot(snapshot.name)));
             }
             if let Some((snapshot, facts)) = waiting.take_if(|(_, it)| it.revision <= revision) {
                 // The pieces must reach the base, or a restart would continue after a gap.

@@ -139,6 +139,11 @@ impl Schedule<'_> {
             // Report the saved backup before stopping.
             self.is_stopped = true;
         }
+        if let Some(last) = self.shared.other_history_after.take()
+            && !self.directory.is_accepted_after(last)
+        {
+            self.protect_old_cluster(last);
+        }
         let is_good = self.is_good(&period);
         if let Some(new) = new.filter(|_| is_good)
             && let Err(why) = self.directory.prune(self.keep(), new)
@@ -214,11 +219,7 @@ impl Schedule<'_> {
                 Err(Doubt::WentBack { last, .. } | Doubt::OtherCluster { last, .. })
                     if self.args.continuous && position.check(None).is_ok() =>
                 {
-                    self.directory.protect_until(last);
-                    self.shared.report("otherCluster", &format!(
-                        "the cluster does not continue the backup {last}. This backup and those \
-                         before it are kept until you run `backup --once --accept-new-cluster`"
-                    ));
+                    self.protect_old_cluster(last);
                 }
                 checked => checked.map_err(SaveError::Doubt)?,
             }
@@ -226,6 +227,16 @@ impl Schedule<'_> {
             self.directory.accept_new_cluster(last.map(|last| last.name));
         }
         Ok(position.cluster)
+    }
+
+    /// Keeps the backups up to `last`, which the cluster does not continue.
+    fn protect_old_cluster(&mut self, last: BackupName) {
+        self.directory.protect_until(last);
+        let text = format!(
+            "the cluster does not continue the backup {last}. This backup and those before it are \
+             kept until you run `backup --once --accept-new-cluster`"
+        );
+        self.shared.report("otherCluster", &text);
     }
 
     /// Saves a state that is not a good backup, because it may still have the newest data that

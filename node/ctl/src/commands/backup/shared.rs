@@ -38,6 +38,8 @@ pub(super) struct Shared<'a> {
     pause: Cell<(Instant, Duration)>,
     /// The newest snapshot, until the recorder takes it.
     pub(super) new_snapshot: Cell<Option<NewSnapshot>>,
+    /// The last backup before a history that only the recorder has noticed, until a period takes it.
+    pub(super) other_history_after: Cell<Option<BackupName>>,
     /// Fingerprint of the users and roles in the newest snapshot.
     pub(super) users: RefCell<Option<String>>,
     /// New files for the copier; `None` if it must compare all files.
@@ -58,6 +60,7 @@ impl<'a> Shared<'a> {
             is_saving: Cell::new(true),
             pause: Cell::new((Instant::now(), Duration::ZERO)),
             new_snapshot: Cell::default(),
+            other_history_after: Cell::default(),
             users: RefCell::default(),
             to_copy: RefCell::default(),
             copy_wanted: Notify::new(),

@@ -44,6 +44,31 @@ async fn an_emptied_cluster_is_not_the_newest_moment_in_silence() {
     assert!(!group.ctl("snapshot restore backups --data-dir b").contains("Warning"));
 }
 
+/// The recorder does not run while the restored cluster passes its old revision.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_during_an_interruption_is_another_history() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.ctl("snapshot save old.db");
+    let recorder = group.record("");
+    recorder.wait_for_output("new chain");
+    while group.put(1, "order", "abandoned").await < 6 {}
+    group.wait_until_recorded("backups").await;
+    drop(recorder);
+    group.ctl(&Group::restore_line("old.db", "restored".as_ref()));
+    group.start_on(1, &group.path("restored"));
+    while group.put(1, "order", "right").await < 8 {}
+    let recorder = group.record("");
+    recorder.wait_for_output("does not continue the backup");
+    recorder.wait_for_output("new chain");
+    drop(recorder);
+
+    group.refuses("recover undo backups order --to-revision 5", "several histories");
+    group.refuses("snapshot restore backups --data-dir new", "--to-revision 6");
+    group.ctl("compaction 8 --physical");
+    group.shell("rm $(ls backups/*-rev-8.db); raft-ctl backup --once");
+    assert_has(&group.ctl("recover get backups order --to-revision 5"), "was interrupted");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_doubtful_backup_is_named() {
     let group = Group::started(&ours(), 1, "").await;
