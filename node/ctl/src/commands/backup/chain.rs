@@ -64,6 +64,26 @@ impl Chain {
         }))
     }
 
+    /// Whether the chain has other changes for the last revision of a snapshot. All received changes
+    /// must be written.
+    pub(super) fn contradicts(
+        &self,
+        archive: &dyn Archive,
+        last_changes: &[KeyValue],
+    ) -> node_recover::Result<bool> {
+        let Some(revision) = last_changes.first().map(|change| change.mod_revision) else {
+            return Ok(false);
+        };
+        let catalog = Catalog::read(archive)?;
+        let files = catalog.chain(self.id).filter(|file| file.revision >= revision);
+        let Some(file) = files.min_by_key(|file| (file.revision, file.at)) else {
+            return Ok(false);
+        };
+        let changes = archive.piece(file)?.arrivals.into_iter().flat_map(|it| it.changes);
+        let recorded: Vec<_> = changes.filter(|change| change.mod_revision == revision).collect();
+        Ok(!recorded.is_empty() && recorded != last_changes)
+    }
+
     pub(super) fn next_piece(&self, at: Timestamp) -> ChainFile {
         let part = ChainPart::Piece(self.pieces + 1);
         ChainFile { chain: self.id, part, at, revision: self.revision }
@@ -123,8 +143,30 @@ impl Chain {
 #[cfg(test)]
 mod tests {
     use etcd_api::mvccpb::Event;
+    use node_recover::archive::Piece;
 
     use super::*;
+    use crate::store::Store;
+
+    #[test]
+    fn a_snapshot_must_end_with_the_recorded_changes() {
+        let change = |mod_revision, key: &'static str| KeyValue {
+            key: key.into(),
+            mod_revision,
+            ..KeyValue::default()
+        };
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = Store::directory(folder.path());
+        let chain = Chain { revision: 6, ..Chain::default() };
+        let changes = vec![change(5, "a"), change(6, "b")];
+        let piece =
+            Piece { arrivals: vec![Arrival { changes, ..Arrival::default() }], ..Piece::default() };
+        let file = chain.next_piece(Timestamp::UNIX_EPOCH);
+        store.write(&file.to_string(), &mut &*piece.to_file(file)).expect("written");
+        for (revision, key, expected) in [(5, "a", false), (5, "b", true), (4, "a", false)] {
+            assert_eq!(chain.contradicts(&store, &[change(revision, key)]), Ok(expected));
+        }
+    }
 
     #[test]
     fn only_changes_that_continue_the_chain_are_accepted() {

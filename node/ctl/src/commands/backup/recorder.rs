@@ -8,8 +8,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
-use node_recover::archive::{Arrival, Catalog, ChainFile, ChainPart, Piece};
-use node_recover::{Meter, RecoveryError, SnapshotFacts};
+use node_recover::archive::{Arrival, Catalog, ChainFile, ChainPart, DOUBTFUL, Piece};
+use node_recover::{At as _, Meter, RecoveryError, SnapshotFacts};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -224,7 +224,11 @@ impl<'a> Recorder<'a> {
             if let Some((snapshot, facts)) = waiting.take_if(|(_, it)| it.revision <= revision) {
                 // The pieces must reach the base, or a restart would continue after a gap.
                 self.write_piece().await?;
-                self.add_base(snapshot, facts).await?;
+                if self.chain.borrow().contradicts(&self.store, &facts.last_changes)? {
+                    self.reject(snapshot)?;
+                } else {
+                    self.add_base(snapshot, facts).await?;
+                }
             }
             if is_current {
                 self.shared.end_error(NOT_RECORDING, "changes are recorded again");
@@ -242,6 +246,20 @@ impl<'a> Recorder<'a> {
         let facts = spawn_blocking(move || SnapshotFacts::read(&path, &Meter::default())).await;
         let facts = facts.expect("reading a file does not panic");
         Ok(Some((snapshot, facts.inspect_err(|_| self.forget(snapshot))?)))
+    }
+
+    /// Makes a snapshot doubtful whose member has other keys than the watched one.
+    fn reject(&self, snapshot: NewSnapshot) -> node_recover::Result<()> {
+        let path = self.shared.args.dir.join(snapshot.name.to_string());
+        let doubtful = format!("{}{DOUBTFUL}", path.display());
+        self.forget(snapshot);
+        std::fs::rename(&path, &doubtful).at(&doubtful)?;
+        let text = format!(
+            "{doubtful} does not count as a backup: its last changes are not those that the watch has \
+             received. The members have different keys: compare them with `endpoint hashkv`"
+        );
+        self.shared.report_error("membersDiffer", &text);
+        Ok(())
     }
 
     fn forget(&self, snapshot: NewSnapshot) {

@@ -1,13 +1,18 @@
 //! The members from which a backup can be taken.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
 use futures_util::future::join_all;
+use tokio::time::timeout;
 
 use super::doubt::{Doubt, Position};
 use crate::client::{Client, Timeout};
 use crate::failure::{error_text, print_error};
+
+/// Longest delay of a backup by a member that does not answer the comparison of revisions.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member that has answered a status call.
 pub(super) struct Source {
@@ -30,10 +35,38 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
     let mut found = join_all(calls).await;
     let has_no_voter = found.iter().all(|(_, it)| it.as_ref().is_ok_and(|it| it.is_learner));
     found.iter_mut().flat_map(|(_, source)| source).for_each(|it| it.has_no_voter = has_no_voter);
+    reject_diverged(&mut found).await;
     found.sort_by_key(|(_, source)| {
         Reverse(source.as_ref().ok().map(|source| (!source.is_learner, source.revision)))
     });
     found
+}
+
+/// Rejects each member whose revision most members do not reach, although they confirm with a quorum
+/// that they have every write. Such a member has applied entries twice, and would be the first choice.
+async fn reject_diverged(found: &mut [(String, Result<Source, String>)]) {
+    let sources: Vec<_> = found.iter().flat_map(|(_, source)| source).collect();
+    if sources.iter().all(|source| source.revision == sources[0].revision) {
+        return;
+    }
+    let reads =
+        sources.iter().map(|source| timeout(COMPARISON_TIMEOUT, read_position(&source.client)));
+    let confirmed: Vec<_> = join_all(reads).await.into_iter().flatten().flatten().collect();
+    for (endpoint, source) in found {
+        if source.as_ref().is_ok_and(|it| is_outvoted(it.cluster, it.revision, &confirmed)) {
+            let why = "it has a higher revision than most members have after the same writes, so it \
+                       has other keys. Compare them with `endpoint hashkv`, and replace it";
+            print_error(&format!("warning: {endpoint} is not used: {why}"));
+            *source = Err(why.to_owned());
+        }
+    }
+}
+
+/// Whether most of the positions that were `confirmed` later in a cluster are below a revision.
+fn is_outvoted(cluster: u64, revision: i64, confirmed: &[Position]) -> bool {
+    let of_cluster = || confirmed.iter().filter(|position| position.cluster == cluster);
+    let below = of_cluster().filter(|position| position.revision < revision).count();
+    below > 1 && below * 2 > of_cluster().count()
 }
 
 impl Source {
@@ -70,4 +103,21 @@ pub(super) async fn read_position(client: &Client) -> Result<Position, tonic::St
     let request = pb::RangeRequest { key: "health".into(), count_only: true, ..Default::default() };
     let header = client.range(Timeout::Command, request).await?.header.unwrap_or_default();
     Ok(Position { cluster: header.cluster_id, revision: header.revision })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_is_outvoted_only_by_most_members_of_its_cluster() {
+        let is_outvoted = |cluster, revisions: &[i64]| {
+            let position = |revision: &i64| Position { cluster, revision: *revision };
+            is_outvoted(7, 139, &Vec::from_iter(revisions.iter().map(position)))
+        };
+        assert!(is_outvoted(7, &[132, 132, 139]));
+        assert!(!is_outvoted(7, &[132, 139, 140]));
+        assert!(!is_outvoted(7, &[132]));
+        assert!(!is_outvoted(8, &[132, 132]));
+    }
 }

@@ -244,7 +244,7 @@ pub(super) fn warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
     let doubtful = catalog.doubtful.iter().filter(is_newer).map(|name| {
         format!(
             "{} is newer than the last good snapshot, and has revision {}. It is from a member \
-             without a quorum, or from another cluster",
+             without a quorum or with other keys, or from another cluster",
             word(format!("{name}{DOUBTFUL}")),
             name.revision
         )
