@@ -211,13 +211,23 @@ impl Catalog {
         let mut chains = self.by_chain(|base| base.revision <= revision);
         chains.retain(|(end, _)| revision <= end.revision);
         let mut histories: Vec<_> = chains.into_iter().map(|(_, starts)| starts).collect();
-        if histories.is_empty() {
-            // A snapshot has the revisions since its last compaction. A lower revision than that of
-            // the snapshot before it begins another history.
-            let all: Vec<_> = self.snapshots.iter().collect();
-            let runs = all.chunk_by(|older, newer| older.revision <= newer.revision);
-            let nearest = runs.filter_map(|run| run.iter().find(|it| it.revision >= revision));
-            histories = nearest.map(|snapshot| vec![(**snapshot, None)]).collect();
+        // A snapshot has the revisions since its last compaction. A lower revision than that of the
+        // snapshot before it begins another history.
+        let all: Vec<_> = self.snapshots.iter().copied().collect();
+        for run in all.chunk_by(|older, newer| older.revision <= newer.revision) {
+            let is_found = histories.iter().flatten().any(|(snapshot, _)| run.contains(snapshot));
+            let is_in_found_chain = |snapshot: &BackupName| {
+                let chain = self.chain_of(*snapshot);
+                histories
+                    .iter()
+                    .flatten()
+                    .flat_map(|(_, base)| base)
+                    .any(|it| Some(it.chain) == chain)
+            };
+            let nearest = run.iter().find(|snapshot| snapshot.revision >= revision);
+            if let Some(snapshot) = nearest.filter(|it| !is_found && !is_in_found_chain(it)) {
+                histories.push(vec![(*snapshot, None)]);
+            }
         }
         if histories.is_empty() {
             // A name has the revision of the newest row, which a compaction can have removed.

@@ -19,7 +19,7 @@ use crate::client::{Client, Timeout};
 use crate::commands::Context;
 use crate::commands::long_work::LongWork;
 use crate::failure::{Failure, print_error};
-use crate::quote::quote;
+use crate::quote::{quote, shell_word};
 use crate::show::TextOrJson;
 
 const CONCURRENT_WRITES: usize = 32;
@@ -45,8 +45,8 @@ struct Undoing<'a> {
 
 pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Result<(), Failure> {
     let (client, prefix) = (&context.client, args.prefix.as_encoded_bytes());
-    let can_move = source::can_move(&SourceKind::of(&args.source.path)?, &args.source.moment);
-    if args.previewed.is_some() && can_move {
+    let kind = SourceKind::of(&args.source.path)?;
+    if args.previewed.is_some() && source::can_move(&kind, &args.source.moment) {
         return Err(Failure::bad_args(
             "this moment can be another one than in the preview: give the --to-revision that it printed",
         ));
@@ -92,12 +92,20 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
     work.check()?;
     let others = format!("skipped: {skipped}, equal: {equal}");
     let revision = moment.revision;
+    // Another history in the same place can have this revision too.
+    let snapshot = match kind {
+        SourceKind::Backups => format!("{} as the backup, ", shell_word(moment.snapshot_name())),
+        SourceKind::File | SourceKind::Member | SourceKind::Folder(_) | SourceKind::Nothing => {
+            String::new()
+        }
+    };
     print_error(&match args.apply {
         true => format!("keys written: {written}, {others}"),
         false if written == 0 => format!("no key to write, {others}"),
         false => format!(
             "keys to write: {written}, {others}. This was a preview. To write them, repeat the \
-             command with --to-revision {revision} as the moment, and --apply --previewed {current}"
+             command with {snapshot}--to-revision {revision} as the moment, and --apply --previewed \
+             {current}"
         ),
     });
     Ok(())

@@ -70,6 +70,20 @@ async fn a_restore_during_an_interruption_is_another_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_chain_does_not_hide_the_snapshot_of_an_earlier_history() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl snapshot save old.db; raft-ctl put order old; raft-ctl backup --once");
+    group.ctl(&Group::restore_line("old.db", "restored".as_ref()));
+    group.start_on(1, &group.path("restored"));
+    group.read(0).await;
+    let recorder = group.record("");
+    recorder.wait_for_output("new chain");
+    group.put(1, "order", "new").await;
+    group.wait_until_recorded("backups").await;
+    group.refuses("recover get backups order --to-revision 3", "several histories");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_doubtful_backup_is_named() {
     let group = Group::started(&ours(), 1, "").await;
     group.ctl("backup --once");
@@ -102,7 +116,7 @@ async fn an_undo_skips_a_key_that_was_deleted_after_the_preview() {
     group.ctl("del orders/1");
     assert_has(
         &group.ctl("recover undo backups orders/"),
-        "--to-revision 4 as the moment, and --apply --previewed 5",
+        "-rev-4.db as the backup, --to-revision 4 as the moment, and --apply --previewed 5",
     );
     group.ctl("del orders/2");
     group.refuses("recover undo backups orders/ --apply --previewed 5", "give the --to-revision");
