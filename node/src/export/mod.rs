@@ -255,6 +255,7 @@ fn describe(
     let evidence = Evidence {
         is_restored: base.is_restored
             && (log.start_term == Some(FIRST_TERM) || log.metadata.is_none()),
+        is_restore_unknown: base.is_rebuilt && log.start_term == Some(FIRST_TERM),
         trust: base.trust,
         unchecked_values: base.fit.unchecked,
         odd_values: base.fit.odd,

@@ -1,7 +1,7 @@
 //! Collects what a log shows about the past of its member: its first start, a forced cluster, and
 //! the puts against which its database is checked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_api::etcdserverpb::alarm_request::AlarmAction;
 use node_restore::bolt::schema::Member;
@@ -14,6 +14,9 @@ use super::request::{self, KeyRequest, Request};
 
 /// Kind of the change that removes a member.
 pub(super) const REMOVE: i32 = 1;
+
+/// Of so many voters each has every committed entry, so a vote with an empty log loses none.
+const SAFE_VOTERS: usize = 2;
 
 /// How far the log has shown the member's first contact with a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,6 +45,11 @@ pub(super) struct Traces {
     pub(super) snapshot_voters: Option<usize>,
     first_contact: FirstContact,
     has_voted: bool,
+    has_entry: bool,
+    /// Term of a vote before the first entry, until an entry of that term is read.
+    empty_vote_term: Option<u64>,
+    /// The voters after the entries so far, if the log begins with its cluster.
+    voters: BTreeSet<u64>,
 }
 
 impl Traces {
@@ -56,6 +64,9 @@ impl Traces {
 
     pub(super) fn add_state(&mut self, HardState { term, vote, .. }: HardState) {
         self.has_voted |= vote != 0;
+        if vote != 0 && !self.has_entry && self.first_contact == FirstContact::Awaited {
+            self.empty_vote_term.get_or_insert(term);
+        }
         if self.first_contact == FirstContact::Seen {
             self.first_contact = FirstContact::Past;
             self.evidence.joined_term = Some(term);
@@ -68,9 +79,8 @@ impl Traces {
         // A first member of a cluster gets entries long before a snapshot is needed.
         self.evidence.is_log_new |= is_first_contact && last_term == FIRST_TERM;
         if is_first_contact {
-            // Of two voters, each has every committed entry.
             self.evidence.has_voted_without_log =
-                self.has_voted && self.snapshot_voters.is_none_or(|voters| voters > 2);
+                self.has_voted && self.snapshot_voters.is_none_or(|voters| voters > SAFE_VOTERS);
             self.first_contact = FirstContact::Seen;
         }
     }
@@ -92,6 +102,10 @@ impl Traces {
         let Entry { index, term, kind, .. } = entry;
         let data = entry.data.as_deref().unwrap_or_default();
         self.evidence.add_entry(index, term, data);
+        self.has_entry = true;
+        if self.empty_vote_term.take_if(|voted| *voted <= term).is_some() {
+            self.evidence.has_voted_without_log |= self.voters.len() > SAFE_VOTERS;
+        }
         if term > FIRST_TERM && self.first_contact == FirstContact::Awaited {
             self.first_contact = FirstContact::Seen;
         }
@@ -109,12 +123,14 @@ impl Traces {
     }
 
     fn add_change(&mut self, index: u64, change: &ConfChange) {
-        // A change that a client has asked for has the id of its request.
-        match (change.kind, change.id) {
-            (REMOVE, 0) => _ = self.evidence.forced_at.get_or_insert(index),
-            // A promotion has this kind too, but its learner has run before.
-            (ADD_VOTER, 1..) if !is_promotion(change) => self.evidence.added.push(change.member),
+        match change.kind {
+            ADD_VOTER => _ = self.voters.insert(change.member),
+            REMOVE => _ = self.voters.remove(&change.member),
             _ => {}
+        }
+        // A change that a client has asked for has the id of its request.
+        if change.kind == REMOVE && change.id == 0 {
+            self.evidence.forced_at.get_or_insert(index);
         }
     }
 
@@ -127,11 +143,6 @@ impl Traces {
             self.puts.push(index, &put.key, (!put.ignore_value).then_some(&put.value), is_plain);
         }
     }
-}
-
-fn is_promotion(change: &ConfChange) -> bool {
-    let context = serde_json::from_slice(change.context.as_deref().unwrap_or_default());
-    context.is_ok_and(|context: serde_json::Value| context["isPromote"] == true)
 }
 
 #[cfg(test)]
@@ -151,12 +162,18 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_new_only_if_a_client_has_added_it() {
-        let mut traces = Traces::new(true);
-        for (member, id, context) in [(1, 0, "{}"), (2, 7, "{}"), (3, 8, r#"{"isPromote":true}"#)] {
-            let change = ConfChange { id, kind: ADD_VOTER, member, context: Some(context.into()) };
-            traces.add_change(1, &change);
+    fn a_vote_before_the_first_entry_counts_by_the_voters_of_that_time() {
+        // The members 1 and 2 are added in term 2, and member 3 in term 4.
+        for (vote_term, expected) in [(3, false), (5, true)] {
+            let mut traces = Traces::new(true);
+            traces.add_state(HardState { term: vote_term, vote: 1, commit: 0 });
+            for (member, term) in [(1, 2), (2, 2), (3, 4)] {
+                let change = ConfChange { id: 7, kind: ADD_VOTER, member, context: None };
+                let data = Some(change.encode_to_vec());
+                traces.add_entry(Entry { kind: 1, term, index: member, data });
+            }
+            traces.add_entry(Entry { kind: 0, term: 5, index: 4, data: None });
+            assert_eq!(traces.evidence.has_voted_without_log, expected, "{vote_term}");
         }
-        assert_eq!(traces.evidence.added, [2]);
     }
 }

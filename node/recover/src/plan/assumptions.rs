@@ -410,6 +410,19 @@ impl<'a> Checks<'a> {
             (None, None) if choice.report.revision <= 1 => {
                 failed("no key was ever written to this cluster, as after the loss of all disks")
             }
+            (None, None) if choice.shows(|it| it.is_restore_unknown && it.unchecked_values > 0) => {
+                failed(
+                    "the log of the choice begins with its cluster, but lacks some of its values. \
+                     The disk has changed these, or the cluster began with a restore, which lacks \
+                     the writes after its snapshot",
+                )
+            }
+            (None, None) if choice.shows(|evidence| evidence.is_restore_unknown) => (
+                Verdict::Assumed,
+                "the cluster did not begin with a restore, which lacks the writes after its snapshot. \
+                 Only the lost state of the choice could show that"
+                    .to_owned(),
+            ),
             (None, None) => checked(
                 "as far as the logs of the choice's history reach back, they show no restore and no \
                  --force-new-cluster",
@@ -435,7 +448,7 @@ impl<'a> Checks<'a> {
         let is_removed = |old: &Member| choice.report.members.iter().all(|it| it.id != old.id);
         Some(match choice.compare(newest) {
             Agreement::UpTo(revision) if revision >= newest.history.newest_change => {
-                checked("the choice has all writes of the newest snapshot, and no other differs from it")
+                checked("the choice has all writes of the newest snapshot, and no other one in the list differs from it")
             }
             // etcd 3.4 stores no term. Its database keeps the members from before a restore.
             _ if newest.term > 0 && newest.members.iter().any(is_removed) => failed(format!(

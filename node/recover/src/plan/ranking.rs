@@ -228,14 +228,13 @@ fn sort(history: &mut [Directory<'_>]) {
 }
 
 /// Whether a member is known to have run before its log began. One that has voted with an empty log
-/// is taken for such a member, unless a log shows that it was new.
+/// is taken for such a member, because no file shows that it was new.
 pub(super) fn has_lost_log(id: u64, own: LogBeginning, all: &[Directory<'_>]) -> bool {
     let has_run_before = |&(member, term): &(u64, u64)| {
         member == id && own.joined_term.is_some_and(|joined| term < joined)
     };
-    let is_new = all.iter().any(|other| other.shows(|evidence| evidence.added.contains(&id)));
     own.is_log_new
-        || own.has_voted_without_log && !is_new
+        || own.has_voted_without_log
         || all.iter().any(|other| other.shows(|it| it.started.iter().any(has_run_before)))
 }
 

@@ -173,6 +173,14 @@ fn a_common_beginning_confirms_only_a_current_member() {
 }
 
 #[test]
+fn values_from_before_a_whole_log_are_a_sign_of_a_restore() {
+    let rebuilt = with(member(1, "ab"), |evidence| evidence.is_restore_unknown = true);
+    assert_eq!(plan(&[&rebuilt, &member(2, "ab")]), "1, restart");
+    let with_older_keys = with(rebuilt, |evidence| evidence.unchecked_values = 1);
+    assert_eq!(plan(&[&with_older_keys, &member(2, "ab")]), "1 NoEarlierCluster, restart");
+}
+
+#[test]
 fn a_revision_after_the_commit_index_gets_a_warning() {
     let report = member(1, "ab|c");
     assert!(report.warnings(3).is_empty());
@@ -285,11 +293,9 @@ fn the_removal_of_an_emptied_member_does_not_hide_the_loss() {
 }
 
 #[test]
-fn a_member_that_has_voted_with_an_empty_log_must_be_known_as_new() {
+fn a_member_that_has_voted_with_an_empty_log_counts_as_emptied() {
     let joined = with(member(2, "a3x"), |evidence| evidence.has_voted_without_log = true);
     assert_eq!(plan(&[&joined, &member(3, "a3x")]), "2 Majority NoLostLog");
-    let witness = with(member(3, "a3x"), |evidence| evidence.added = vec![2]);
-    assert_eq!(plan(&[&joined, &witness]), "2, restart");
 }
 
 #[test]

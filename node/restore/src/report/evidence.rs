@@ -23,17 +23,17 @@ pub struct Evidence {
     pub bootstrap: Option<u64>,
     /// Whether the log reaches back to a restore.
     pub is_restored: bool,
+    /// Whether only the lost state of a `raft-node` could show that its log begins at a restore.
+    #[serde(default)]
+    pub is_restore_unknown: bool,
     /// First entry that `--force-new-cluster` has written, if the log has one.
     pub forced_at: Option<u64>,
     /// Whether the log has no entry of an elected leader, or had none before its first snapshot.
     pub is_log_new: bool,
     /// Term in which this log got its first entry from a leader, if it reaches back that far.
     pub joined_term: Option<u64>,
-    /// Whether the member has voted with an empty log, and has then got a snapshot of a cluster in
-    /// which that vote can have lost a write.
+    /// Whether the member has voted with an empty log, in a cluster in which that can lose a write.
     pub has_voted_without_log: bool,
-    /// Ids of the members that the log shows being added to the running cluster.
-    pub added: Vec<u64>,
     /// For each member that is known to have run, the id and a term in which it had already run.
     pub started: Vec<(u64, u64)>,
     /// Whether a request was replayed that some releases of etcd apply and others refuse.

@@ -55,7 +55,11 @@ async fn damage_is_repaired_and_named() {
         let said = group.ctl(&format!("snapshot save --data-dir {dir} rescued.db"));
         assert!(said.contains(name) || dir != "copy", "{name}: {said}");
         assert_eq!(group.json("recover get rescued.db '' --prefix")["kvs"], expected, "{name}");
-        assert_has(&group.ctl(&format!("recover plan {dir} late.db")), "--name m1");
+        let plan = group.ctl(&format!("recover plan {dir} late.db"));
+        assert_has(&plan, "--name m1");
+        if name == "member/snap/db is used" {
+            assert_has(&plan, "could not check: the cluster did not begin with a restore");
+        }
         assert_eq!(hashes(&group.path("copy")), before, "{name}");
     }
     group.shell(&format!("rm -r m1.etcd/member/wal m1.etcd/{STATE}"));
