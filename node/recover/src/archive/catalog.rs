@@ -131,6 +131,14 @@ impl Catalog {
         later.into_iter().map(|(snapshot, _)| snapshot).collect()
     }
 
+    /// Returns the newest snapshot, if it is not known to have the history of `own`, and has passed a
+    /// revision.
+    pub(super) fn newest_beside(&self, own: BackupName, revision: i64) -> Option<BackupName> {
+        let newest = *self.snapshots.last()?;
+        let is_in_chain = self.chain_of(own).is_some_and(|it| self.chain_of(newest) == Some(it));
+        (newest != own && !is_in_chain && newest.revision >= revision).then_some(newest)
+    }
+
     /// Returns the times that name the chains.
     pub fn chains(&self) -> BTreeSet<Timestamp> {
         self.files.iter().map(|file| file.chain).collect()

@@ -13,7 +13,7 @@ use node_restore::bolt::{Pair, WriteError};
 use node_restore::report::{Agreement, Alarm, History};
 use node_restore::{Amendment, FillError};
 
-use super::catalog::{Archive, Catalog, LocalFile, When, several_histories};
+use super::catalog::{Archive, Catalog, LocalFile, Start, When, several_histories};
 use super::name::{BackupName, ChainFile};
 use super::piece::{Arrival, LeaseNote};
 use super::sorted::SortedKeys;
@@ -94,12 +94,11 @@ impl BackupMoment {
                     moment.warnings.extend(errors);
                     if let Some(base) = base {
                         moment.add_pieces(archive, catalog, base, when, meter)?;
-                        if let When::Revision(revision) = when {
-                            let later = catalog.after_interruptions(base.chain, revision);
-                            moment.compare_with_later(archive, snapshot, &later, meter)?;
-                        }
                     } else if matches!(when, When::Time(_)) {
                         moment.warnings.push(format!("no changes were recorded after {snapshot}"));
+                    }
+                    if matches!(when, When::Revision(_)) {
+                        moment.compare_with_later(archive, catalog, (snapshot, base), meter)?;
                     }
                     return Ok(moment.finish());
                 }
@@ -109,38 +108,46 @@ impl BackupMoment {
         Err(errors.swap_remove(0))
     }
 
-    /// Fails if a later snapshot has other keys at this revision. `own` is the moment's snapshot.
+    /// Fails if a later snapshot has other keys at this revision.
     ///
     /// While nothing was recorded, the cluster can have been restored, and have reached this revision
     /// a second time.
     fn compare_with_later(
         &mut self,
         archive: &dyn Archive,
-        own: BackupName,
-        later: &[BackupName],
+        catalog: &Catalog,
+        (own, base): Start,
         meter: &Meter,
     ) -> Result<()> {
+        let revision = self.revision;
+        let resumed =
+            base.map_or(Vec::new(), |base| catalog.after_interruptions(base.chain, revision));
+        let later: BTreeSet<_> =
+            resumed.iter().copied().chain(catalog.newest_beside(own, revision)).collect();
         if later.is_empty() {
             return Ok(());
         }
-        let (revision, history) = (self.revision, self.facts()?.history);
-        for &snapshot in later {
+        let history = self.facts()?.history;
+        let mut unchecked_gap = None;
+        for snapshot in later {
             let facts = Self::open_start(archive, snapshot, None, When::Revision(revision), meter)
                 .and_then(|mut moment| moment.facts());
             match facts.map(|facts| history.compare(&facts.history, revision)) {
-                Ok(Agreement::UpTo(_)) => {}
                 Ok(Agreement::Differs(_)) => {
                     return Err(several_histories(revision, &[own, snapshot]));
                 }
-                Ok(Agreement::Unknown) | Err(_) => {
-                    self.warnings.push(format!(
-                        "the recording was interrupted before {snapshot}. If the cluster was restored \
-                         or emptied then, this is revision {revision} of the cluster before it"
-                    ));
-                    break;
+                Ok(Agreement::Unknown) | Err(_) if resumed.contains(&snapshot) => {
+                    unchecked_gap.get_or_insert(snapshot);
                 }
+                Ok(Agreement::UpTo(_) | Agreement::Unknown) | Err(_) => {}
             }
         }
+        self.warnings.extend(unchecked_gap.map(|snapshot| {
+            format!(
+                "the recording was interrupted before {snapshot}. If the cluster was restored or \
+                 emptied then, this is revision {revision} of the cluster before it"
+            )
+        }));
         Ok(())
     }
 

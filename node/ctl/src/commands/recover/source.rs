@@ -103,14 +103,32 @@ pub(super) fn open(
         SourceKind::Backups | SourceKind::Nothing => {
             let store = Store::open(path, identity, meter)?;
             let catalog = Catalog::read(&store)?;
-            let warnings = if when == When::Newest { warnings(path, &catalog) } else { Vec::new() };
+            let warnings = match when {
+                When::Newest => warnings(path, &catalog),
+                When::Revision(_) => doubtful_warnings(path, &catalog),
+                When::Time(_) => Vec::new(),
+            };
             let opened = BackupMoment::open(&store, &catalog, when, meter);
             let mut moment = opened
                 .map_err(|error| Failure::error([&[error.0][..], &warnings].concat().join("; ")))?;
             moment.warnings.extend(warnings);
+            if matches!(when, When::Revision(_)) {
+                moment.warnings.extend(replaced_since(path, &moment));
+            }
             Ok(moment)
         }
     }
+}
+
+/// Returns a warning if the backups have met a new cluster after a moment.
+fn replaced_since(place: &Path, moment: &BackupMoment) -> Option<String> {
+    let Replacements { pending, accepted } = Replacements::of(place);
+    let last = pending.max(accepted).filter(|last| Some(last.at) >= moment.snapshot_time)?;
+    Some(format!(
+        "the backups have met or accepted a new cluster after {last}. This is revision {} of the \
+         cluster before that. For the new one, name one of its snapshots",
+        moment.revision
+    ))
 }
 
 /// Opens the moment that a command names.
@@ -231,25 +249,34 @@ pub(super) fn earlier_histories(place: &Path, catalog: &Catalog) -> Vec<EarlierH
 
 /// Returns the reasons why the newest moment of a place may not be the one that the user wants.
 pub(super) fn warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
-    let word = |name: String| shell_word(&place.join(name).to_string_lossy());
     let earlier = earlier_histories(place, catalog).into_iter().map(|earlier| {
         format!(
             "the newest backups are from an emptied, restored or replaced cluster. For the one before \
              it, name {} --to-revision {}",
-            word(earlier.snapshot.to_string()),
+            file_word(place, &earlier.snapshot.to_string()),
             earlier.revision
         )
     });
+    earlier.chain(doubtful_warnings(place, catalog)).collect()
+}
+
+/// Names the doubtful snapshots that are newer than the last good one.
+fn doubtful_warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
     let is_newer = |name: &&BackupName| catalog.snapshots.last().is_none_or(|good| *name > good);
     let doubtful = catalog.doubtful.iter().filter(is_newer).map(|name| {
         format!(
             "{} is newer than the last good snapshot, and has revision {}. It is from a member \
              without a quorum or with other keys, or from another cluster",
-            word(format!("{name}{DOUBTFUL}")),
+            file_word(place, &format!("{name}{DOUBTFUL}")),
             name.revision
         )
     });
-    earlier.chain(doubtful).collect()
+    doubtful.collect()
+}
+
+/// Returns the path of a file of a place as one word of a command.
+fn file_word(place: &Path, name: &str) -> String {
+    shell_word(&place.join(name).to_string_lossy())
 }
 
 /// Prints to standard error which moment was found.

@@ -84,6 +84,22 @@ async fn a_chain_does_not_hide_the_snapshot_of_an_earlier_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_revision_of_plain_backups_is_not_taken_from_the_old_cluster_in_silence() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl snapshot save old.db; raft-ctl put order old; raft-ctl backup --once");
+    group.ctl(&Group::restore_line("old.db --initial-cluster-token new", "restored".as_ref()));
+    group.start_on(1, &group.path("restored"));
+    while group.put(1, "order", "new").await < 5 {}
+    let get = "recover get backups order --to-revision 3";
+    group.refuses("backup --once", "belongs to cluster");
+    assert_has(&group.ctl(get), ".doubtful is newer");
+    group.ctl("backup --once --accept-new-cluster");
+    group.refuses(get, "several histories");
+    group.shell("raft-ctl compaction 5 --physical; raft-ctl backup --once");
+    assert_has(&group.ctl(get), "revision 3 of the cluster before that");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_doubtful_backup_is_named() {
     let group = Group::started(&ours(), 1, "").await;
     group.ctl("backup --once");
