@@ -260,7 +260,11 @@ fn evidence_of_log(log: &Log, report: &Report, database: &Database) -> Result<Ev
         report.voters == [[report.member]]
             && log.member_changes.last().is_none_or(|change| change.index < *index)
     };
-    evidence.forced_at = evidence.forced_at.or(log.traces.replaced_at.filter(is_alone_since));
+    let was_alone = |(_, voter): &(u64, u64)| log.is_whole() && *voter == report.member;
+    let before_additions = log.traces.replaced_with_one_voter.filter(was_alone);
+    let replaced = log.traces.replaced_at.filter(is_alone_since);
+    evidence.forced_at =
+        evidence.forced_at.or(replaced).or(before_additions.map(|(index, _)| index));
     let published = log.traces.published.iter().map(|(id, (_, term))| (*id, *term));
     evidence.started.extend(published);
     if let Some(term) = report.log.term_at(report.stored).filter(|term| *term > FIRST_TERM) {

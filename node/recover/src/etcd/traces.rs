@@ -41,6 +41,8 @@ pub(super) struct Traces {
     pub(super) published: BTreeMap<u64, (Member, u64)>,
     /// Index from which entries were last replaced.
     pub(super) replaced_at: Option<u64>,
+    /// The first such index at which the entries so far had one voter, with the id of that voter.
+    pub(super) replaced_with_one_voter: Option<(u64, u64)>,
     /// Number of voters in the last snapshot. etcd 3.4 does not record it.
     pub(super) snapshot_voters: Option<usize>,
     first_contact: FirstContact,
@@ -89,6 +91,9 @@ impl Traces {
     pub(super) fn replace_from(&mut self, index: u64) {
         self.evidence.forced_at.take_if(|forced| *forced >= index);
         self.replaced_at = Some(index);
+        if let Some(&voter) = self.voters.first().filter(|_| self.voters.len() == 1) {
+            self.replaced_with_one_voter.get_or_insert((index, voter));
+        }
         self.puts.truncate(index);
     }
 
@@ -159,6 +164,17 @@ mod tests {
             traces.add_snapshot(0);
             assert_eq!(traces.evidence.has_voted_without_log, expected, "{vote} {voters:?}");
         }
+    }
+
+    #[test]
+    fn entries_that_the_only_voter_has_replaced_are_remembered_after_an_addition() {
+        let addition = |member| ConfChange { id: 7, kind: ADD_VOTER, member, context: None };
+        let mut traces = Traces::new(true);
+        traces.add_change(1, &addition(1));
+        traces.replace_from(5);
+        traces.add_change(6, &addition(2));
+        traces.replace_from(9);
+        assert_eq!(traces.replaced_with_one_voter, Some((5, 1)));
     }
 
     #[test]

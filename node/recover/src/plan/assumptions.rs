@@ -269,7 +269,7 @@ impl<'a> Checks<'a> {
             ));
         }
         match self.history().iter().find(|other| has_entries_of_removed_voters(choice, other)) {
-            None => checked("no directory shows that it was emptied"),
+            None => checked("as far as the logs reach back, they show no emptied directory"),
             Some(other) => failed(format!(
                 "{} has entries that the choice lacks, and voters of that time were removed since. \
                  If one of them was emptied, these entries can have been acknowledged",

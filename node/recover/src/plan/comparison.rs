@@ -90,14 +90,18 @@ pub(super) fn has_end_of(best: &Report, other: &Report) -> bool {
         || matches!(keys(best, other), Agreement::UpTo(revision) if revision >= newest_change)
 }
 
-/// Whether the cluster of `best` has the member of `other`, and has seen it run if it ever ran. A force
-/// removes the other members, and a restore with the old ids forgets their client URLs.
-pub(super) fn has_member_of(best: &Report, other: &Report) -> bool {
+/// Whether both directories take each other for members of one cluster, and `best` has seen the member
+/// of `other` run if it ever ran. A force removes the other members, and a restore with the old ids
+/// forgets their client URLs.
+pub(super) fn are_peers(best: &Report, other: &Report) -> bool {
     let has_run = |report: &Report| {
         let member = report.members.iter().find(|member| member.id == other.member);
         member.map(|member| !member.client_urls.is_empty())
     };
-    has_run(best).is_some_and(|is_seen| is_seen || has_run(other) != Some(true))
+    // The member of `best` can have joined after `other` has stopped.
+    let mut peers = other.members.iter().filter(|member| member.id != other.member);
+    peers.any(|peer| best.members.iter().any(|member| member.id == peer.id))
+        && has_run(best).is_some_and(|is_seen| is_seen || has_run(other) != Some(true))
 }
 
 /// Compares the keys of two directories without a fork, as far as their logs agree.

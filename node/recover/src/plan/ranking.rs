@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use node_restore::report::{Agreement, Evidence, LogBeginning, Report, Trust};
 
-use super::comparison::{fork, has_end_of, has_member_of, is_same_cluster, keys_differ};
+use super::comparison::{are_peers, fork, has_end_of, is_same_cluster, keys_differ};
 use super::survivor::Survivor;
 use crate::database::SnapshotFacts;
 use crate::error::Result;
@@ -46,7 +46,7 @@ impl Directory<'_> {
     /// Whether something shows that all its committed entries are in the history of `best`. The last
     /// directory of a member of that cluster can only be behind. Of another one, the end must be equal.
     pub(super) fn belongs_to(&self, best: &Self) -> bool {
-        let is_current = !self.is_older_copy && has_member_of(best.report, self.report);
+        let is_current = !self.is_older_copy && are_peers(best.report, self.report);
         self.at == best.at
             || is_same_cluster(best.report, self.report)
                 && (is_current || has_end_of(best.report, self.report))

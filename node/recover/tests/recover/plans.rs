@@ -162,6 +162,9 @@ fn a_common_beginning_confirms_only_a_current_member() {
     alone.log = Terms::at(alone.log.last, 2);
     alone = with(alone, |evidence| evidence.entries.truncate(0));
     assert_eq!(plan(&[&alone, &member(2, &old_keys)]), "1, restart");
+    let mut forced = member(2, &old_keys);
+    forced.members.retain(|member| member.id == 2);
+    assert_eq!(plan(&[&alone, &forced]), "1 Majority OneHistory");
     alone.voters.clear();
     alone.add_configuration(members(1));
     assert_eq!(plan(&[&alone, &member(2, &old_keys)]), "1 OneHistory, restart");

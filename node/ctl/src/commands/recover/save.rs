@@ -68,11 +68,19 @@ fn write_file(data_dir: &Path, args: &Save, part: &Path, meter: &Meter) -> Resul
             skips_disputed: args.salvage,
             ..Reading::default()
         };
-        let is_running = member.obstacle() == Obstacle::Running;
-        match args.salvage && !is_running && member.report(&reading, meter).is_err() {
-            true => salvage(&member, meter, file),
-            false => member.save(&reading, meter, file),
+        if !args.salvage || member.obstacle() == Obstacle::Running {
+            return member.save(&reading, meter, file);
         }
+        let Ok(report) = member.report(&reading, meter) else {
+            return salvage(&member, meter, file);
+        };
+        let summary = member.save(&reading, meter, file)?;
+        Ok(match report.damage.iter().any(|damage| damage.may_lose_entries) {
+            true => {
+                summary + "\nThis is NOT complete: the newest writes can be missing with the log."
+            }
+            false => summary,
+        })
     })
 }
 

@@ -57,6 +57,9 @@ async fn damage_is_repaired_and_named() {
         assert_eq!(group.json("recover get rescued.db '' --prefix")["kvs"], expected, "{name}");
         let plan = group.ctl(&format!("recover plan {dir} late.db"));
         assert_has(&plan, "--name m1");
+        if name == "no log in" {
+            assert_has(&group.ctl("snapshot save --data-dir copy --salvage s.db"), "NOT complete");
+        }
         if name == "member/snap/db is used" {
             assert_has(&plan, "could not check: the cluster did not begin with a restore");
         }
