@@ -129,7 +129,11 @@ pub(super) fn find(
         };
         let error = match base {
             Ok(base) if base.recovered.applied.0 >= log.start => {
-                let text = format!("{}; {} is used", errors.join("; "), candidate.describe());
+                let mut text = format!("{}; {} is used", errors.join("; "), candidate.describe());
+                if base.is_rebuilt && candidate != Candidate::Empty {
+                    text += ". The keys are wrong if that file is from a copy that was started, forced \
+                             or restored, which the log cannot always show";
+                }
                 damage.extend((!errors.is_empty()).then(|| Damage::blocking(text)));
                 return Some(base);
             }
@@ -198,7 +202,15 @@ fn rebuild(
     let mut fit =
         database.as_mut().map_or(Ok(Fit::default()), |it| check_values(it, stored, log))?;
     let is_restored = fit.has_oldest_value == Some(false);
+    let mut members = database.as_mut().map_or(Ok(Vec::new()), members_of)?;
+    let has_members = !members.is_empty();
+    let is_foreign = has_members && members.iter().all(|member| member.id != identity.member_id);
+    // Without older keys, the log alone is the better start.
+    if is_foreign && !is_restored {
+        return Err(BaseError::OtherMember);
+    }
     let trust = match (candidate, fit.has_newest_value) {
+        _ if is_foreign => Trust::Unproven,
         // A restored cluster begins its log in the same way.
         (Candidate::Empty, _) | (Candidate::Backup(_), None) => Trust::Unproven,
         // It can be the file that was restored. Its index is then one of the old cluster.
@@ -211,8 +223,6 @@ fn rebuild(
         fit = Fit::default();
     }
 
-    let mut members = database.as_mut().map_or(Ok(Vec::new()), members_of)?;
-    let has_members = !members.is_empty();
     if !has_members {
         let peer_urls = vec!["http://localhost:2380".to_owned()];
         let (name, client_urls) = Default::default();

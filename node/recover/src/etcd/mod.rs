@@ -20,6 +20,7 @@
 //! and `server/wal/decoder.go` of 3.5.
 
 mod frames;
+mod guards;
 mod keys;
 mod log;
 mod members;

@@ -66,12 +66,16 @@ impl Candidate {
         opened.at("damaged database")
     }
 
-    fn describe(&self) -> String {
+    fn describe_use(&self) -> String {
         match self {
-            Self::Database(path) => path.display().to_string(),
-            Self::Older(_) => "its state before the last transaction".to_owned(),
-            Self::Backup(_) => "the backup".to_owned(),
-            Self::Empty => "the whole log".to_owned(),
+            Self::Database(path) => format!("{} is used", path.display()),
+            Self::Older(_) => "its state before the last transaction is used".to_owned(),
+            Self::Backup(_) => {
+                "the backup is used. The keys are wrong if it was taken from a copy that \
+                                was started, forced or restored, which the log cannot always show"
+                    .to_owned()
+            }
+            Self::Empty => "the whole log is used".to_owned(),
         }
     }
 }
@@ -150,7 +154,7 @@ impl Search<'_> {
                         start.trust = Trust::Unproven;
                     }
                     errors.dedup();
-                    let text = format!("{}; {} is used", errors.join("; "), candidate.describe());
+                    let text = format!("{}; {}", errors.join("; "), candidate.describe_use());
                     damage.extend((!errors.is_empty()).then(|| Damage {
                         may_lose_entries: start.terms.last < newest,
                         ..Damage::blocking(text)
@@ -288,6 +292,7 @@ impl Search<'_> {
         let compacted = database.meta.compacted().unwrap_or(0).max(0);
         let (mut previous, mut missing) = (compacted.max(1), None);
         let mut values = log.traces.puts.check(*stored);
+        let mut guards = log.traces.guards.check(*stored);
         let revision = database.changes(&mut |change| {
             if change.mod_revision - previous > 1 {
                 if is_older {
@@ -297,21 +302,24 @@ impl Search<'_> {
             }
             previous = previous.max(change.mod_revision);
             values.add(as_row(&change));
+            guards.add(&change);
             keys.history.add(as_row(&change));
             keys.load(&change);
             Ok(())
         });
         keys.revision = revision.at("damaged database")?;
         let has_alarm = log.traces.has_alarm || !database.alarms()?.is_empty();
+        let refuses_nothing = !is_ahead && !has_alarm && Users::was_never_used(database);
         start.fit = values.finish(Circumstances {
             revision: keys.revision,
             compacted,
             is_log_whole: log.is_whole() && !is_ahead,
-            applies_plain_puts: !is_ahead && !has_alarm && Users::was_never_used(database),
+            applies_plain_puts: refuses_nothing,
         });
         // The hash of a backup shows that it has lost nothing.
         let missing = missing.filter(|_| !matches!(candidate, Candidate::Backup(_)));
-        start.fit.misfit = start.fit.misfit.or(missing);
+        let skipped = guards.first_skipped().filter(|_| refuses_nothing).map(Misfit::NotInDatabase);
+        start.fit.misfit = start.fit.misfit.or(missing).or(skipped);
         start.keys = keys;
         Ok(())
     }

@@ -10,6 +10,7 @@ use node_restore::directory::wire::{ADD_VOTER, ConfChange, Entry, HardState};
 use node_restore::report::{Evidence, LoggedPuts};
 use prost::Message as _;
 
+use super::guards::Guards;
 use super::request::{self, KeyRequest, Request};
 
 /// Kind of the change that removes a member.
@@ -35,6 +36,7 @@ pub(super) struct Traces {
     /// The part of the evidence that the log gives alone.
     pub(super) evidence: Evidence,
     pub(super) puts: LoggedPuts,
+    pub(super) guards: Guards,
     /// Whether an alarm was raised or disarmed.
     pub(super) has_alarm: bool,
     /// The newest name and client URLs of each member, with the term of its first start.
@@ -61,6 +63,8 @@ impl Traces {
     }
 
     pub(super) fn add_hole(&mut self) {
+        // The lost record can be a compaction.
+        self.guards.truncate(0);
         self.first_contact = FirstContact::Past;
     }
 
@@ -95,12 +99,14 @@ impl Traces {
             self.replaced_with_one_voter.get_or_insert((index, voter));
         }
         self.puts.truncate(index);
+        self.guards.truncate(index);
     }
 
     /// Drops all entries.
     pub(super) fn restart(&mut self) {
         self.evidence.entries.truncate(0);
         self.puts.truncate(0);
+        self.guards.truncate(0);
     }
 
     pub(super) fn add_entry(&mut self, entry: Entry) {
@@ -142,6 +148,11 @@ impl Traces {
     fn add_request(&mut self, index: u64, request: &KeyRequest) {
         self.has_alarm |=
             matches!(request, KeyRequest::Alarm(alarm) if alarm.action() != AlarmAction::Get);
+        if let KeyRequest::Txn(txn) = request {
+            self.guards.add_txn(index, txn);
+        } else if let KeyRequest::Compact(_) = request {
+            self.guards.add_compaction(index);
+        }
         for put in request.puts() {
             let has_condition = put.lease != 0 || put.ignore_lease || put.ignore_value;
             let is_plain = matches!(request, KeyRequest::Put(_)) && !has_condition;

@@ -481,7 +481,8 @@ impl<'a> Checks<'a> {
             ));
         }
         let text = "each directory is the last state of its member, not an older copy or a new \
-                    beginning on all disks, and has all that its disk had synced. No directory that is \
+                    beginning on all disks, and has all that its disk had synced. Its database and its log \
+                    were not put together from different copies, backups or restores. No directory that is \
                     unusable or not here was emptied, restored or forced to go on alone, also not that \
                     of a member which was replaced since";
         (Verdict::Assumed, text.to_owned())

@@ -85,3 +85,25 @@ async fn the_log_of_an_unusable_directory_shows_a_force() {
     let summary: serde_json::Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
     assert_eq!(summary["isForced"], true, "{summary}");
 }
+
+/// The backup can have the index and the term of an entry in the log, but not the writes before it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_a_forced_member_is_not_joined_with_the_log_of_another_one() {
+    let mut group = Group::started(&ours(), 3, "").await;
+    let forced = group.leader();
+    let other = forced % 3 + 1;
+    group.crash(forced);
+    for number in 0..12 {
+        group.put(other, &format!("paid/{number}"), "1").await;
+    }
+    (1..=3).for_each(|member| group.crash(member));
+    group.start_with(forced, &group.path(&format!("m{forced}.etcd")), "--force-new-cluster");
+    let url = group.url(forced);
+    testkit::wait_for("a read", || {
+        group.run(&format!("get first --endpoints {url}")).status.success()
+    });
+    group.ctl(&format!("snapshot save forced.db --endpoints {url}"));
+    group.shell(&format!("rm -f m{other}.etcd/{STATE} m{other}.etcd/{DATABASE}"));
+    group.ctl(&format!("snapshot save --data-dir m{other}.etcd --backup forced.db rescued.db"));
+    assert_eq!(group.json("recover get rescued.db paid/ --prefix")["count"], 12);
+}

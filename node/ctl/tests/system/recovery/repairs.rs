@@ -393,6 +393,27 @@ mod with_etcd {
         assert_has(&group.ctl("recover get m1.rescued new1"), "keys can be missing or wrong");
     }
 
+    /// The compaction has explained that the log has none of the database's values.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_database_that_lacks_a_guarded_write_prevents_a_restart() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        group.shell("raft-ctl put gone 1; raft-ctl del gone; raft-ctl compaction 4 --physical");
+        pay(&group, 0).await;
+        group.crash(1);
+        follow(&mut group, "m1.etcd");
+        group.read(0).await;
+        group.shell(
+            r#"for n in $(seq 12); do
+                 printf 'mod("new%s") = "0"\n\nput new%s 1\n\n\n' $n $n | raft-ctl txn
+               done"#,
+        );
+        group.crash(1);
+        fs::copy(group.path("stored.db"), group.path("m1.rescued").join(DATABASE)).unwrap();
+        let plan = group.ctl("recover plan m1.rescued");
+        assert_has(&plan, "it lacks the put of entry");
+        assert_has(&plan, "restart of these survivors is not enough");
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_database_that_has_skipped_entries_is_replaced_by_the_log() {
         let mut group = Group::started(&etcd(), 1, "").await;
