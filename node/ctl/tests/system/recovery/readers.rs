@@ -38,6 +38,9 @@ async fn an_emptied_cluster_is_not_the_newest_moment_in_silence() {
         assert_eq!(plan["hasEveryAcknowledgedWrite"], false);
         assert_has(&group.shell(plan["commands"][0].as_str().unwrap()), "up to revision 20");
     }
+    // The file for an installer has the recorded changes.
+    group.ctl("snapshot save --data-dir m1.rescued rescued.db");
+    assert_eq!(group.json("snapshot status rescued.db")["revision"], 20);
     group.start(1);
     group.read(0).await;
     group.ctl("backup --once --accept-new-cluster");
