@@ -35,6 +35,8 @@ pub(super) struct Log {
     pub(super) damage: Vec<Damage>,
     /// What the records show about the member's past.
     pub(super) traces: Traces,
+    /// The commit index without that of a snapshot which has not replaced the entries yet.
+    own_committed: u64,
     /// The changes of members among the usable entries.
     pub(super) member_changes: Vec<Entry>,
     /// Each file with the highest index in it.
@@ -126,6 +128,8 @@ impl Log {
 
     fn add_hole(&mut self, text: String) {
         self.traces.add_hole();
+        // The hole can hide entries that have replaced others.
+        self.own_committed = 0;
         if !std::mem::replace(&mut self.has_hole, true) {
             self.damage.push(Damage::blocking(text));
         }
@@ -149,6 +153,9 @@ impl Log {
                 self.committed = state.commit;
                 // This state has the term in which the snapshot came.
                 self.install_committed_snapshot();
+                if !self.has_hole {
+                    self.own_committed = state.commit.min(self.terms.last);
+                }
                 self.traces.add_state(state);
             }
             kind::SNAPSHOT => {
@@ -216,7 +223,7 @@ impl Log {
         (self.start, self.terms) = (start, terms);
         self.replaced.clear();
         self.member_changes.clear();
-        self.traces.restart();
+        self.traces.restart(self.own_committed.min(start));
     }
 
     /// Reads the entries after `after` up to `last` again, and calls `visit` with each.

@@ -123,6 +123,7 @@ impl Rescue {
         version: &'static str,
         meter: &Meter,
     ) -> Result<Rescued> {
+        let has_lost_log = start.has_writes_that_the_log_has_lost();
         let Start { mut database, keys, terms, stored, last, fit, trust, .. } = start;
         let mut report = Report {
             program: format!("etcd {version}").trim_end().to_owned(),
@@ -142,6 +143,7 @@ impl Rescue {
             odd_values: fit.odd,
             ..evidence_of_log(log, &report, &database)?
         };
+        evidence.is_log_new |= has_lost_log;
 
         let mut replay = Replay::new(&database, keys, version, self.disputed)?;
         log.entries(stored, last, meter, &mut |entry| {

@@ -102,9 +102,10 @@ impl Traces {
         self.guards.truncate(index);
     }
 
-    /// Drops all entries.
-    pub(super) fn restart(&mut self) {
-        self.evidence.entries.truncate(0);
+    /// Drops all entries. The checksums up to `committed` stay, because each other log must have
+    /// these entries too, unless a snapshot has replaced another history.
+    pub(super) fn restart(&mut self, committed: u64) {
+        self.evidence.truncate(committed + 1);
         self.puts.truncate(0);
         self.guards.truncate(0);
     }
@@ -175,6 +176,17 @@ mod tests {
             traces.add_snapshot(0);
             assert_eq!(traces.evidence.has_voted_without_log, expected, "{vote} {voters:?}");
         }
+    }
+
+    #[test]
+    fn a_snapshot_leaves_the_checksums_of_the_committed_entries() {
+        let mut traces = Traces::new(true);
+        for index in [1, 2] {
+            traces.add_entry(Entry { kind: 0, term: 2, index, data: Some(vec![0xff]) });
+        }
+        traces.restart(1);
+        let entries = &traces.evidence.entries;
+        assert_eq!([1, 2].map(|index| entries.get(index).is_some()), [true, false]);
     }
 
     #[test]

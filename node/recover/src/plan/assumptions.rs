@@ -264,7 +264,8 @@ impl<'a> Checks<'a> {
         if !labels.is_empty() {
             return failed(format!(
                 "the log of {} was emptied or deleted. If its member has run since the crash, it can \
-                 have voted for a leader without the newest writes, or have taken writes alone",
+                 have voted for a leader without the newest writes, or have taken writes alone. Keep \
+                 that directory: it can have keys that the others lack",
                 labels.join(" and ")
             ));
         }

@@ -59,8 +59,9 @@ pub(super) fn fork(best: &Report, other: &Report) -> Option<Fork> {
     }
     let is_before_conflict = |index| conflict.is_none_or(|conflict| index < conflict);
     let mut entries = own.entries.common(&theirs.entries);
-    let has_other_entry =
-        entries.any(|(index, own, theirs)| own != theirs && is_before_conflict(index));
+    let has_other_entry = entries
+        .any(|(index, own, theirs)| own != theirs && is_before_conflict(index))
+        || own.has_other_term_start(theirs);
     let has_other_start =
         own.bootstrap.zip(theirs.bootstrap).is_some_and(|(own, theirs)| own != theirs);
     (has_committed_conflict || has_other_entry || has_other_start).then_some(Fork::Entries)

@@ -160,7 +160,7 @@ fn a_common_beginning_confirms_only_a_current_member() {
     let old_keys = format!("{common}x");
     let mut alone = member(1, &format!("{common}{}", "b".repeat(9000)));
     alone.log = Terms::at(alone.log.last, 2);
-    alone = with(alone, |evidence| evidence.entries.truncate(0));
+    alone = with(alone, |evidence| evidence.truncate(0));
     assert_eq!(plan(&[&alone, &member(2, &old_keys)]), "1, restart");
     let mut forced = member(2, &old_keys);
     forced.members.retain(|member| member.id == 2);
@@ -181,6 +181,16 @@ fn values_from_before_a_whole_log_are_a_sign_of_a_restore() {
     assert_eq!(plan(&[&rebuilt, &member(2, "ab")]), "1, restart");
     let with_older_keys = with(rebuilt, |evidence| evidence.unchecked_values = 1);
     assert_eq!(plan(&[&with_older_keys, &member(2, "ab")]), "1 NoEarlierCluster, restart");
+}
+
+#[test]
+fn two_runs_from_one_copy_differ_at_the_start_of_their_term() {
+    let common = "a".repeat(128);
+    let thinned = |report| with(report, |evidence| evidence.entries.thin());
+    let [first, second] =
+        [1, 2].map(|id| thinned(member(id, &format!("{common}3{}", "b".repeat(2000)))));
+    assert_eq!(plan(&[&first, &second, &member(3, &format!("{common}3b"))]), "1, restart");
+    assert_eq!(plan(&[&first, &second, &member(3, &format!("{common}3x"))]), "1 OneHistory");
 }
 
 #[test]
@@ -237,7 +247,7 @@ fn a_forced_member_does_not_win_by_its_term() {
     // The others have gone on, and their logs no longer have the entry of that time.
     forced.members.retain(|member| member.id == 3);
     let purged = [1, 2].map(|id| Report { log: Terms::at(6, 4), ..member(id, "abc4def") });
-    let purged = purged.map(|report| with(report, |evidence| evidence.entries.truncate(0)));
+    let purged = purged.map(|report| with(report, |evidence| evidence.truncate(0)));
     assert_eq!(plan(&[&forced, &purged[0], &purged[1]]), "1 OneHistory");
 }
 

@@ -15,6 +15,10 @@ use crate::directory::FIRST_TERM;
 pub struct Evidence {
     /// Checksums of entries, by index.
     pub entries: Samples,
+    /// The first entry with content of each of the newest terms. Two runs from one copy elect leaders
+    /// in the same term, and differ from there on, maybe only between two samples of `entries`.
+    #[serde(default)]
+    pub term_starts: Vec<TermStart>,
     /// Checksums of the keys after the last entry.
     pub history: History,
     /// Revision at the commit index.
@@ -28,7 +32,8 @@ pub struct Evidence {
     pub is_restore_unknown: bool,
     /// First entry that `--force-new-cluster` has written, if the log has one.
     pub forced_at: Option<u64>,
-    /// Whether the log has no entry of an elected leader, or had none before its first snapshot.
+    /// Whether the log has no entry of an elected leader, had none before its first snapshot, or was
+    /// begun again beside a database with keys.
     pub is_log_new: bool,
     /// Term in which this log got its first entry from a leader, if it reaches back that far.
     pub joined_term: Option<u64>,
@@ -46,6 +51,17 @@ pub struct Evidence {
     pub odd_values: u64,
     /// The alarms after the last entry.
     pub alarms: Vec<Alarm>,
+}
+
+/// Number of terms whose first entry is kept.
+const MAX_TERM_STARTS: usize = 256;
+
+/// The first entry with content in a term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TermStart {
+    term: u64,
+    index: u64,
+    checksum: u32,
 }
 
 /// The facts of an [`Evidence`] that show whether its member has run before its log began.
@@ -69,11 +85,33 @@ impl Evidence {
 
     /// Adds an entry, which replaces all entries from its index on.
     pub fn add_entry(&mut self, index: u64, term: u64, data: &[u8]) {
+        self.truncate(index);
         // Two clusters with the same flags have the same first and empty entries.
-        match term > FIRST_TERM && !data.is_empty() {
-            true => self.entries.push(index, crc32c::crc32c(data)),
-            false => self.entries.truncate(index),
+        if term <= FIRST_TERM || data.is_empty() {
+            return;
         }
+        let checksum = crc32c::crc32c(data);
+        self.entries.push(index, checksum);
+        if self.term_starts.last().is_none_or(|last| last.term != term) {
+            if self.term_starts.len() == MAX_TERM_STARTS {
+                self.term_starts.remove(0);
+            }
+            self.term_starts.push(TermStart { term, index, checksum });
+        }
+    }
+
+    /// Drops the checksums of the entries from an index on.
+    pub fn truncate(&mut self, index: u64) {
+        self.entries.truncate(index);
+        self.term_starts.truncate(self.term_starts.partition_point(|start| start.index < index));
+    }
+
+    /// Whether both logs begin a term at one index, but with different entries.
+    pub fn has_other_term_start(&self, other: &Self) -> bool {
+        let differs = |own: &TermStart, theirs: &TermStart| {
+            (own.term, own.index) == (theirs.term, theirs.index) && own.checksum != theirs.checksum
+        };
+        self.term_starts.iter().any(|own| other.term_starts.iter().any(|it| differs(own, it)))
     }
 }
 

@@ -9,7 +9,7 @@ mod history;
 mod samples;
 mod values;
 
-pub use evidence::{Alarm, Evidence, LogBeginning, Trust};
+pub use evidence::{Alarm, Evidence, LogBeginning, TermStart, Trust};
 pub use history::{Agreement, History, Row};
 pub use samples::Samples;
 pub use values::{

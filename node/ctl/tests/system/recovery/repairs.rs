@@ -250,7 +250,7 @@ mod with_etcd {
         group.start(1);
         group.put(1, "later", "1").await;
         group.crash(1);
-        assert_has(&group.ctl("recover plan m1.etcd"), "best guess");
+        assert_has(&group.ctl("recover plan m1.etcd"), "it can have keys that the others lack");
         group.ctl("snapshot save --data-dir m1.etcd rescued.db");
         assert_eq!(group.json("recover get rescued.db paid/ --prefix")["count"], 2);
     }
