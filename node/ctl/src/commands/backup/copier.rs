@@ -172,8 +172,12 @@ impl Copier {
 fn unneeded(local: &Catalog, mut remote: Catalog, keep: usize) -> Vec<String> {
     let Some(newest) = local.snapshots.last() else { return Vec::new() };
     // A higher revision than the newest one means that the cluster has lost data since.
-    let is_replaced =
-        |it: &BackupName| !local.snapshots.contains(it) && it.revision <= newest.revision;
+    let recorded = local.files.iter().map(|file| file.revision).fold(newest.revision, i64::max);
+    let is_replaced = |old: &BackupName| {
+        !local.snapshots.contains(old)
+            && old.revision <= newest.revision
+            && remote.last_revision(*old) <= recorded
+    };
     let old: Vec<_> =
         remote.snapshots.range(..=newest).rev().skip(keep).copied().filter(is_replaced).collect();
     remote.snapshots.retain(|snapshot| !old.contains(snapshot));
@@ -183,6 +187,8 @@ fn unneeded(local: &Catalog, mut remote: Catalog, keep: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use node_recover::archive::{ChainFile, ChainPart};
+
     use super::*;
 
     #[test]
@@ -200,5 +206,20 @@ mod tests {
         for local in [&[][..], &[(4, 2), (5, 3)], &[(0, 40)], &[(1, 10), (4, 40)]] {
             assert!(removed(local).is_empty(), "{local:?}");
         }
+
+        // The first snapshot has a chain up to revision 50.
+        let first = name(&stored[0]);
+        let base = ChainFile {
+            chain: first.at,
+            part: ChainPart::Base(first.at),
+            at: first.at,
+            revision: 10,
+        };
+        let files = [base, ChainFile { part: ChainPart::Piece(1), revision: 50, ..base }].into();
+        let remote = Catalog { files, ..catalog(&[&stored[..], &[(4, 40)]].concat()) };
+        let mut local = catalog(&[(4, 40)]);
+        assert!(unneeded(&local, remote.clone(), 3).is_empty());
+        local.files.clone_from(&remote.files);
+        assert_eq!(unneeded(&local, remote, 3), [first.to_string()]);
     }
 }

@@ -41,6 +41,8 @@ pub(super) enum Doubt {
     Unconfirmed(String),
     /// A learner refuses linearizable reads.
     Learner,
+    /// The members have different revisions after the same writes.
+    MembersDiffer,
     /// The cluster has never had a key.
     Empty,
     /// The last backup is from another cluster.
@@ -78,6 +80,10 @@ impl fmt::Display for Doubt {
             Self::Learner => f.write_str(
                 "a learner cannot confirm that it has all acknowledged writes. Name a voting \
                  member in --endpoints",
+            ),
+            Self::MembersDiffer => f.write_str(
+                "the members have different revisions after the same writes, and no majority \
+                 decides between them. Look at their keys, and name only the right one in --endpoints",
             ),
             Self::Empty => f.write_str(
                 "the cluster is empty: no key was ever written. If it has lost its data, restore \

@@ -24,6 +24,8 @@ pub(super) struct Source {
     is_learner: bool,
     /// Whether the user has named only learners, and so has chosen backups without a confirmation.
     has_no_voter: bool,
+    /// Whether the members have different keys, and no majority decides between them.
+    is_disputed: bool,
 }
 
 /// Asks all endpoints for their status at the same time. Returns voters before learners, and higher
@@ -42,8 +44,19 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
     found
 }
 
-/// Rejects each member whose revision most members do not reach, although they confirm with a quorum
-/// that they have every write. Such a member has applied entries twice, and would be the first choice.
+/// How the revision of a member compares with those that the members confirm later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// Most members have reached it, or none has answered.
+    Confirmed,
+    /// A member has not reached it, and no majority decides.
+    Disputed,
+    /// Most members have not reached it.
+    Outvoted,
+}
+
+/// Rejects each member whose revision others do not reach, although they confirm with a quorum that
+/// they have every write. Such a member has applied entries twice, and would be the first choice.
 async fn reject_diverged(found: &mut [(String, Result<Source, String>)]) {
     let sources: Vec<_> = found.iter().flat_map(|(_, source)| source).collect();
     if sources.iter().all(|source| source.revision == sources[0].revision) {
@@ -52,21 +65,31 @@ async fn reject_diverged(found: &mut [(String, Result<Source, String>)]) {
     let reads =
         sources.iter().map(|source| timeout(COMPARISON_TIMEOUT, read_position(&source.client)));
     let confirmed: Vec<_> = join_all(reads).await.into_iter().flatten().flatten().collect();
-    for (endpoint, source) in found {
-        if source.as_ref().is_ok_and(|it| is_outvoted(it.cluster, it.revision, &confirmed)) {
+    let standing_of = |source: &Source| standing(source.cluster, source.revision, &confirmed);
+    let is_disputed = sources.iter().any(|source| standing_of(source) == Standing::Disputed);
+    for (endpoint, result) in found {
+        let Ok(source) = result else { continue };
+        source.is_disputed = is_disputed;
+        if standing_of(source) == Standing::Outvoted {
             let why = "it has a higher revision than most members have after the same writes, so it \
                        has other keys. Compare them with `endpoint hashkv`, and replace it";
             print_error(&format!("warning: {endpoint} is not used: {why}"));
-            *source = Err(why.to_owned());
+            *result = Err(why.to_owned());
         }
     }
 }
 
-/// Whether most of the positions that were `confirmed` later in a cluster are below a revision.
-fn is_outvoted(cluster: u64, revision: i64, confirmed: &[Position]) -> bool {
+fn standing(cluster: u64, revision: i64, confirmed: &[Position]) -> Standing {
     let of_cluster = || confirmed.iter().filter(|position| position.cluster == cluster);
     let below = of_cluster().filter(|position| position.revision < revision).count();
-    below > 1 && below * 2 > of_cluster().count()
+    let reached = of_cluster().count() - below;
+    if below == 0 || below < reached {
+        Standing::Confirmed
+    } else if below > reached.max(1) {
+        Standing::Outvoted
+    } else {
+        Standing::Disputed
+    }
 }
 
 impl Source {
@@ -80,7 +103,14 @@ impl Source {
         let status = response.map_err(|status| error_text(&status))?;
         let pb::ResponseHeader { revision, cluster_id: cluster, .. } =
             status.header.unwrap_or_default();
-        Ok(Self { client, revision, cluster, is_learner: status.is_learner, has_no_voter: false })
+        Ok(Self {
+            client,
+            revision,
+            cluster,
+            is_learner: status.is_learner,
+            has_no_voter: false,
+            is_disputed: false,
+        })
     }
 
     /// Makes a linearizable read. Afterwards the member has every write that was acknowledged
@@ -92,6 +122,9 @@ impl Source {
         }
         if self.is_learner {
             return Err(Doubt::Learner);
+        }
+        if self.is_disputed {
+            return Err(Doubt::MembersDiffer);
         }
         let position = read_position(&self.client).await;
         position.map_err(|status| Doubt::Unconfirmed(error_text(&status)))
@@ -111,13 +144,15 @@ mod tests {
 
     #[test]
     fn a_revision_is_outvoted_only_by_most_members_of_its_cluster() {
-        let is_outvoted = |cluster, revisions: &[i64]| {
+        let standing = |cluster, revisions: &[i64]| {
             let position = |revision: &i64| Position { cluster, revision: *revision };
-            is_outvoted(7, 139, &Vec::from_iter(revisions.iter().map(position)))
+            standing(7, 139, &Vec::from_iter(revisions.iter().map(position)))
         };
-        assert!(is_outvoted(7, &[132, 132, 139]));
-        assert!(!is_outvoted(7, &[132, 139, 140]));
-        assert!(!is_outvoted(7, &[132]));
-        assert!(!is_outvoted(8, &[132, 132]));
+        assert_eq!(standing(7, &[132, 132, 139]), Standing::Outvoted);
+        assert_eq!(standing(7, &[132, 139, 140]), Standing::Confirmed);
+        assert_eq!(standing(7, &[132, 139]), Standing::Disputed);
+        assert_eq!(standing(7, &[132]), Standing::Disputed);
+        assert_eq!(standing(7, &[]), Standing::Confirmed);
+        assert_eq!(standing(8, &[132, 132]), Standing::Confirmed);
     }
 }
