@@ -36,7 +36,7 @@ pub(super) async fn run(
             describe_replacement(&survivors, &replacement, &majority)
         }
         Running::OtherHistory => {
-            describe_plan(&plan?.beside_other_cluster("the cluster at --endpoints"), None)
+            describe_plan(&plan?.beside_other_cluster("a member at --endpoints"), None)
         }
         Running::NoMajority { error } => {
             let plan = plan?;
@@ -64,7 +64,7 @@ fn describe_replacement(
             "The running cluster lacks the newest change of {}, or has compacted it. If the cluster was \
              restored or emptied, keys can be missing: `recover undo` lists those of a snapshot, and \
              puts them back. Keep each snapshot.",
-            unconfirmed_snapshots.join(" and ")
+            Vec::from_iter(unconfirmed_snapshots.iter().cloned()).join(" and ")
         ));
     }
     if replacement.is_empty() {
@@ -90,8 +90,9 @@ fn describe_replacement(
 fn advice_beside_majority(survivors: &[Survivor], has: Writes) -> Vec<String> {
     let advice: &[&str] = match has {
         Writes::Newest => &[
-            "A majority of the members runs, and has the newest change of a key that each stopped one",
-            "has. Older changes, users, roles and leases were not compared. Do not restore.",
+            "A majority of the members runs. Each one that has answered at --endpoints",
+            "has the newest change of a key that each stopped one has. Other members, older changes,",
+            "users, roles and leases were not compared. Do not restore.",
         ],
         Writes::Committed => &[
             "A majority of the members runs, but it lacks the last writes of a stopped member, which",

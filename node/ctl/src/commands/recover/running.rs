@@ -7,7 +7,11 @@
 //! The API does not show the log of a cluster. So a match never proves that a stopped member can
 //! start beside it.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use etcd_api::etcdserverpb as pb;
+use futures_util::future::join_all;
 use node_recover::as_row;
 use node_recover::plan::{Obstacle, Survivor};
 use node_restore::bolt::schema::Member;
@@ -48,7 +52,7 @@ pub(super) struct Majority {
     /// What it was found to have of the stopped members' writes.
     pub(super) has: Writes,
     /// Labels of the snapshots whose newest change it lacks, or that could not be compared with it.
-    pub(super) unconfirmed_snapshots: Vec<String>,
+    pub(super) unconfirmed_snapshots: BTreeSet<String>,
 }
 
 /// The writes of the stopped members that a cluster was found to have, from least to most.
@@ -92,16 +96,43 @@ pub(super) async fn find(context: &Context, survivors: &[Survivor]) -> Result<Ru
         true => Running::Majority(Majority {
             members,
             has: Writes::Unknown,
-            unconfirmed_snapshots: Vec::new(),
+            unconfirmed_snapshots: BTreeSet::new(),
         }),
         false => Running::NoMajority { error },
     })
 }
 
-/// Fails unless a quorum answers at `--endpoints`.
+/// Asks each of `--endpoints`, because a repair can have left the members with different keys. Returns
+/// the worst answer. Fails unless a member with a quorum answers.
 async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Running, Failure> {
     let client = new_client(&context.global, PASSWORD_PROMPT, true).await?;
     let limit = context.global.dial_timeout;
+    let members: Vec<_> = client.endpoints().iter().map(|url| client.for_endpoint(url)).collect();
+    let answers = join_all(members.iter().map(|member| ask_member(member, limit, survivors))).await;
+    let (mut worst, mut first_error) = (None::<Majority>, None);
+    for answer in answers {
+        match answer {
+            Ok(Running::Majority(mut majority)) => {
+                if let Some(other) = worst {
+                    majority.has = majority.has.min(other.has);
+                    majority.unconfirmed_snapshots.extend(other.unconfirmed_snapshots);
+                }
+                worst = Some(majority);
+            }
+            Ok(other @ (Running::OtherHistory | Running::NoMajority { .. })) => return Ok(other),
+            Err(error) => _ = first_error.get_or_insert(error),
+        }
+    }
+    let no_answer = || first_error.unwrap_or_else(|| Failure::error("no endpoint is given"));
+    worst.map(Running::Majority).ok_or_else(no_answer)
+}
+
+/// Compares the survivors with one member. Fails unless it has a quorum.
+async fn ask_member(
+    client: &Client,
+    limit: Duration,
+    survivors: &[Survivor],
+) -> Result<Running, Failure> {
     // Only a quorum answers a linearizable read.
     let read = pb::RangeRequest { key: "health".into(), ..Default::default() };
     let header = client.range(Timeout::After(limit), read).await?.header.unwrap_or_default();
@@ -112,7 +143,7 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
         if header.revision < revision.min(history.newest_change) {
             return Some(false);
         }
-        timeout(limit, has_change_up_to(&client, history, revision)).await.ok().flatten()
+        timeout(limit, has_change_up_to(client, history, revision)).await.ok().flatten()
     };
     let mut compared = Vec::new();
     for report in survivors.iter().filter_map(Survivor::report) {
@@ -139,12 +170,12 @@ async fn ask_cluster(context: &Context, survivors: &[Survivor]) -> Result<Runnin
     }
     // A directory that cannot be read has no report.
     compared.resize(stopped_ids(survivors).count(), Writes::Unknown);
-    let mut unconfirmed_snapshots = Vec::new();
+    let mut unconfirmed_snapshots = BTreeSet::new();
     for survivor in survivors {
         if let Some(snapshot) = survivor.snapshot()
             && has(&snapshot.history, snapshot.revision).await != Some(true)
         {
-            unconfirmed_snapshots.push(survivor.label());
+            unconfirmed_snapshots.insert(survivor.label());
         }
     }
     let members = members.into_iter().map(|member| Member {

@@ -47,6 +47,9 @@ pub(super) fn read_all(
     flags: &DirectoryFlags,
     meter: &Meter,
 ) -> Result<Vec<Survivor>, Failure> {
+    // The backup of the flag can have writes that the directories lack, as any other one.
+    let of_flag = flags.backup.iter().filter(|backup| !paths.contains(backup));
+    let paths: Vec<_> = paths.iter().chain(of_flag).collect();
     let mut by_path = vec![Vec::new(); paths.len()];
     let mut directories = Vec::new();
     for (at, path) in paths.iter().enumerate() {
@@ -76,7 +79,7 @@ pub(super) fn read_all(
     let snapshots = snapshots.iter().map(|survivor| PathBuf::from(&survivor.arguments[0]));
     let backups: Vec<_> = flags.backup.clone().into_iter().chain(snapshots).collect();
     for at in directories {
-        by_path[at] = read_directory(&paths[at], flags, &backups, meter).survivors();
+        by_path[at] = read_directory(paths[at], flags, &backups, meter).survivors();
     }
     Ok(by_path.concat())
 }

@@ -352,6 +352,9 @@ mod with_etcd {
         group.ctl(&format!("snapshot save later.db --endpoints {}", group.url(1)));
         let mut other = Group::started(&etcd(), 1, "").await;
         pay(&other, 9).await;
+        // Only the first endpoint was asked.
+        let both = format!("--endpoints {},{} --dial-timeout 60s", group.url(1), other.url(1));
+        assert_has(&group.ctl(&format!("recover plan m3.etcd {both}")), "does not continue");
         other.crash(1);
         let plan = |more: &str| {
             let url = group.url(1);
