@@ -12,7 +12,7 @@ use node_restore::bolt::format::PageSize;
 use node_restore::bolt::schema::{self, Lease, Member, MetaRows, RevisionKey};
 use node_restore::bolt::{Image, Pair, Plan, ReadError, Reader, verify_hash};
 use node_restore::files::RealFiles;
-use node_restore::report::{Alarm, History, Row, ValueSum};
+use node_restore::report::{Agreement, Alarm, History, Row, ValueSum};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
@@ -190,8 +190,15 @@ fn repaired(pair: Pair, repairs: &BTreeMap<(i64, ValueSum), Bytes>) -> Result<Pa
 
 /// Returns the parts of a change that are compared with other files.
 pub fn as_row(change: &KeyValue) -> Row<'_> {
-    let KeyValue { key, value, mod_revision, version, lease, .. } = change;
-    Row { revision: *mod_revision, key, value, version: *version, lease: *lease }
+    let KeyValue { key, value, mod_revision, version, lease, create_revision, .. } = change;
+    Row {
+        revision: *mod_revision,
+        key,
+        value,
+        version: *version,
+        lease: *lease,
+        created: *create_revision,
+    }
 }
 
 /// Decodes a row of the bucket `key`. As in a watch, a deletion has the version 0.
@@ -246,6 +253,30 @@ pub struct SnapshotFacts {
 }
 
 impl SnapshotFacts {
+    /// Its revision, without a bump that no write has followed. A compaction of deletions leaves such
+    /// a gap too, but each of these has an entry.
+    pub fn written_revision(&self) -> i64 {
+        let newest = self.history.newest_change;
+        let is_bumped = newest > 0 && (1..self.revision.abs_diff(newest)).contains(&self.index);
+        if is_bumped { newest } else { self.revision }
+    }
+
+    /// Whether it is a later state of the cluster of `older`, as far as the two files show that.
+    pub fn continues(&self, older: &Self) -> bool {
+        let ids = |facts: &Self| Vec::from_iter(facts.members.iter().map(|member| member.id));
+        // A compaction can hide the comparison. But a force changes the members, and after a restore
+        // there are too few entries for the new revisions.
+        let new_entries = self.index.checked_sub(older.index);
+        let has_entries = new_entries >= Some(self.revision.abs_diff(older.revision));
+        match self.history.compare(&older.history, i64::MAX) {
+            Agreement::Differs(_) => false,
+            Agreement::UpTo(revision) if revision >= older.revision => true,
+            Agreement::UpTo(_) | Agreement::Unknown => {
+                self.revision >= older.revision && has_entries && ids(self) == ids(older)
+            }
+        }
+    }
+
     /// Reads and checks a whole file.
     pub fn read(path: &Path, meter: &Meter) -> Result<Self> {
         let (mut database, hash) =

@@ -220,7 +220,7 @@ fn rebuild(
         _ => Trust::Sound,
     };
     if matches!(candidate, Candidate::Backup(_)) {
-        fit = Fit::default();
+        fit = fit.of_backup();
     }
 
     if !has_members {

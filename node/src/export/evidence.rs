@@ -24,8 +24,8 @@ pub(super) fn command_of(entry: &Entry) -> Option<Command> {
 
 /// Returns the parts of a change that are compared with other files. A deletion has the version 0.
 pub(super) fn as_row(revision: i64, change: &KeyValue) -> Row<'_> {
-    let KeyValue { key, value, version, lease, .. } = change;
-    Row { revision, key, value, version: *version, lease: *lease }
+    let KeyValue { key, value, version, lease, create_revision, .. } = change;
+    Row { revision, key, value, version: *version, lease: *lease, created: *create_revision }
 }
 
 /// Returns every put that the entries of a log can have performed.

@@ -93,7 +93,7 @@ enum ExportError {
     NoData(PathBuf),
     #[error(
         "{0}. Use another member. If the log is whole, add a snapshot of this cluster with --backup. \
-         If you have neither, `snapshot save --data-dir DIR --salvage FILE` saves what can be read"
+         If that fails, or the snapshot is old, `snapshot save --data-dir DIR --salvage FILE` saves what can be read"
     )]
     NoState(String),
     #[error(
@@ -172,6 +172,10 @@ fn export(request: &Request, out: &mut dyn Write) -> Result<Report, ExportError>
         });
     }
     let copy = directory::database(&request.data_dir);
+    if node_service::copy::is_backup(&RealFiles, &copy) {
+        let text = format!("{} is a backup: the member starts only without it", copy.display());
+        damage.push(Damage::blocking(text));
+    }
     let mut candidates = vec![Candidate::State(directory.member_dir()), Candidate::Copy(&copy)];
     candidates.extend(request.backup.as_deref().map(Candidate::Backup));
     candidates.push(Candidate::Empty);

@@ -83,7 +83,7 @@ pub(crate) struct DirectoryFlags {
     /// The --wal-dir of a member that had one
     #[arg(long, value_name = "DIR")]
     pub(crate) wal_dir: Option<PathBuf>,
-    /// Decide about requests that older releases of etcd apply and newer ones refuse
+    /// Decide about requests that some releases of etcd apply and others refuse
     #[arg(long, value_parser = ["apply", "skip"], value_name = "DECISION")]
     pub(crate) disputed: Option<String>,
     /// A backup of the member's cluster; its log is applied to it if its database is destroyed

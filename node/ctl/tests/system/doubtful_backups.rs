@@ -90,6 +90,7 @@ fn a_member_without_a_quorum_gives_only_a_doubtful_file() {
     members.assert_backup_succeeds("");
 
     second.crash();
+    members.assert_backup_fails("", "cannot confirm");
     members.assert_backup_fails("--accept-new-cluster", "cannot confirm");
     let [doubtful] = &members.files("doubtful")[..] else { panic!("one doubtful file") };
     assert!(members.ctl(&format!("snapshot restore backups/{doubtful}")).status.success());

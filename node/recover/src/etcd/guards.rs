@@ -30,8 +30,8 @@ struct Guard {
 #[derive(Debug, Default)]
 pub(super) struct Guards {
     guards: VecDeque<Guard>,
-    /// Indexes of the compactions.
-    compactions: Vec<u64>,
+    /// Index and revision of each compaction.
+    compactions: Vec<(u64, i64)>,
 }
 
 fn key_hash(key: &[u8]) -> u64 {
@@ -72,19 +72,23 @@ impl Guards {
         self.guards.push_back(Guard { index, key_hash: key_hash(key), revision });
     }
 
-    pub(super) fn add_compaction(&mut self, index: u64) {
-        self.compactions.push(index);
+    pub(super) fn add_compaction(&mut self, index: u64, revision: i64) {
+        self.compactions.push((index, revision));
     }
 
     /// Drops the entries from `index` on.
     pub(super) fn truncate(&mut self, index: u64) {
         self.guards.truncate(self.guards.partition_point(|guard| guard.index < index));
-        self.compactions.retain(|compaction| *compaction < index);
+        self.compactions.retain(|(compaction, _)| *compaction < index);
     }
 
-    /// Begins the check of a database whose last entry is `stored`.
-    pub(super) fn check(&self, stored: u64) -> GuardCheck {
-        let compacted_at = self.compactions.iter().rfind(|index| **index <= stored);
+    /// Begins the check of a database whose last entry is `stored`, and whose last compaction has
+    /// the revision `compacted`.
+    pub(super) fn check(&self, stored: u64, compacted: i64) -> GuardCheck {
+        // etcd 3.4 does not store the index of a compaction.
+        let is_applied =
+            |(index, revision): &&(u64, i64)| *index <= stored || *revision == compacted;
+        let compacted_at = self.compactions.iter().rfind(is_applied).map(|(index, _)| index);
         // A key can have been deleted and compacted since, which leaves no row.
         let leaves_a_row =
             |guard: &Guard| guard.revision != ABSENT || Some(&guard.index) > compacted_at;
@@ -142,8 +146,9 @@ mod tests {
         let check = |txn: TxnRequest, compaction: u64, stored: u64, rows: &[(i64, i64)]| {
             let mut guards = Guards::default();
             guards.add_txn(10, &txn);
-            guards.add_compaction(compaction);
-            let mut check = guards.check(stored);
+            // The database has only the compaction of entry 30 before its index says so.
+            guards.add_compaction(compaction, compaction.cast_signed());
+            let mut check = guards.check(stored, 30);
             for &(mod_revision, version) in rows {
                 let key = "key".into();
                 check.add(&KeyValue { key, mod_revision, version, ..KeyValue::default() });
@@ -153,6 +158,7 @@ mod tests {
         assert_eq!(check(guarded_put(0, 0), 9, 20, &[]), Some(10));
         assert_eq!(check(guarded_put(0, 0), 21, 20, &[]), Some(10));
         assert_eq!(check(guarded_put(0, 0), 11, 20, &[]), None);
+        assert_eq!(check(guarded_put(0, 0), 30, 20, &[]), None);
         assert_eq!(check(guarded_put(0, 0), 9, 9, &[]), None);
         assert_eq!(check(guarded_put(0, 7), 9, 20, &[]), None);
         assert_eq!(check(guarded_put(0, 0), 9, 20, &[(5, 1), (6, 0)]), None);

@@ -43,6 +43,11 @@ pub(super) struct Log {
     files: Vec<(PathBuf, u64)>,
     /// Each index from which entries were replaced, with the place of the new record; ascending.
     replaced: Vec<(u64, Place)>,
+    /// Index and term of each snapshot that etcd can start from: it has a record, and the file with
+    /// its index is still there.
+    pub(super) usable_snapshots: Vec<(u64, u64)>,
+    /// The index in the name of the first file.
+    pub(super) first_file_index: u64,
     /// Index and term of a snapshot that no later record has confirmed yet.
     snapshot: Option<(u64, u64)>,
     /// Whether there is damage after the last entry.
@@ -64,12 +69,18 @@ pub(super) fn numbered_files(dir: &Path, suffix: &str) -> Result<Vec<(u64, PathB
     Ok(files)
 }
 
+/// Returns the index of the first entry of a file `SEQUENCE-INDEX.wal`.
+fn index_in_name(path: &Path) -> Option<u64> {
+    u64::from_str_radix(path.file_stem()?.to_str()?.split_once('-')?.1, 16).ok()
+}
+
 impl Log {
     pub(super) fn read(dir: &Path, meter: &Meter) -> Result<Self> {
         let files = numbered_files(dir, ".wal")?;
         meter.begin(format!("reading {}", dir.display()), files.len() as u64);
         let has_first_file = files.first().is_some_and(|(sequence, _)| *sequence == 0);
         let mut log = Self { traces: Traces::new(has_first_file), ..Self::default() };
+        log.first_file_index = files.first().and_then(|(_, path)| index_in_name(path)).unwrap_or(0);
         let mut crc = None;
         for (at, (sequence, path)) in files.iter().enumerate() {
             if at > 0 && sequence - files[at - 1].0 != 1 {
@@ -89,6 +100,12 @@ impl Log {
     /// Whether the log begins with its cluster, when that had no keys.
     pub(super) fn is_whole(&self) -> bool {
         self.start == 0 && !self.traces.evidence.is_restored
+    }
+
+    /// Whether it shows `--force-new-cluster`. That drops the entries after the log's commit index,
+    /// which the database can have applied.
+    pub(super) fn is_forced(&self) -> bool {
+        self.traces.evidence.forced_at.is_some() || self.traces.replaced_with_one_voter.is_some()
     }
 
     /// Whether the log has no more files than etcd keeps in the long run.
@@ -147,7 +164,8 @@ impl Log {
             kind::STATE => {
                 let state = HardState::decode(data).at("the commit index")?;
                 // The checksum does not cover the kind, and an entry can be decoded as a state.
-                if state.term == 0 || state.encoded_len() < data.len() {
+                // Its term is then the vote.
+                if state.term == 0 && state.vote != 0 || state.encoded_len() < data.len() {
                     refuse!("{WRONG_KIND}");
                 }
                 self.committed = state.commit;
@@ -156,13 +174,16 @@ impl Log {
                 if !self.has_hole {
                     self.own_committed = state.commit.min(self.terms.last);
                 }
-                self.traces.add_state(state);
+                self.traces.add_state(state, self.owner.map_or(0, |owner| owner.member));
             }
             kind::SNAPSHOT => {
                 let LogSnapshot { index, term, conf_state } =
                     LogSnapshot::decode(data).at("a snapshot")?;
                 self.traces.snapshot_voters = conf_state.map(|conf_state| conf_state.voters.len());
                 self.traces.evidence.is_restored |= term == FIRST_TERM;
+                if index >= self.first_file_index {
+                    self.usable_snapshots.push((index, term));
+                }
                 self.snapshot = self.snapshot.max(Some((index, term)));
                 self.install_committed_snapshot();
             }
@@ -178,8 +199,9 @@ impl Log {
     }
 
     fn add_entry(&mut self, entry: Entry, offset: usize) -> Result<()> {
-        let is_entry = entry.term > 0
-            && (entry.kind == 0 || entry.kind == CONF_CHANGE && entry.data.is_some());
+        // `--force-new-cluster` on an empty log writes changes of members with term 0.
+        let is_entry =
+            entry.kind == 0 && entry.term > 0 || entry.kind == CONF_CHANGE && entry.data.is_some();
         let Some(before) = entry.index.checked_sub(1).filter(|_| is_entry) else {
             refuse!("{WRONG_KIND}")
         };
@@ -214,7 +236,7 @@ impl Log {
             && index > self.start
             && self.terms.term_at(index) != Some(term)
         {
-            self.traces.add_snapshot(self.terms.last_term());
+            self.traces.add_snapshot(index, self.terms.last_term());
             self.restart(index, Terms::at(index, term));
         }
     }

@@ -11,6 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use node_restore::bolt::schema::{Member, member_key};
+use node_restore::directory::FIRST_TERM;
 use node_restore::directory::wire::{
     ADD_VOTER, ConfChange, Entry, Snapshot, SnapshotFile, SnapshotMetadata,
 };
@@ -23,13 +24,17 @@ use crate::error::{At as _, Result};
 
 const UPDATE: i32 = 2;
 
-/// Returns the valid `.snap` file from which etcd would start.
-pub(super) fn newest_snap(dir: &Path, log: &Log) -> Result<Option<(PathBuf, SnapshotMetadata)>> {
+/// Returns the newest valid `.snap` file that the log has committed, and that `is_wanted` accepts.
+pub(super) fn newest_snap(
+    dir: &Path,
+    log: &Log,
+    is_wanted: impl Fn(&SnapshotMetadata) -> bool,
+) -> Result<Option<(PathBuf, SnapshotMetadata)>> {
     Ok(numbered_files(dir, ".snap")?.into_iter().rev().find_map(|(_, path)| {
         let file = SnapshotFile::decode(&*fs::read(&path).ok()?).ok()?;
         let data = file.data.filter(|data| crc32c::crc32c(data) == file.crc)?;
         let metadata = Snapshot::decode(&*data).ok()?.metadata;
-        (metadata.index <= log.committed).then_some((path, metadata))
+        (metadata.index <= log.committed && is_wanted(&metadata)).then_some((path, metadata))
     }))
 }
 
@@ -44,9 +49,17 @@ pub(super) fn describe(
     let (after, mut members) = match snap {
         _ if log.start == 0 => (0, BTreeMap::new()),
         Some(SnapshotMetadata { conf_state, index, .. }) if *index >= log.start => {
-            let members = conf_state.voters.iter().chain(&conf_state.learners).map(|&id| {
+            let ids = || conf_state.voters.iter().chain(&conf_state.learners);
+            // The file has only ids. An older database lacks the addresses that were set since.
+            let mut known = stored.clone();
+            let is_between = |entry: &&Entry| (report.stored + 1..=*index).contains(&entry.index);
+            for entry in log.member_changes.iter().filter(is_between) {
+                apply(&mut known, entry, |id| ids().any(|listed| *listed == id).then_some(true))
+                    .at(format_args!("entry {} of the log", entry.index))?;
+            }
+            let members = ids().map(|&id| {
                 let is_learner = conf_state.learners.contains(&id);
-                (id, Member { id, is_learner, ..stored.get(&id).cloned().unwrap_or_default() })
+                (id, Member { id, is_learner, ..known.get(&id).cloned().unwrap_or_default() })
             });
             (*index, members.collect())
         }
@@ -62,11 +75,14 @@ pub(super) fn describe(
         members.values().map(named).collect()
     };
     for entry in log.member_changes.iter().filter(|entry| entry.index > after) {
-        if entry.index > report.committed {
+        // The database can have applied more. But Raft starts with the commit index of its log.
+        if entry.index > log.committed {
             report.add_configuration(named(&members));
         }
         let is_accepted = |id: u64| match entry.index <= report.stored && !stored.is_empty() {
-            _ if log.traces.published.contains_key(&id) => Some(true),
+            // A bootstrap or a restore has written the entries of the first term.
+            _ if entry.term <= FIRST_TERM || log.traces.published.contains_key(&id) => Some(true),
+            true if !stored.contains_key(&id) && is_removed_after(log, id, entry.index) => None,
             true => Some(stored.contains_key(&id)),
             false => None,
         };
@@ -75,6 +91,22 @@ pub(super) fn describe(
     }
     report.add_configuration(named(&members));
     Ok(())
+}
+
+/// Whether the log removes a member after an index. The database then cannot show its addition.
+fn is_removed_after(log: &Log, member: u64, index: u64) -> bool {
+    log.member_changes.iter().filter(|entry| entry.index > index).any(|entry| {
+        ConfChange::decode(entry.data.as_deref().unwrap_or_default())
+            .is_ok_and(|change| change.member == member && change.kind == REMOVE)
+    })
+}
+
+/// Whether the log adds or removes any member from an index on. A new URL does not count.
+pub(super) fn are_changed_from(log: &Log, index: u64) -> bool {
+    log.member_changes.iter().filter(|entry| entry.index >= index).any(|entry| {
+        !ConfChange::decode(entry.data.as_deref().unwrap_or_default())
+            .is_ok_and(|change| change.kind == UPDATE)
+    })
 }
 
 /// Whether the log adds this member after the entry `stored`, or removes it.
@@ -118,4 +150,66 @@ fn apply(
         None => members.extend([(id, Member { is_learner: kind != ADD_VOTER, ..new })]),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The restore of such a member had no URL, or its old one.
+    #[test]
+    fn the_log_has_the_addresses_between_an_old_database_and_the_snap_file() {
+        let change = |index, kind, member: u64, url: &str| {
+            let context = format!(r#"{{"id":{member},"peerURLs":["{url}"]}}"#);
+            let change = ConfChange { id: 1, kind, member, context: Some(context.into()) };
+            Entry { kind: 1, term: 2, index, data: Some(change.encode_to_vec()) }
+        };
+        let mut log = Log::default();
+        (log.start, log.committed) = (5, 20);
+        log.member_changes = vec![
+            change(11, REMOVE, 2, ""),
+            change(12, ADD_VOTER, 3, "http://b"),
+            change(13, UPDATE, 1, "http://c"),
+        ];
+        let mut snap = SnapshotMetadata { index: 20, ..SnapshotMetadata::default() };
+        snap.conf_state.voters = vec![1, 3];
+        let member =
+            |id, url: &str| Member { id, peer_urls: vec![url.to_owned()], ..Member::default() };
+        let mut report = Report { stored: 10, committed: 20, ..Report::default() };
+        let stored = vec![member(1, "http://a"), member(2, "http://b")];
+        describe(&mut report, &log, Some(&snap), stored).unwrap();
+        assert_eq!(report.members, [member(1, "http://c"), member(3, "http://b")]);
+        assert!(are_changed_from(&log, 12) && !are_changed_from(&log, 13));
+    }
+
+    #[test]
+    fn only_a_later_addition_that_the_database_lacks_was_refused() {
+        let addition = |member: u64, term| {
+            let context = format!(r#"{{"id":{member},"peerURLs":["http://m{member}"]}}"#);
+            let change =
+                ConfChange { id: 0, kind: ADD_VOTER, member, context: Some(context.into()) };
+            Entry { kind: 1, term, index: member, data: Some(change.encode_to_vec()) }
+        };
+        let mut log = Log::default();
+        log.committed = 3;
+        log.member_changes = vec![addition(1, FIRST_TERM), addition(2, FIRST_TERM), addition(3, 2)];
+        let mut report = Report { stored: 3, committed: 3, ..Report::default() };
+        // After a restore by etcd 3.4, the database has the members of the old cluster.
+        describe(&mut report, &log, None, vec![Member { id: 9, ..Member::default() }]).unwrap();
+        assert_eq!(report.voters, [[1, 2]]);
+
+        (log.committed, report.voters) = (1, Vec::new());
+        describe(&mut report, &log, None, vec![Member { id: 9, ..Member::default() }]).unwrap();
+        assert_eq!(report.voters, [vec![1], vec![1, 2]], "a restart needs the earlier voters too");
+
+        let removal = ConfChange { id: 7, kind: REMOVE, member: 3, context: None }.encode_to_vec();
+        log.member_changes.push(Entry { kind: 1, term: 2, index: 4, data: Some(removal) });
+        (log.committed, report.stored, report.voters) = (3, 4, Vec::new());
+        describe(&mut report, &log, None, vec![Member { id: 9, ..Member::default() }]).unwrap();
+        assert_eq!(
+            report.voters,
+            [vec![1, 2, 3], vec![1, 2]],
+            "also one that the database has removed"
+        );
+    }
 }

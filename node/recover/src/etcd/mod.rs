@@ -25,6 +25,7 @@ mod keys;
 mod log;
 mod members;
 mod ranges;
+mod remains;
 mod replay;
 mod request;
 mod rescue;

@@ -1,7 +1,7 @@
 //! Applies requests as etcd does after a restart.
 //!
-//! A directory shows etcd's minor version but not its patch release, and some patch releases have
-//! begun to refuse requests that earlier ones applied. Each request is judged by both rules. If
+//! A directory shows etcd's minor version but not its patch release, and some patch releases refuse
+//! requests that others apply. Each request is judged by both rules. If
 //! they disagree, the user must decide. The same holds for a transaction with a read that fails: the
 //! member that the client has called refuses it, while other members and a restart apply it.
 
@@ -29,9 +29,9 @@ const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 /// The user's decision about requests that some releases of etcd apply and others refuse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disputed {
-    /// Apply them, as older releases do.
+    /// Apply them.
     Apply,
-    /// Leave them out, as the newest releases do.
+    /// Leave them out.
     Skip,
 }
 
@@ -42,6 +42,11 @@ pub(super) struct Replay {
     leases: BTreeMap<i64, Lease>,
     /// Kind and member of each alarm.
     alarms: BTreeSet<(i32, u64)>,
+    /// Whether both kinds of alarm were active since the last time without one. Which of them etcd
+    /// then obeys depends on their order, and on its restarts.
+    has_mixed_alarms: bool,
+    /// The revision at which a request was last refused during an alarm.
+    refused_at: Option<i64>,
     /// Revision of the last compaction; -1 if there was none.
     compacted: i64,
     /// Minor version, such as `3.5`.
@@ -65,6 +70,8 @@ impl Replay {
             users: Users::load(database, version)?,
             leases: database.leases()?,
             alarms: database.alarms()?.iter().map(|alarm| (alarm.kind, alarm.member)).collect(),
+            has_mixed_alarms: false,
+            refused_at: None,
             compacted: database.meta.compacted().unwrap_or(-1),
             version,
             disputed,
@@ -76,6 +83,12 @@ impl Replay {
     /// The revision after the requests so far.
     pub(super) fn revision(&self) -> i64 {
         self.keys.revision
+    }
+
+    /// Whether a restart would now apply requests that an alarm has refused. etcd 3.4 stores its
+    /// index only with a change of a key, and so repeats them without the alarm.
+    pub(super) fn can_repeat_refusals(&self) -> bool {
+        self.version < "3.5" && self.alarms.is_empty() && self.refused_at == Some(self.revision())
     }
 
     /// Takes back the compactions and the ends of leases, so that earlier revisions can be read.
@@ -99,6 +112,9 @@ impl Replay {
     }
 
     pub(super) fn apply(&mut self, caller: &Caller, request: Request) -> Result<()> {
+        let kinds = self.alarms.first().zip(self.alarms.last());
+        self.has_mixed_alarms =
+            kinds.is_some_and(|(one, other)| self.has_mixed_alarms || one.0 != other.0);
         let accepts = |is_strict| Rules { state: self, caller, is_strict }.accept(&request);
         let is_accepted = accepts(true);
         let is_disputed = !is_accepted && accepts(false);
@@ -113,6 +129,7 @@ impl Replay {
             ),
         };
         match request {
+            _ if !is_applied && !self.alarms.is_empty() => self.refused_at = Some(self.revision()),
             _ if !is_applied => {}
             Request::Users(request) => self.users.apply(request),
             Request::Keys(request) => self.perform(request)?,
@@ -203,7 +220,10 @@ impl Rules<'_> {
 
     fn is_valid(&self, request: &KeyRequest) -> bool {
         let Replay { keys, leases, alarms, compacted, .. } = self.state;
-        let has = |kind: pb::AlarmType| alarms.iter().any(|(alarm, _)| *alarm == kind as i32);
+        let obeys_alarms = self.is_strict || !self.state.has_mixed_alarms;
+        let has = |kind: pb::AlarmType| {
+            obeys_alarms && alarms.iter().any(|(alarm, _)| *alarm == kind as i32)
+        };
         let has_room = !has(pb::AlarmType::Nospace);
         let can_put = |put: &pb::PutRequest| {
             let needs_key = put.ignore_value || put.ignore_lease;
@@ -266,7 +286,9 @@ impl Rules<'_> {
     }
 
     fn may_use_lease(&self, id: i64) -> bool {
-        self.state.users.is_admin(self.caller)
+        // Early releases of 3.4 and 3.5 check the keys for root too, and so refuse its old token.
+        let skips_root = !self.is_strict || self.state.version > "3.5";
+        skips_root && self.state.users.is_admin(self.caller)
             || self.state.keys.of_lease(id).all(|key| self.may(Access::Write, key, &[]))
     }
 
@@ -292,5 +314,30 @@ impl Rules<'_> {
                 Operation::RequestDeleteRange(delete) => self.may_delete(delete),
                 Operation::RequestTxn(nested) => !self.is_strict || self.may_run(nested, true),
             })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pb::AlarmType::{Corrupt, Nospace};
+
+    use super::*;
+
+    #[test]
+    fn a_request_under_both_kinds_of_alarm_is_disputed() {
+        for (kinds, is_disputed) in [(&[Corrupt][..], false), (&[Corrupt, Nospace], true)] {
+            let alarms = kinds.iter().map(|kind| {
+                let action = AlarmAction::Activate.into();
+                KeyRequest::Alarm(pb::AlarmRequest { action, member_id: 1, alarm: (*kind).into() })
+            });
+            let deletion = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
+            let mut replay =
+                Replay::new(&Database::default(), Keys::default(), "3.5", Some(Disputed::Skip))
+                    .unwrap();
+            for request in alarms.chain([KeyRequest::Delete(deletion)]) {
+                replay.apply(&Caller::default(), Request::Keys(request)).unwrap();
+            }
+            assert_eq!(replay.has_dispute, is_disputed, "{kinds:?}");
+        }
     }
 }

@@ -13,6 +13,7 @@ use super::members;
 use super::replay::{Disputed, Replay};
 use super::request;
 use super::start::{Candidate, Search, Start, version};
+use super::traces::SAFE_VOTERS;
 use crate::database::Database;
 use crate::error::{RecoveryError, Result};
 use crate::progress::Meter;
@@ -94,14 +95,19 @@ impl Rescue {
             && start.trust == Trust::Sound
             && start.stored <= log.terms.last
             && log.is_whole()
-            && log.is_short();
+            && log.is_short()
+            && !log.is_forced();
         let rescued = self.replay(&log, owner, start, damage, version, meter)?;
         // A database can have only values of the log, and yet have skipped or repeated an entry.
         let alone = is_checkable.then(|| {
             let start = search.run(&[Candidate::Empty], &mut Vec::new())?;
             self.replay(&log, owner, start, rescued.report.damage.clone(), version, meter).ok()
         });
-        let Some(mut alone) = alone.flatten().filter(|it| has_other_keys(it, &rescued)) else {
+        let is_sound =
+            |it: &Rescued| it.report.evidence.as_ref().is_some_and(|it| it.trust == Trust::Sound);
+        let Some(mut alone) =
+            alone.flatten().filter(|it| is_sound(it) && has_other_keys(it, &rescued))
+        else {
             return Ok(Rescued { _lock: lock, ..rescued });
         };
         alone.report.damage.push(Damage::blocking(format!(
@@ -109,7 +115,10 @@ impl Rescue {
              is used",
             rescued.database.name
         )));
-        alone.report.evidence.iter_mut().for_each(|evidence| evidence.trust = Trust::Unproven);
+        if let Some(evidence) = &mut alone.report.evidence {
+            evidence.trust = Trust::Unproven;
+            evidence.has_skipped_entries = true;
+        }
         Ok(Rescued { _lock: lock, ..alone })
     }
 
@@ -124,7 +133,9 @@ impl Rescue {
         meter: &Meter,
     ) -> Result<Rescued> {
         let has_lost_log = start.has_writes_that_the_log_has_lost();
-        let Start { mut database, keys, terms, stored, last, fit, trust, .. } = start;
+        let Start {
+            mut database, keys, terms, stored, last, fit, trust, has_skipped_entries, ..
+        } = start;
         let mut report = Report {
             program: format!("etcd {version}").trim_end().to_owned(),
             cluster: owner.cluster,
@@ -139,15 +150,22 @@ impl Rescue {
         let mut evidence = Evidence {
             committed_revision: keys.revision,
             trust,
+            has_skipped_entries,
             unchecked_values: fit.unchecked,
             odd_values: fit.odd,
             ..evidence_of_log(log, &report, &database)?
         };
+        report.damage.extend(damage_by_force(log, &evidence));
         evidence.is_log_new |= has_lost_log;
+        evidence.has_voted_without_log &= !self.has_joined_few_voters(log)?;
 
         let mut replay = Replay::new(&database, keys, version, self.disputed)?;
         log.entries(stored, last, meter, &mut |entry| {
             let index = entry.index;
+            let is_new_term = report.log.term_at(index - 1) != Some(entry.term);
+            if is_new_term && replay.can_repeat_refusals() {
+                evidence.trust = evidence.trust.min(Trust::Unproven);
+            }
             let Some((caller, request)) = request::decode(entry)? else { return Ok(()) };
             if index > report.committed {
                 report.add_uncommitted(index, request.describe());
@@ -170,6 +188,13 @@ impl Rescue {
         database.meta.consistent_index = Some(last);
         database.meta.term = report.log.term_at(last);
         Ok(Rescued { report, database, new_rows: keys.new_rows, _lock: None })
+    }
+
+    /// Whether a `.snap` file shows that a vote before the member's first snapshot could lose nothing.
+    fn has_joined_few_voters(&self, log: &Log) -> Result<bool> {
+        let Some(first) = log.traces.uncounted_first_snapshot else { return Ok(false) };
+        let snap = members::newest_snap(&self.snap_dir(), log, |snap| snap.index == first)?;
+        Ok(snap.is_some_and(|(_, snap)| snap.conf_state.voters.len() <= SAFE_VOTERS))
     }
 
     fn candidates(&self) -> Result<Vec<Candidate>> {
@@ -203,7 +228,14 @@ impl Rescue {
         version: &str,
     ) -> Result<()> {
         let (dir, name) = (self.snap_dir(), &database.name);
-        let snap = members::newest_snap(&dir, log)?;
+        let snap = members::newest_snap(&dir, log, |_| true)?;
+        // etcd ignores a file that its log does not name: one of another member, or one whose record
+        // was in a deleted file. It cannot start from one that is older than the log.
+        let usable = members::newest_snap(&dir, log, |snap| {
+            snap.index >= log.start && log.usable_snapshots.contains(&(snap.index, snap.term))
+        })?;
+        let needs_snap = log.start > 0 || log.first_file_index > 0;
+        let lacks_snap = usable.is_none() && log.damage.is_empty();
         match &snap {
             // Without a database, the reason is among the damage already.
             Some((path, snap)) if snap.index > report.stored && database.reader.is_some() => {
@@ -216,8 +248,20 @@ impl Rescue {
                 )));
             }
             // etcd 3.7 does not need these files.
-            None if log.start > 0 && version < "3.7" && log.damage.is_empty() => {
-                let text = format!("missing .snap: {} has no valid one", dir.display());
+            _ if version >= "3.7" => {}
+            _ if lacks_snap && log.traces.evidence.is_restored => {
+                let text = format!(
+                    "missing .snap: {} has no valid one that the log names, so etcd would give a new \
+                     member the log without the restored keys",
+                    dir.display()
+                );
+                report.damage.push(Damage::blocking(text));
+            }
+            _ if lacks_snap && needs_snap => {
+                let text = format!(
+                    "missing .snap: {} has no valid one that the log names, so etcd cannot start",
+                    dir.display()
+                );
                 report.damage.push(Damage::blocking(text));
             }
             _ => {}
@@ -247,9 +291,19 @@ fn refusal(damage: &[Damage]) -> RecoveryError {
     let texts: Vec<_> = damage.iter().map(|damage| &*damage.text).collect();
     RecoveryError(format!(
         "{}. Use another member. If the log is whole, add a snapshot of this cluster with --backup. \
-         If you have neither, `snapshot save --data-dir DIR --salvage FILE` saves what can be read",
+         If that fails, or the snapshot is old, `snapshot save --data-dir DIR --salvage FILE` saves what can be read",
         texts.join("; ")
     ))
+}
+
+/// Describes a log from which a force has dropped entries, if a new member would get that log.
+fn damage_by_force(log: &Log, evidence: &Evidence) -> Option<Damage> {
+    // The force of an only voter is known just by the entries that it has replaced.
+    let is_of_only_voter = evidence.forced_at != log.traces.evidence.forced_at;
+    let text = "entries dropped by a force: the database can have applied them, but a new member \
+                would get the log without them, and so other keys";
+    (log.is_whole() && (log.traces.has_replacing_force || is_of_only_voter))
+        .then(|| Damage::blocking(text.to_owned()))
 }
 
 /// Returns the evidence that does not depend on the replay.
@@ -258,10 +312,8 @@ fn evidence_of_log(log: &Log, report: &Report, database: &Database) -> Result<Ev
     evidence.entries.thin();
     evidence.is_log_new |= log.terms.last_term() <= FIRST_TERM;
     // Only `--force-new-cluster` replaces entries of the only voter.
-    let is_alone_since = |index: &u64| {
-        report.voters == [[report.member]]
-            && log.member_changes.last().is_none_or(|change| change.index < *index)
-    };
+    let is_alone_since =
+        |index: &u64| report.voters == [[report.member]] && !members::are_changed_from(log, *index);
     let was_alone = |(_, voter): &(u64, u64)| log.is_whole() && *voter == report.member;
     let before_additions = log.traces.replaced_with_one_voter.filter(was_alone);
     let replaced = log.traces.replaced_at.filter(is_alone_since);

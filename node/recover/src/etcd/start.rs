@@ -19,6 +19,7 @@ use node_restore::report::{
 use super::keys::Keys;
 use super::log::{Log, numbered_files};
 use super::members;
+use super::remains::is_older_than_log;
 use super::request::{self, Request};
 use super::users::Users;
 use crate::database::{Database, as_row};
@@ -98,6 +99,8 @@ pub(super) struct Start {
     /// The result of comparing the values with the log.
     pub(super) fit: Fit,
     pub(super) trust: Trust,
+    /// Whether this database, or a rejected one of the member, has skipped entries.
+    pub(super) has_skipped_entries: bool,
     /// The damage that this database has itself.
     damage: Vec<Damage>,
 }
@@ -145,13 +148,22 @@ impl Search<'_> {
             match start {
                 Ok(start) if start.trust == Trust::Wrong => {
                     errors.extend(start.damage.last().map(|damage| damage.text.clone()));
-                    if contradicting.get_or_insert(start).has_writes_that_the_log_has_lost() {
+                    let first = contradicting.get_or_insert(start);
+                    let Fit { unlogged, has_newest_value, .. } = first.fit;
+                    let has_dropped_entry =
+                        self.log.is_forced() && unlogged > 0 && has_newest_value == Some(true);
+                    if first.has_writes_that_the_log_has_lost() || has_dropped_entry {
                         break;
                     }
                 }
                 Ok(mut start) => {
                     if contradicting.as_ref().is_some_and(|it| it.fit.unlogged > 0) {
                         start.trust = Trust::Unproven;
+                    }
+                    start.has_skipped_entries |=
+                        contradicting.as_ref().is_some_and(|own| own.has_skipped_entries);
+                    if *candidate == Candidate::Empty && !errors.is_empty() {
+                        self.doubt_log_alone(candidates, &mut start);
                     }
                     errors.dedup();
                     let text = format!("{}; {}", errors.join("; "), candidate.describe_use());
@@ -174,6 +186,41 @@ impl Search<'_> {
             None => damage.extend(errors.into_iter().map(Damage::blocking)),
         }
         contradicting
+    }
+
+    /// Doubts a start without a database, if a rejected one has keys from before the log.
+    fn doubt_log_alone(&self, candidates: &[Candidate], start: &mut Start) {
+        let older = candidates.iter().find_map(|candidate| match candidate {
+            Candidate::Database(path) if is_older_than_log(path, &self.log.traces.puts) => {
+                Some(path)
+            }
+            _ => None,
+        });
+        if let Some(path) = older {
+            start.trust = Trust::Unproven;
+            start.damage.push(Damage::blocking(format!(
+                "keys from before the log: {} has keys that the log lacks, and they are left out. If \
+                 the log was deleted once, these are your keys: `snapshot save --data-dir DIR \
+                 --salvage FILE` saves them",
+                path.display()
+            )));
+        }
+    }
+
+    /// Doubts a database that is younger than its log. One of a cluster's first entries stores its
+    /// version, so a database without it has not applied them (etcd-io/etcd#11949).
+    fn doubt_new_database(&self, start: &mut Start) {
+        let has_version = start.database.get(schema::CLUSTER, schema::CLUSTER_VERSION).is_some();
+        if has_version || self.log.start == 0 || self.log.traces.evidence.is_restored {
+            return;
+        }
+        start.trust = Trust::Unproven;
+        start.has_skipped_entries = true;
+        start.damage.push(Damage::blocking(format!(
+            "database begun again: {} lacks the cluster's version. If a member once went on with an \
+             empty database, the older keys are missing: `recover undo` puts back those of a backup",
+            start.database.name
+        )));
     }
 
     /// Fails if the database was written by a cluster without this member.
@@ -204,6 +251,9 @@ impl Search<'_> {
             );
         }
         let is_backup = matches!(candidate, Candidate::Backup(_));
+        if stored == 0 && log.traces.evidence.is_restored && !is_backup {
+            refuse!("empty database: {name} lacks the keys of the snapshot that was restored");
+        }
         // etcd 3.4 stores no term, and leaves that of a restore as it is.
         let has_term = version(&database)? != "3.4";
         let term = database.meta.term.filter(|_| has_term);
@@ -225,6 +275,7 @@ impl Search<'_> {
             last: last.max(stored),
             fit: Fit::default(),
             trust: Trust::Sound,
+            has_skipped_entries: false,
             damage: Vec::new(),
         };
         self.load(&mut start, candidate, is_ahead)?;
@@ -238,21 +289,34 @@ impl Search<'_> {
                 "database ahead of the log: {name} ends at entry {stored}, but the log at entry {}. \
                  The log is not used: it has lost its end, or one of the two was replaced. If etcd \
                  had --wal-dir, name it. If you have copied the database there, the log can have \
-                 other writes: try a copy of this directory without the database",
+                 other writes: try a copy of this directory without the database, unless the log was \
+                 deleted once",
                 log.terms.last
             );
             start.damage.push(Damage { text, blocks_start: true, may_lose_entries: true });
         }
+        if !is_backup {
+            self.doubt_new_database(&mut start);
+        }
+        // Its first database came from a leader, and no earlier cluster has known its id.
+        let has_joined = log.start > 0
+            && log.traces.evidence.joined_term.is_some()
+            && !log.traces.evidence.is_restored;
+        let is_explained =
+            start.fit.is_newest_compacted || has_joined && start.fit.may_have_only_refusals;
         match (start.fit.misfit, start.fit.has_newest_value) {
             (Some(_), _) | (_, Some(false)) if is_backup => {
                 refuse!("the backup is from another history than the log")
             }
             (Some(misfit), _) => {
                 start.trust = Trust::Wrong;
-                let text = format!("database contradicts the log: {name}: {misfit}");
+                let text = format!(
+                    "database contradicts the log: {name}: {misfit} (`recover get` and `recover \
+                     diff` also read that file alone)"
+                );
                 start.damage.push(Damage::blocking(text));
             }
-            (None, Some(false)) if !is_ahead && !start.fit.is_newest_compacted => {
+            (None, Some(false)) if !is_ahead && !is_explained => {
                 start.trust = Trust::Unproven;
                 start.damage.push(Damage::blocking(format!(
                     "database unknown to the log: {name}: its newest change is not in the log. If a \
@@ -267,8 +331,7 @@ impl Search<'_> {
             (None, _) => {}
         }
         if is_backup {
-            // Its hash covers its values.
-            start.fit = Fit::default();
+            start.fit = start.fit.of_backup();
         }
         Ok(start)
     }
@@ -292,7 +355,7 @@ impl Search<'_> {
         let compacted = database.meta.compacted().unwrap_or(0).max(0);
         let (mut previous, mut missing) = (compacted.max(1), None);
         let mut values = log.traces.puts.check(*stored);
-        let mut guards = log.traces.guards.check(*stored);
+        let mut guards = log.traces.guards.check(*stored, compacted);
         let revision = database.changes(&mut |change| {
             if change.mod_revision - previous > 1 {
                 if is_older {
@@ -316,17 +379,24 @@ impl Search<'_> {
             is_log_whole: log.is_whole() && !is_ahead,
             applies_plain_puts: refuses_nothing,
         });
-        // The hash of a backup shows that it has lost nothing.
-        let missing = missing.filter(|_| !matches!(candidate, Candidate::Backup(_)));
+        // A backup has the damage of the database from which it was saved. It is used all the same.
+        let lack = missing.take_if(|_| matches!(candidate, Candidate::Backup(_)));
+        if let (Some(lack), Trust::Sound) = (lack, start.trust) {
+            start.trust = Trust::Unproven;
+            start.damage.push(Damage::blocking(format!("damaged backup: {lack}")));
+        }
         let skipped = guards.first_skipped().filter(|_| refuses_nothing).map(Misfit::NotInDatabase);
         start.fit.misfit = start.fit.misfit.or(missing).or(skipped);
+        // Rows that a disk has lost leave a gap in the revisions. A skipped entry leaves none.
+        start.has_skipped_entries =
+            missing.is_none() && matches!(start.fit.misfit, Some(Misfit::NotInDatabase(_)));
         start.keys = keys;
         Ok(())
     }
 
     /// Takes the damaged values from the log.
     fn repair(&self, start: &mut Start) -> Result<()> {
-        let Start { database, fit: Fit { repairs, .. }, damage, .. } = start;
+        let Start { database, fit: Fit { repairs, .. }, damage, trust, .. } = start;
         let indexes = || repairs.iter().map(|repair| repair.index);
         let (first, last) = (indexes().min().unwrap_or(1), indexes().max().unwrap_or(0));
         self.log.entries(first - 1, last, self.meter, &mut |entry| {
@@ -342,11 +412,20 @@ impl Search<'_> {
         })?;
         let revisions: Vec<_> = repairs.iter().take(10).map(|it| it.revision.to_string()).collect();
         damage.push(Damage::blocking(format!(
-            "damaged values: {} in {}, at revision {}; the log has them right",
+            "damaged values: {} in {}, at revision {}; those of the log are used",
             repairs.len(),
             database.name,
             revisions.join(", ")
         )));
+        if repairs.iter().any(|repair| !repair.has_lost_page) {
+            *trust = Trust::Unproven;
+            damage.push(Damage::blocking(format!(
+                "unexplained values: they differ from the log, but show no lost page. If the log was \
+                 deleted once, etcd has skipped those puts, and {} is right: restore that file with \
+                 --skip-hash-check",
+                database.name
+            )));
+        }
         Ok(())
     }
 }
@@ -378,5 +457,10 @@ fn harmless_damage(database: &mut Database) -> Vec<Damage> {
     let freelist = reader.check_freelist().err().map(|error| {
         Damage::blocking(format!("broken free list: {name}: {error}; the snapshot gets a new one"))
     });
-    meta.into_iter().chain(freelist).collect()
+    let oversized = reader.oversized_page().map(|page| {
+        Damage::blocking(format!(
+            "overlapping pages: page {page} of {name} claims more pages than it uses; its keys are whole"
+        ))
+    });
+    meta.into_iter().chain(freelist).chain(oversized).collect()
 }

@@ -9,6 +9,8 @@ use serde::Serialize;
 use super::comparison::{self, Fork, fork, keys_differ};
 use super::ranking::{Directory, Quorum, Ranking, has_lost_log, shortfall};
 use super::survivor::{Obstacle, Survivor};
+use crate::archive::DOUBTFUL;
+use crate::database::SnapshotFacts;
 
 /// A condition of the promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -24,6 +26,8 @@ pub enum Assumption {
     RightKeys,
     /// The members that outvote another one have no copy of each other's database.
     NoCopiedDatabase,
+    /// No member has answered its clients from a database that had skipped entries.
+    NoSkippedEntries,
     /// The disk has not changed a value of the choice.
     RightValues,
     /// No restore or forced cluster has left writes behind.
@@ -90,9 +94,13 @@ impl<'a> Checks<'a> {
             None => vec![
                 (
                     Assumption::Majority,
-                    Some(failed("a snapshot does not show what was written after it")),
+                    Some(failed(
+                        "a snapshot does not show what was written after it, nor what an earlier \
+                         restore or force has left behind",
+                    )),
                 ),
                 (Assumption::OneHistory, self.writes_beside_snapshot()),
+                (Assumption::RightKeys, self.doubtful_snapshot()),
             ],
             Some(choice) => {
                 let with_evidence = |check: fn(&Self, &Directory<'a>, &Evidence) -> Judgement| {
@@ -107,6 +115,7 @@ impl<'a> Checks<'a> {
                     (Assumption::NoLostLog, Some(self.no_lost_log(choice))),
                     (Assumption::RightKeys, with_evidence(Self::right_keys)),
                     (Assumption::NoCopiedDatabase, self.no_copied_database(choice)),
+                    (Assumption::NoSkippedEntries, self.no_skipped_entries()),
                     (Assumption::RightValues, right_values),
                     (Assumption::NoEarlierCluster, Some(self.no_earlier_cluster(choice))),
                     (Assumption::NoBetterBackup, self.no_better_backup(choice)),
@@ -141,20 +150,26 @@ impl<'a> Checks<'a> {
             Assumption::NoLostLog
             | Assumption::NoEarlierCluster
             | Assumption::NoCopiedDatabase
+            | Assumption::NoSkippedEntries
             | Assumption::RightValues => true,
             // A stranger is not restarted.
             Assumption::OneHistory => {
                 self.history().first().is_some_and(|choice| self.other_history(choice).is_none())
             }
-            Assumption::Majority
-            | Assumption::RightKeys
-            | Assumption::NoBetterBackup
-            | Assumption::LastState => finding.verdict != Verdict::Failed,
+            // An old snapshot of a cluster whose members were replaced since is no reason to restore.
+            Assumption::NoBetterBackup => {
+                self.history().first().is_some_and(|choice| self.other_backup(choice).is_none())
+            }
+            Assumption::Majority | Assumption::RightKeys | Assumption::LastState => {
+                finding.verdict != Verdict::Failed
+            }
         };
         let committed = self.history().iter().map(|it| it.report.committed).max();
+        // A member whose removal is in the log is not started, but can still be needed for a quorum.
+        let started = Vec::from_iter(self.restartable().map(|directory| directory.at));
         findings.iter().all(allows_restart)
             && self.restartable().any(|it| Some(it.report.log.last) >= committed)
-            && shortfall(self.history(), can_restart, Quorum::Majority).is_none()
+            && shortfall(self.history(), |it| started.contains(&it.at), Quorum::Majority).is_none()
     }
 
     fn majority(&self, choice: &Directory<'a>) -> Judgement {
@@ -237,17 +252,40 @@ impl<'a> Checks<'a> {
         (!others.is_empty()).then(|| format!("{}. Its own writes would be lost", others.join("; ")))
     }
 
-    /// Names a directory that has writes which the chosen snapshot lacks.
+    /// Names the survivors whose last writes were not found in the chosen snapshot.
     fn writes_beside_snapshot(&self) -> Option<Judgement> {
         let snapshot = self.survivors[self.ranking.choice].snapshot()?;
-        let differs = |it: &&Directory<'_>| matches!(it.compare(snapshot), Agreement::Differs(_));
-        let other = self.ranking.histories.iter().flatten().find(differs)?;
-        Some(failed(format!(
-            "{} has another history up to revision {}, as after the loss of a disk or a restore. Its \
-             own writes would be lost",
-            self.label(other),
-            other.report.revision
-        )))
+        let is_contained = |directory: &Directory<'_>| match directory.compare(snapshot) {
+            Agreement::UpTo(revision) => revision >= directory.newest_change(),
+            Agreement::Differs(_) | Agreement::Unknown => directory.report.revision <= 1,
+        };
+        let directories = self.ranking.histories.iter().flatten().filter(|it| !is_contained(it));
+        let snapshots = self.ranking.snapshots.iter().filter(|(_, it)| !snapshot.continues(it));
+        let others = directories.map(|it| it.at).chain(snapshots.map(|(at, _)| *at));
+        let labels = Vec::from_iter(others.map(|at| self.survivors[at].label()));
+        (!labels.is_empty()).then(|| {
+            failed(format!(
+                "the last writes of {} were not found in the choice. A compaction hides them, or they \
+                 are of another history, as after a restore, a force or the loss of a disk. Then they \
+                 would be lost: compare the keys first with `raft-ctl recover diff`",
+                labels.join(" and ")
+            ))
+        })
+    }
+
+    fn doubtful_snapshot(&self) -> Option<Judgement> {
+        let choice = &self.survivors[self.ranking.choice];
+        if choice.path.ends_with(DOUBTFUL) {
+            return Some(failed(
+                "`raft-ctl backup` has marked this file as doubtful. Its member was stale or empty, or \
+                 had other keys than the others. Compare it with the newest good backup first: \
+                 `raft-ctl recover diff`",
+            ));
+        }
+        let is_salvage = choice.snapshot().is_some_and(|it| it.index == 0 && it.revision > 1);
+        is_salvage.then(|| {
+            failed("this file names no entry, as after a salvage, so keys can be missing or wrong")
+        })
     }
 
     fn no_lost_log(&self, choice: &Directory<'a>) -> Judgement {
@@ -263,20 +301,41 @@ impl<'a> Checks<'a> {
         let labels: Vec<_> = with_new_log.chain(unusable).collect();
         if !labels.is_empty() {
             return failed(format!(
-                "the log of {} was emptied or deleted. If its member has run since the crash, it can \
+                "the log of {} was emptied or deleted, or its member was new, and has voted or needed a \
+                 snapshot before its first entry. If its member has run since the crash, it can \
                  have voted for a leader without the newest writes, or have taken writes alone. Keep \
                  that directory: it can have keys that the others lack",
                 labels.join(" and ")
             ));
         }
+        if let Some(replaced) = self.history().iter().find(|it| self.has_unconfirmed_start(it)) {
+            return failed(format!(
+                "a leader's snapshot has replaced the first entries of {}, and no other log has \
+                 them. That is harmless if the member was only away for long. If it was emptied and \
+                 started as a new member, newer writes can be lost",
+                self.label(replaced)
+            ));
+        }
         match self.history().iter().find(|other| has_entries_of_removed_voters(choice, other)) {
-            None => checked("as far as the logs reach back, they show no emptied directory"),
+            None => checked(
+                "as far as the logs of the choice's history reach back, they show no emptied directory",
+            ),
             Some(other) => failed(format!(
                 "{} has entries that the choice lacks, and voters of that time were removed since. \
                  If one of them was emptied, these entries can have been acknowledged",
                 self.label(other)
             )),
         }
+    }
+
+    /// Whether a log was replaced, and no log that was not replaced begins as it did.
+    fn has_unconfirmed_start(&self, directory: &Directory<'a>) -> bool {
+        directory.shows(|own| {
+            let confirms = |other: &Directory<'_>| {
+                other.shows(|theirs| !theirs.was_log_replaced && own.has_first_entry_in(theirs))
+            };
+            own.was_log_replaced && !self.history().iter().any(confirms)
+        })
     }
 
     /// The other directories whose keys were found equal to those of the choice, with the revision.
@@ -314,8 +373,19 @@ impl<'a> Checks<'a> {
         let outvoted = self.label(undamaged.find(|opponent| self.outvotes(choice, opponent))?);
         Some(failed(format!(
             "{outvoted} has other keys after the same entries, and shows no damage. Two members \
-             outvote it. If you have copied a database between these, {outvoted} can be the right \
-             one: make the plan without the copy. Keep {outvoted} in any case"
+             outvote it. If you have copied a database between these, or added them after a force, \
+             {outvoted} can be the right one: make the plan without them. Keep {outvoted} in any case"
+        )))
+    }
+
+    /// Each member decides a transaction by its own keys, and the one that was asked answers.
+    fn no_skipped_entries(&self) -> Option<Judgement> {
+        let has_skipped = |directory: &&Directory<'_>| directory.shows(|it| it.has_skipped_entries);
+        let label = self.label(self.history().iter().find(has_skipped)?);
+        Some(failed(format!(
+            "the database of {label} does not follow from its log. If that member has answered \
+             clients since, it can have acknowledged transactions that fail on the right keys. Only \
+             its file member/snap/db has them: keep it, and compare it by `recover diff`"
         )))
     }
 
@@ -334,6 +404,18 @@ impl<'a> Checks<'a> {
             }
             Trust::Sound => {}
         }
+        let has_unlogged_writes = |opponent: &&Directory<'a>| {
+            opponent.trust() == Trust::Wrong
+                && opponent.report.revision > choice.report.revision
+                && opponent.report.log.last <= choice.report.log.last
+        };
+        if let Some(opponent) = self.opponents(choice).find(has_unlogged_writes) {
+            return failed(format!(
+                "{} has more revisions than the log explains. If its log was deleted or forced before \
+                 the others joined, only this directory has those writes: make the plan with it alone",
+                self.label(opponent)
+            ));
+        }
         let is_refuted = |opponent: &Directory<'a>| {
             opponent.trust() == Trust::Wrong || self.outvotes(choice, opponent)
         };
@@ -344,17 +426,19 @@ impl<'a> Checks<'a> {
             ));
         }
         match self.confirming(choice).max_by_key(|(_, revision)| *revision) {
-            Some((other, revision)) => checked(format!(
-                "{} has the same keys up to revision {revision}",
-                self.label(other)
-            )),
+            Some((other, revision)) => {
+                let has_all = other.shows(|it| it.history.compares_all_names(&evidence.history));
+                let compared = if has_all { "keys" } else { "changes from the last compaction" };
+                checked(format!("{} has the same {compared} up to revision {revision}", self.label(other)))
+            }
             None if evidence.alarms.iter().any(|alarm| alarm.is_corruption()) => {
                 failed("the cluster has the alarm CORRUPT, and no other member confirms these keys")
             }
+            None if evidence.has_skipped_entries => failed("no other member confirms these keys"),
             None => (
                 Verdict::Assumed,
-                "the member has applied each entry once. Its log does not contradict this, but no \
-                 other member has keys to compare"
+                "the member has applied each entry once, and its disk has lost no old key and no deletion. Its log \
+                 does not contradict this, but no other member has keys to compare"
                     .to_owned(),
             ),
         }
@@ -373,13 +457,18 @@ impl<'a> Checks<'a> {
         };
         match self.confirming(choice).find(|(other, _)| has_all_values(other)) {
             _ if *unchecked_values == 0 => checked("the log or a checksum confirms each value"),
-            Some((other, revision)) => checked(format!(
-                "the log confirms the newer values, and {} those up to revision {revision}",
-                self.label(other)
-            )),
-            None if *odd_values > 0 => {
+            // Another member with the same damage can have got it in a leader's snapshot.
+            _ if *odd_values > 0 => {
                 failed(format!("{odd_values} values look damaged, and the log cannot decide it"))
             }
+            Some((other, revision)) => (
+                Verdict::Assumed,
+                format!(
+                    "no leader has sent a changed value in a snapshot. The log confirms the newer \
+                     values, and {} has the same ones up to revision {revision}",
+                    self.label(other)
+                ),
+            ),
             None => (
                 Verdict::Assumed,
                 format!(
@@ -401,7 +490,9 @@ impl<'a> Checks<'a> {
         match (restored, forced_at) {
             (Some(restored), _) => failed(format!(
                 "{} was restored from a snapshot, so it lacks what the cluster before it acknowledged \
-                 after that snapshot. If you need these writes, look for the directories of that time",
+                 after that snapshot. If you need these writes, look for the directories of that time. If \
+                 the members were restored from different files, do not restart them, but run the \
+                 restore below: their leases and users can differ, and were not compared",
                 restored.label()
             )),
             (None, Some(index)) => failed(format!(
@@ -431,37 +522,48 @@ impl<'a> Checks<'a> {
         }
     }
 
-    fn no_better_backup(&self, choice: &Directory<'a>) -> Option<Judgement> {
-        let snapshots = &self.ranking.snapshots;
-        let other = snapshots.iter().find(|(_, facts)| {
+    /// Names a snapshot that is known to have writes which the choice lacks.
+    fn other_backup(&self, choice: &Directory<'a>) -> Option<String> {
+        let (at, facts) = self.ranking.snapshots.iter().find(|(_, facts)| {
             let differs = matches!(choice.compare(facts), Agreement::Differs(_));
             facts.revision > choice.report.revision || differs
-        });
-        if let Some((at, facts)) = other {
-            return Some(failed(format!(
-                "{} has revision {} of another history, such as the one before a restore. Its own \
-                 writes would be lost",
-                self.survivors[*at].label(),
-                facts.revision
-            )));
+        })?;
+        Some(format!(
+            "{} has revision {} of another history, such as the one before a restore. Its own \
+             writes would be lost",
+            self.survivors[*at].label(),
+            facts.revision
+        ))
+    }
+
+    fn no_better_backup(&self, choice: &Directory<'a>) -> Option<Judgement> {
+        if let Some(doubt) = self.other_backup(choice) {
+            return Some(failed(doubt));
         }
-        let (at, newest) = snapshots.first()?;
+        let (at, newest) = self.ranking.snapshots.first()?;
         let is_removed = |old: &Member| choice.report.members.iter().all(|it| it.id != old.id);
-        Some(match choice.compare(newest) {
-            Agreement::UpTo(revision) if revision >= newest.history.newest_change => {
-                checked("the choice has all writes of the newest snapshot, and no other one in the list differs from it")
-            }
-            // etcd 3.4 stores no term. Its database keeps the members from before a restore.
-            _ if newest.term > 0 && newest.members.iter().any(is_removed) => failed(format!(
+        let is_compared = |facts: &SnapshotFacts| match choice.compare(facts) {
+            Agreement::UpTo(revision) => revision >= facts.history.newest_change,
+            Agreement::Differs(_) | Agreement::Unknown => false,
+        };
+        // etcd 3.4 stores no term. Its database keeps the members from before a restore.
+        if !is_compared(newest) && newest.term > 0 && newest.members.iter().any(is_removed) {
+            return Some(failed(format!(
                 "the last writes of {} cannot be compared with the choice, and it has members that the \
                  choice lacks. If a force or a restore has left them out, its own writes would be lost",
                 self.survivors[*at].label()
-            )),
-            Agreement::UpTo(_) | Agreement::Differs(_) | Agreement::Unknown => (
+            )));
+        }
+        let too_old = self.ranking.snapshots.iter().find(|(_, facts)| !is_compared(facts));
+        Some(match too_old {
+            None => checked("the choice has the last changes of keys of each snapshot in the list"),
+            Some((old, _)) => (
                 Verdict::Assumed,
-                "the snapshots are from the past of the choice. They are too old for their last writes \
-                 to be compared"
-                    .to_owned(),
+                format!(
+                    "the snapshots are from the past of the choice, and not from before a restore. {} is \
+                     too old for its last writes to be compared",
+                    self.survivors[*old].label()
+                ),
             ),
         })
     }
@@ -482,10 +584,12 @@ impl<'a> Checks<'a> {
             ));
         }
         let text = "each directory is the last state of its member, not an older copy or a new \
-                    beginning on all disks, and has all that its disk had synced. Its database and its log \
-                    were not put together from different copies, backups or restores. No directory that is \
+                    beginning on empty disks, and has all that its disk had synced. Its database and its log \
+                    were not put together from different copies, backups or restores. Its member never \
+                    went on with an empty or older database, and if its database \
+                    is lost, its log was never deleted. No directory that is \
                     unusable or not here was emptied, restored or forced to go on alone, also not that \
-                    of a member which was replaced since";
+                    of a member which was replaced since. No force or restore is older than these logs";
         (Verdict::Assumed, text.to_owned())
     }
 }

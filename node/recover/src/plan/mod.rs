@@ -71,9 +71,9 @@ impl RecoveryPlan {
     pub fn beside_other_cluster(mut self, label: &str) -> Self {
         let evidence = format!(
             "{label} does not continue these directories, as after an emptied disk, a restore or a \
-             removal. Do not start them beside it. If it has your keys, do not restore, but \
-             add their members to it as new ones. A restore would lose its own writes: save a \
-             snapshot of it, and name that too"
+             removal. Do not start them beside it. A restore would lose its own writes, and \
+             a member that is added to it can get other keys. So stop it, and repeat this command \
+             with its directory too"
         );
         let assumption = Assumption::OneHistory;
         self.findings.retain(|it| it.assumption != assumption || it.verdict == Verdict::Failed);

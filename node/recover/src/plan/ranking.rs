@@ -79,7 +79,7 @@ impl Directory<'_> {
         let is_abandoned = is_restored && matches!(self.compare(snapshot), Agreement::Differs(_));
         // A restore begins the indexes again.
         let has_more_entries = !is_restored && snapshot.index > self.report.log.last;
-        let is_newer = snapshot.revision > self.newest_change()
+        let is_newer = snapshot.written_revision() > self.newest_change()
             || snapshot.revision == self.report.revision && has_more_entries;
         is_newer && !is_abandoned && self.is_related(snapshot)
     }
@@ -107,8 +107,9 @@ impl<'a> Ranking<'a> {
         let snapshots =
             survivors.iter().enumerate().filter_map(|(at, it)| Some((at, it.snapshot()?)));
         let mut snapshots: Vec<_> = snapshots.collect();
-        snapshots
-            .sort_by_key(|(_, facts)| Reverse((facts.revision, facts.index, facts.hash.is_some())));
+        snapshots.sort_by_key(|(_, facts)| {
+            Reverse((facts.written_revision(), facts.index, facts.hash.is_some()))
+        });
         let best = histories.first().map(|history| history[0]);
         let better =
             snapshots.iter().find(|(_, facts)| best.is_none_or(|best| best.is_behind(facts)));
@@ -191,6 +192,7 @@ fn sort(history: &mut [Directory<'_>]) {
             directory.trust(),
             !is_restored,
             agreeing.count(),
+            !directory.shows(|evidence| evidence.odd_values > 0),
             !is_blamed(directory),
             directory.newest_change(),
         )

@@ -6,10 +6,13 @@ use etcd_api::etcdserverpb::PutRequest;
 use node_recover::Meter;
 use node_recover::archive::{BackupMoment, When};
 use node_recover::etcd::Rescue;
-use node_restore::directory::wire::{Entry, HardState, LogSnapshot, Record, kind};
+use node_restore::directory::wire::{
+    ADD_VOTER, CONF_CHANGE, ConfChange, Entry, HardState, LogSnapshot, Record, kind,
+};
 use prost::Message as _;
 
-/// Encodes records such as `put INDEX TERM KEY`, `commit INDEX` and `snapshot INDEX TERM`.
+/// Encodes records such as `put INDEX TERM KEY`, `commit INDEX`, `snapshot INDEX TERM`, `add INDEX
+/// TERM` for a change of members, and `forced INDEX` for the state that a force writes to an empty log.
 fn encode(records: &str, crc: &mut u32) -> Vec<u8> {
     let records = records.split(',').map(|record| {
         let words: Vec<_> = record.split_whitespace().collect();
@@ -17,6 +20,15 @@ fn encode(records: &str, crc: &mut u32) -> Vec<u8> {
         match words[0] {
             "commit" => {
                 (kind::STATE, HardState { commit: index, term: 2, vote: 1 }.encode_to_vec())
+            }
+            "forced" => {
+                (kind::STATE, HardState { commit: index, term: 0, vote: 0 }.encode_to_vec())
+            }
+            "add" => {
+                let context = Some(br#"{"id":1,"peerURLs":["http://m1"]}"#.to_vec());
+                let change = ConfChange { id: 0, kind: ADD_VOTER, member: 1, context };
+                let data = Some(change.encode_to_vec());
+                (kind::ENTRY, Entry { kind: CONF_CHANGE, term, index, data }.encode_to_vec())
             }
             "snapshot" => {
                 (kind::SNAPSHOT, LogSnapshot { index, term, conf_state: None }.encode_to_vec())
@@ -80,6 +92,12 @@ fn a_later_record_replaces_an_entry_and_all_after_it() {
     ] {
         assert_eq!(rescue(&files(log)), Ok((keys.to_owned(), false)), "{log}");
     }
+}
+
+/// Its records with term 0 were taken for damage.
+#[test]
+fn the_log_of_a_member_that_was_emptied_and_then_forced_is_read() {
+    assert_eq!(rescue(&files("add 1 0, forced 1, put 2 1 a")), Ok(("a".to_owned(), false)));
 }
 
 #[test]

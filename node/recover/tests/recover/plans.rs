@@ -11,7 +11,7 @@ use node_restore::report::{
 fn history(values: &str) -> History {
     let mut history = History::new(&MetaRows::default());
     for (value, revision) in values.bytes().zip(2..) {
-        history.add(Row { revision, key: b"k", value: &[value], version: 1, lease: 0 });
+        history.add(Row { revision, key: b"k", value: &[value], version: 1, lease: 0, created: 2 });
     }
     history.finish()
 }
@@ -172,7 +172,7 @@ fn a_common_beginning_confirms_only_a_current_member() {
     if let SurvivorContent::Snapshot(facts) = &mut backup {
         facts.term = 2;
     }
-    assert_eq!(plan_with(&[&alone], Some(backup)), "1 NoBetterBackup");
+    assert_eq!(plan_with(&[&alone], Some(backup)), "1 NoBetterBackup, restart");
 }
 
 #[test]
@@ -221,6 +221,7 @@ fn members_with_equal_logs_and_other_keys_are_outvoted_or_doubted() {
         assert_eq!(plan(&[&wrong, &second, &third]), "2 NoCopiedDatabase, restart");
         let damaged = with(wrong.clone(), |evidence| evidence.odd_values = 1);
         assert_eq!(plan(&[&damaged, &second, &third]), "2, restart");
+        assert!(plan(&[&damaged, &second]).starts_with("2 "));
         assert!(plan(&[&wrong, &second]).contains("RightKeys"));
         assert!(plan(&[&wrong, &second, &member(3, "a")]).contains("RightKeys"));
     }
@@ -236,6 +237,27 @@ fn members_with_equal_logs_and_other_keys_are_outvoted_or_doubted() {
     );
     let contradicts = with(member(1, "abc|d"), |evidence| evidence.trust = Trust::Wrong);
     assert_eq!(plan(&[&contradicts, &second, &third]), "2, restart");
+    let with_older_keys = with(with_keys(first, "xyabc"), |evidence| evidence.trust = Trust::Wrong);
+    assert_eq!(plan(&[&with_older_keys, &second, &third]), "2 RightKeys");
+}
+
+/// A new member gets the damage of its leader with the snapshot.
+#[test]
+fn a_second_member_does_not_confirm_a_value_that_looks_damaged() {
+    let [first, second] = [1, 2].map(|id| {
+        with(member(id, "ab"), |evidence| (evidence.unchecked_values, evidence.odd_values) = (1, 1))
+    });
+    assert_eq!(plan(&[&first, &second]), "1 RightValues, restart");
+}
+
+/// The plan named only the other member for the restart, which then had no quorum.
+#[test]
+fn a_member_whose_removal_is_not_committed_is_needed_for_the_quorum() {
+    let [mut first, mut second] = [1, 2].map(|id| member(id, "a|b"));
+    second.voters = vec![vec![1, 2]];
+    first.voters = vec![vec![1, 2]];
+    first.add_configuration(members(1));
+    assert_eq!(plan(&[&first, &second]), "1");
 }
 
 #[test]
@@ -249,6 +271,15 @@ fn a_forced_member_does_not_win_by_its_term() {
     let purged = [1, 2].map(|id| Report { log: Terms::at(6, 4), ..member(id, "abc4def") });
     let purged = purged.map(|report| with(report, |evidence| evidence.truncate(0)));
     assert_eq!(plan(&[&forced, &purged[0], &purged[1]]), "1 OneHistory");
+}
+
+#[test]
+fn a_log_that_a_snapshot_has_replaced_needs_another_one_with_its_first_entry() {
+    let replaced = with(member(2, "a3bc"), |evidence| evidence.was_log_replaced = true);
+    let whole = member(1, "a3bc");
+    assert_eq!(plan(&[&whole, &replaced]), plan(&[&whole, &member(2, "a3bc")]));
+    let purged = with(whole, |evidence| evidence.truncate(0));
+    assert!(plan(&[&purged, &replaced]).contains("NoLostLog"));
 }
 
 #[test]
@@ -322,6 +353,70 @@ fn a_snapshot_wins_only_against_older_directories_of_its_cluster() {
     assert_eq!(beside("xyz", 3, Vec::new()), "1 NoBetterBackup");
     assert_eq!(beside("x", 9, members(3)), "1 NoBetterBackup");
     assert_eq!(beside("x", 1, Vec::new()), "1 NoBetterBackup");
+}
+
+/// A snapshot of the cluster 1, 2, 3 that is compacted at its revision, and has one row.
+fn compacted(newest_change: i64, revision: i64, index: u64) -> SnapshotFacts {
+    let compaction = Some(revision);
+    let meta = MetaRows {
+        scheduled_compact: compaction,
+        finished_compact: compaction,
+        ..MetaRows::default()
+    };
+    let mut history = History::new(&meta);
+    history.add(Row {
+        revision: newest_change,
+        key: b"k",
+        value: b"a",
+        version: 1,
+        lease: 0,
+        created: 2,
+    });
+    let history = history.finish();
+    SnapshotFacts { revision, index, history, members: members(3), ..SnapshotFacts::default() }
+}
+
+#[test]
+fn a_bump_or_a_compaction_does_not_hide_the_writes_of_the_directories() {
+    let logs = [&member(1, "abc"), &member(2, "abc")];
+    let beside = |facts| plan_with(&logs, Some(SurvivorContent::Snapshot(Box::new(facts))));
+    assert_eq!(beside(compacted(2, 1002, 7)), "1 NoBetterBackup");
+    assert_eq!(beside(compacted(2, 20, 30)), "other Majority OneHistory");
+}
+
+#[test]
+fn across_a_compaction_a_snapshot_continues_another_with_its_members_and_enough_entries() {
+    let old = compacted(10, 10, 20);
+    assert!(old.continues(&old) && compacted(30, 30, 40).continues(&old));
+    assert!(!compacted(30, 30, 39).continues(&old));
+    assert!(!compacted(9, 9, 40).continues(&old));
+    assert!(!SnapshotFacts { members: members(1), ..compacted(30, 30, 40) }.continues(&old));
+}
+
+/// The newest snapshot alone made the plan say that it had checked all of them.
+#[test]
+fn a_snapshot_that_cannot_be_compared_is_named() {
+    let directory = SurvivorContent::Directory(Box::new(member(1, "ab")));
+    let uncompared =
+        SnapshotFacts { revision: 2, history: History::default(), ..SnapshotFacts::default() };
+    let survivors = [
+        Survivor::new("m1".into(), directory),
+        Survivor::new("new.db".into(), snapshot("ab", 2, members(3))),
+        Survivor::new("old.db".into(), SurvivorContent::Snapshot(Box::new(uncompared))),
+    ];
+    let findings = RecoveryPlan::new(&survivors).unwrap().findings;
+    let finding = findings.iter().find(|it| it.evidence.contains("old.db is too old"));
+    assert_eq!(finding.map(|it| it.verdict), Some(Verdict::Assumed));
+}
+
+#[test]
+fn a_doubtful_backup_is_not_chosen_in_silence() {
+    let doubts = |path: &str| {
+        let backup = Survivor::new(path.to_owned(), snapshot("ab", 2, members(3)));
+        RecoveryPlan::new(&[backup]).unwrap().doubts().collect::<String>()
+    };
+    assert!(doubts("rev-3.db.doubtful").contains("has marked this file as doubtful"));
+    assert!(!doubts("rev-3.db").contains("doubtful"));
 }
 
 #[test]

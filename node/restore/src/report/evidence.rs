@@ -39,10 +39,18 @@ pub struct Evidence {
     pub joined_term: Option<u64>,
     /// Whether the member has voted with an empty log, in a cluster in which that can lose a write.
     pub has_voted_without_log: bool,
+    /// Whether the log reaches back to its first leader, and a later leader's snapshot has replaced
+    /// its entries. Raft does not check that these entries were of the same history.
+    #[serde(default)]
+    pub was_log_replaced: bool,
     /// For each member that is known to have run, the id and a term in which it had already run.
     pub started: Vec<(u64, u64)>,
     /// Whether a request was replayed that some releases of etcd apply and others refuse.
     pub is_disputed: bool,
+    /// Whether the member's own database has skipped entries, even if the report rests on another one.
+    /// The member has then decided its clients' transactions by other keys than its peers.
+    #[serde(default)]
+    pub has_skipped_entries: bool,
     /// How far the keys are known to follow from the log.
     pub trust: Trust,
     /// Number of values that neither a checksum nor the log confirms.
@@ -104,6 +112,11 @@ impl Evidence {
     pub fn truncate(&mut self, index: u64) {
         self.entries.truncate(index);
         self.term_starts.truncate(self.term_starts.partition_point(|start| start.index < index));
+    }
+
+    /// Whether the other log has the first entry with content of this one.
+    pub fn has_first_entry_in(&self, other: &Self) -> bool {
+        self.term_starts.first().is_none_or(|first| other.term_starts.contains(first))
     }
 
     /// Whether both logs begin a term at one index, but with different entries.

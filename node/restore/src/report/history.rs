@@ -2,7 +2,8 @@
 //!
 //! The checksum of a revision is the sum over all rows up to it. Two databases that have finished the
 //! same compaction have the same rows, and so the same sums. Otherwise only the rows after both
-//! compactions can be compared, which are the differences of the sums.
+//! compactions can be compared, which are the differences of the sums. Of the older rows, only the
+//! names of the present keys are compared then: no compaction changes their sum.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,12 +23,14 @@ pub struct Row<'a> {
     pub version: i64,
     /// Id of the key's lease; 0 for none.
     pub lease: i64,
+    /// Revision at which the key was created; 0 for a deletion.
+    pub created: i64,
 }
 
 impl Row<'_> {
     fn checksum(self) -> u32 {
-        let Self { revision, key, value, version, lease } = self;
-        let numbers = [revision, version, lease, key.len() as i64].map(i64::to_le_bytes);
+        let Self { revision, key, value, version, lease, created } = self;
+        let numbers = [revision, version, lease, created, key.len() as i64].map(i64::to_le_bytes);
         [numbers.as_flattened(), key, value].into_iter().fold(0, crc32c::crc32c_append)
     }
 }
@@ -45,6 +48,15 @@ pub struct History {
     /// The sum over all rows.
     total: u32,
     sums: Samples,
+    /// Revision of the last compaction that was finished; 0 if there was none.
+    #[serde(default)]
+    finished: i64,
+    /// The sum over the checksums of the names of all present keys.
+    #[serde(default)]
+    pub names_total: u32,
+    /// That sum at each revision. Empty after an unfinished compaction, which leaves any old rows.
+    #[serde(default)]
+    names: Samples,
 }
 
 /// The result of comparing two histories.
@@ -63,8 +75,9 @@ impl History {
     pub fn new(meta: &MetaRows) -> Self {
         let first = meta.compacted().unwrap_or(0).max(1);
         let is_compaction_finished = meta.compacted() == meta.finished_compact;
-        let mut history = Self { first, is_compaction_finished, ..Self::default() };
-        history.sums.push(first.unsigned_abs(), 0);
+        let finished = meta.finished_compact.unwrap_or(0);
+        let mut history = Self { first, is_compaction_finished, finished, ..Self::default() };
+        history.sample(first);
         history
     }
 
@@ -72,24 +85,44 @@ impl History {
     pub fn add(&mut self, row: Row<'_>) {
         let Row { revision, version, .. } = row;
         self.newest_change = revision;
+        // A compaction leaves one row of each key that existed then.
+        let name = || crc32c::crc32c(row.key);
+        self.names_total = match (version, revision <= self.finished) {
+            (0, false) => self.names_total.wrapping_sub(name()),
+            (1, _) | (2.., true) => self.names_total.wrapping_add(name()),
+            _ => self.names_total,
+        };
         // Some releases of etcd keep a deletion at the revision of the compaction.
         if version == 0 && revision <= self.first {
             return;
         }
         self.total = self.total.wrapping_add(row.checksum());
-        self.sums.push(revision.max(self.first).unsigned_abs(), self.total);
+        self.sample(revision.max(self.first));
+    }
+
+    fn sample(&mut self, revision: i64) {
+        self.sums.push(revision.unsigned_abs(), self.total);
+        if self.is_compaction_finished {
+            self.names.push(revision.unsigned_abs(), self.names_total);
+        }
     }
 
     /// Ends the summary.
     #[must_use]
     pub fn finish(mut self) -> Self {
         self.sums.thin();
+        self.names.thin();
         self
     }
 
     /// Whether a comparison with `other` includes the rows before the compaction.
     pub fn has_compaction_of(&self, other: &Self) -> bool {
         self.is_compaction_finished && other.is_compaction_finished && self.first == other.first
+    }
+
+    /// Whether a comparison with `other` includes the names of the keys from before the compactions.
+    pub fn compares_all_names(&self, other: &Self) -> bool {
+        self.names.common(&other.names).next().is_some()
     }
 
     /// Whether these are the rows of a revision; `None` if the summary does not show that revision.
@@ -101,6 +134,18 @@ impl History {
 
     /// Compares the revisions up to `last`.
     pub fn compare(&self, other: &Self, last: i64) -> Agreement {
+        let changes = self.compare_changes(other, last);
+        let mut names = self.names.common(&other.names);
+        let other_names = names.find(|(_, own, theirs)| own != theirs);
+        match (changes, other_names.map(|(revision, ..)| revision.cast_signed())) {
+            (Agreement::UpTo(_) | Agreement::Unknown, Some(revision)) if revision <= last => {
+                Agreement::Differs(revision)
+            }
+            _ => changes,
+        }
+    }
+
+    fn compare_changes(&self, other: &Self, last: i64) -> Agreement {
         let common = self.sums.common(&other.sums);
         let mut differences = common
             .map(|(revision, own, theirs)| (revision.cast_signed(), own.wrapping_sub(theirs)))
@@ -125,6 +170,7 @@ mod tests {
     use super::*;
 
     /// Each letter is the value of one revision, from 2 on. A compaction has removed those with `.`.
+    /// Revision 2 makes a key of its own if its letter is a capital; `_` is such a row that was lost.
     fn history(values: &str, compacted: Option<i64>) -> History {
         let meta = MetaRows {
             scheduled_compact: compacted,
@@ -132,8 +178,14 @@ mod tests {
             ..MetaRows::default()
         };
         let mut history = History::new(&meta);
-        for (value, revision) in values.bytes().zip(2..).filter(|(value, _)| *value != b'.') {
-            history.add(Row { revision, key: b"k", value: &[value], version: 1, lease: 0 });
+        let has_old_key = values.starts_with(['A', 'X', '_']);
+        for (value, revision) in values.bytes().zip(2..).filter(|(it, _)| it.is_ascii_alphabetic())
+        {
+            let (key, version) = match value.is_ascii_uppercase() {
+                true => (b"old", 1),
+                false => (b"new", revision - 1 - i64::from(has_old_key)),
+            };
+            history.add(Row { revision, key, value: &[value], version, lease: 0, created: 2 });
         }
         history.finish()
     }
@@ -153,6 +205,13 @@ mod tests {
         }
         assert_eq!(whole.compare(&history("abx", None), 3), Agreement::UpTo(3));
         let old_value = |values| history(values, Some(4));
-        assert_eq!(old_value("a.cd").compare(&old_value("x.cd"), 9), Agreement::Differs(4));
+        assert_eq!(old_value("A.cd").compare(&old_value("X.cd"), 9), Agreement::Differs(4));
+    }
+
+    #[test]
+    fn a_lost_key_from_before_a_compaction_is_noticed_without_that_compaction() {
+        let whole = history("Abcd", None);
+        assert_eq!(whole.compare(&history("A.cd", Some(4)), 9), Agreement::UpTo(5));
+        assert_eq!(whole.compare(&history("_.cd", Some(4)), 9), Agreement::Differs(4));
     }
 }

@@ -208,7 +208,8 @@ impl Report {
             "{damage}{notes}Member {member:x} {}: revision {revision}, last entry {} of term {}. Entries \
              that were only in the log: {}.\n{commits}\nOf several members, take the one whose last \
              entry has the highest term, and among these the highest index. Do not compare \
-             revisions. `raft-ctl recover plan` makes this choice.",
+             revisions. That is wrong after --force-new-cluster, a restore or an emptied directory. \
+             `raft-ctl recover plan` looks for these, and makes this choice.",
             self.name(),
             log.last,
             log.last_term(),

@@ -47,6 +47,8 @@ struct LoggedPut {
     content: Content,
     /// Whether only an alarm or a permission can have refused it.
     is_plain: bool,
+    /// Whether the value has a page of zeros by its nature, as a tar file does.
+    has_zeros: bool,
 }
 
 /// The puts of a log, from both branches of its transactions, in order.
@@ -58,6 +60,12 @@ pub struct LoggedPuts {
 }
 
 impl LoggedPuts {
+    /// Whether a put at any index can have made this row.
+    pub fn may_have(&self, row: Row<'_>) -> bool {
+        let content = (key_hash(row.key), Some(ValueSum::of(row.value)));
+        self.is_cut || self.puts.iter().any(|put| put.content == content)
+    }
+
     /// Adds a put of the entry `index`. `value` is `None` if the put keeps the old value. `is_plain`
     /// if only an alarm or a permission can refuse it.
     pub fn push(&mut self, index: u64, key: &[u8], value: Option<&[u8]>, is_plain: bool) {
@@ -66,7 +74,8 @@ impl LoggedPuts {
             self.puts.pop_front();
         }
         let content = (key_hash(key), value.map(ValueSum::of));
-        self.puts.push_back(LoggedPut { index, content, is_plain });
+        let has_zeros = value.is_some_and(has_lost_page);
+        self.puts.push_back(LoggedPut { index, content, is_plain, has_zeros });
     }
 
     /// Drops the puts from the entry `index` on.
@@ -124,6 +133,9 @@ pub struct Repair {
     pub index: u64,
     /// Sum of the right value.
     pub right: ValueSum,
+    /// Whether only the wrong value has a page of zeros. Without this sign it can be a right one,
+    /// and the put was never applied.
+    pub has_lost_page: bool,
 }
 
 /// Evidence that a database does not belong to a log, or is damaged beyond repair.
@@ -155,11 +167,22 @@ pub struct Fit {
     pub misfit: Option<Misfit>,
     /// Whether the database's newest value is in the log; `None` if one of them has no put.
     pub has_newest_value: Option<bool>,
+    /// Whether the log may have changed nothing: no row is in it, and each put has a condition.
+    pub may_have_only_refusals: bool,
     /// Whether a compaction may have removed newer values than the database has.
     pub is_newest_compacted: bool,
     /// Whether the log, at any index, has the database's oldest value. If not, the cluster had keys
     /// before this log.
     pub has_oldest_value: Option<bool>,
+}
+
+impl Fit {
+    /// Returns the part that holds for a backup in the place of a database. Its hash shows no damage
+    /// from before it was saved, so its values stay unchecked.
+    #[must_use]
+    pub fn of_backup(&self) -> Self {
+        Self { unchecked: self.unchecked, odd: self.odd, ..Self::default() }
+    }
 }
 
 impl ValueCheck<'_> {
@@ -186,6 +209,8 @@ impl ValueCheck<'_> {
         let matches = self.match_rows();
         self.fit.has_newest_value =
             matches.last().filter(|_| self.applied > 0).map(Option::is_some);
+        self.fit.may_have_only_refusals = matches.iter().all(Option::is_none)
+            && self.log.puts.range(..self.applied).all(|put| !put.is_plain);
         self.fit.is_newest_compacted =
             self.rows.back().is_some_and(|row| row.revision < circumstances.compacted);
         let plain = self.plain_puts(circumstances).count() as i64;
@@ -194,14 +219,22 @@ impl ValueCheck<'_> {
             // Each plain put has made a revision.
             false => circumstances.revision.saturating_sub(plain),
         };
+        if circumstances.is_log_whole && !self.log.is_cut {
+            // So far only the rows beyond the number of its puts are counted.
+            self.fit.unlogged = self.fit.unchecked;
+        }
         // The rows between two matched ones can only come from the puts between these two.
         let (mut first_row, mut first_put) = (0, 0);
         let matched = matches.iter().enumerate().filter_map(|(row, put)| Some((row, (*put)?)));
         for (end_row, end_put) in matched.chain([(matches.len(), self.applied)]) {
             for row in first_row..end_row {
                 let is_from_log = self.rows[row].revision > last_before_log;
-                let follows_a_match = row == first_row && row > 0;
-                self.judge(row, first_put..end_put, is_from_log, follows_a_match);
+                // The row before it can be older than the log, and equal to a put that was refused.
+                let follows_a_match = row == first_row
+                    && row > 0
+                    && self.rows[row - 1].revision
+                        >= self.lowest_revision(&self.log.puts[first_put - 1], circumstances);
+                self.judge(row, first_put..end_put, is_from_log, follows_a_match, circumstances);
             }
             (first_row, first_put) = (end_row + 1, end_put + 1);
         }
@@ -235,6 +268,7 @@ impl ValueCheck<'_> {
         puts: std::ops::Range<usize>,
         is_from_log: bool,
         follows_a_match: bool,
+        circumstances: Circumstances,
     ) {
         let StoredPut { revision, content: (key, wrong), has_lost_page } = self.rows[row];
         let length = |sum: Option<ValueSum>| sum.map(|ValueSum(length, _)| length);
@@ -244,10 +278,14 @@ impl ValueCheck<'_> {
             |LoggedPut { content, .. }| content.0 == key && length(content.1) == length(wrong),
         );
         let last = similar.next();
-        let only =
-            last.filter(|last| last.is_plain || similar.all(|put| put.content == last.content));
-        let repair = only.filter(|_| is_from_log || has_lost_page).and_then(|put| {
-            Some(Repair { revision, wrong: wrong?, index: put.index, right: put.content.1? })
+        let only = last.filter(|last| {
+            last.is_plain && circumstances.applies_plain_puts
+                || similar.all(|put| put.content == last.content)
+        });
+        let repair = only.and_then(|put| {
+            let has_lost_page = has_lost_page && !put.has_zeros;
+            let right = put.content.1.filter(|_| is_from_log || has_lost_page)?;
+            Some(Repair { revision, wrong: wrong?, index: put.index, right, has_lost_page })
         });
         if let Some(repair) = repair {
             self.rows[row].content = (key, Some(repair.right));
@@ -266,13 +304,17 @@ impl ValueCheck<'_> {
         applied.filter(move |put| put.is_plain && circumstances.applies_plain_puts)
     }
 
+    /// Returns the lowest revision that an applied put can have. Each later entry has made at most one.
+    fn lowest_revision(&self, put: &LoggedPut, circumstances: Circumstances) -> i64 {
+        circumstances.revision.saturating_sub_unsigned(self.stored - put.index)
+    }
+
     fn find_skipped_put(&self, circumstances: Circumstances) -> Option<Misfit> {
-        let Circumstances { revision, compacted, .. } = circumstances;
+        let compacted = circumstances.compacted;
         let rows: BTreeSet<Content> = self.rows.iter().map(|row| row.content).collect();
-        // Each later entry has made at most one revision.
-        let lowest_revision =
-            |put: &LoggedPut| revision.saturating_sub_unsigned(self.stored - put.index);
-        let is_kept = |put: &LoggedPut| compacted == 0 || lowest_revision(put) > compacted;
+        let is_kept = |put: &LoggedPut| {
+            compacted == 0 || self.lowest_revision(put, circumstances) > compacted
+        };
         let mut kept = self.plain_puts(circumstances).filter(|put| is_kept(put));
         kept.find(|put| !rows.contains(&put.content)).map(|put| Misfit::NotInDatabase(put.index))
     }
@@ -283,8 +325,10 @@ mod tests {
     use super::*;
 
     /// A word is a key's letter and its value; `0` stands for a page of zeros, and `z` for another
-    /// one. In the log, `?` marks a put with a condition.
+    /// one. In the log, `?` marks a put with a condition, and `!` one during an alarm.
     fn check(log: &str, rows: &str, is_log_whole: bool) -> String {
+        let applies_plain_puts = !log.contains('!');
+        let log = log.replace('!', "");
         let value = |word: &str| {
             word[1..].replace('0', &"\0".repeat(PAGE_BYTES)).replace('z', &"z".repeat(PAGE_BYTES))
         };
@@ -296,11 +340,18 @@ mod tests {
         let mut check = puts.check(log.split_whitespace().count() as u64);
         for (word, revision) in rows.split_whitespace().zip(2..) {
             let (key, value) = (&word.as_bytes()[..1], value(word));
-            check.add(Row { revision, key, value: value.as_bytes(), version: 1, lease: 0 });
+            check.add(Row {
+                revision,
+                key,
+                value: value.as_bytes(),
+                version: 1,
+                lease: 0,
+                created: 2,
+            });
         }
         let revision = rows.split_whitespace().count() as i64 + 1;
         let circumstances =
-            Circumstances { revision, compacted: 0, is_log_whole, applies_plain_puts: true };
+            Circumstances { revision, compacted: 0, is_log_whole, applies_plain_puts };
         let Fit { unchecked, odd, repairs, misfit, .. } = check.finish(circumstances);
         match (misfit, &*repairs) {
             (Some(misfit), _) => misfit.to_string(),
@@ -314,7 +365,7 @@ mod tests {
         let mut puts = LoggedPuts::default();
         puts.push(1, b"lock", Some(b""), false);
         let mut check = puts.check(2);
-        check.add(Row { revision: 2, key: b"old", value: b"1", version: 1, lease: 0 });
+        check.add(Row { revision: 2, key: b"old", value: b"1", version: 1, lease: 0, created: 2 });
         let fit = check.finish(Circumstances {
             revision: 4,
             compacted: 4,
@@ -322,6 +373,49 @@ mod tests {
             applies_plain_puts: true,
         });
         assert_eq!((fit.has_newest_value, fit.is_newest_compacted), (Some(false), true));
+    }
+
+    /// They counted as one damaged row, so the deletion of the log was not noticed.
+    #[test]
+    fn all_rows_from_before_a_whole_log_are_counted() {
+        let puts = LoggedPuts::default();
+        let mut check = puts.check(9);
+        for revision in 2..=4 {
+            check.add(Row { revision, key: b"old", value: b"1", version: 1, lease: 0, created: 2 });
+        }
+        let whole = Circumstances {
+            revision: 4,
+            compacted: 0,
+            is_log_whole: true,
+            applies_plain_puts: true,
+        };
+        assert_eq!(check.finish(whole).unlogged, 3);
+    }
+
+    #[test]
+    fn only_a_log_of_conditions_without_a_row_may_have_changed_nothing() {
+        for (value, is_plain, expected) in
+            [("2", false, true), ("2", true, false), ("1", false, false)]
+        {
+            let mut puts = LoggedPuts::default();
+            puts.push(1, b"key", Some(value.as_bytes()), is_plain);
+            let mut check = puts.check(1);
+            check.add(Row {
+                revision: 2,
+                key: b"key",
+                value: b"1",
+                version: 1,
+                lease: 0,
+                created: 2,
+            });
+            let circumstances = Circumstances {
+                revision: 2,
+                compacted: 0,
+                is_log_whole: false,
+                applies_plain_puts: false,
+            };
+            assert_eq!(check.finish(circumstances).may_have_only_refusals, expected, "{value}");
+        }
     }
 
     #[test]
@@ -335,7 +429,12 @@ mod tests {
             // The put was refused, and the row is older than the log.
             ("b1? c1?", "a1 b2 c1", false, "2 unchecked, 0 odd"),
             ("a1? b1? c1?", "a1 b2 c1", false, "1 unchecked, 1 odd"),
+            // Both puts were refused: three entries cannot have made four revisions.
+            ("a1? b1? c1?", "a1 b2 d1 c1", false, "2 unchecked, 0 odd"),
             ("a1? b1z? c1?", "a1 b10 c1", false, "3 from entry 2"),
+            // Both values have zeros, so they are no sign of damage.
+            ("a1? b20? c1?", "a1 b10 c1", false, "1 unchecked, 1 odd"),
+            ("a1 b1z b2z! c1", "a1 b10 c1", true, "its change at revision 3 is not in the log"),
             ("c1?", "a10 b0 d1 c1", false, "3 unchecked, 1 odd"),
         ] {
             assert_eq!(check(log, rows, is_log_whole), expected, "{log} and {rows}");

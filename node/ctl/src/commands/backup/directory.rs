@@ -1,5 +1,6 @@
 //! The backup directory: its good backups, its damaged and doubtful files, and its records.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -8,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use node_recover::archive::{BackupName, Catalog, DOUBTFUL, time_prefix};
+use node_recover::{Meter, SnapshotFacts};
 use node_restore::files::RealFiles;
 use rustix::fs::statvfs;
 
@@ -161,15 +163,27 @@ impl BackupDirectory {
     pub(super) fn add_doubtful(&self, part: &Path, name: BackupName) -> Result<PathBuf, String> {
         let path = self.dir.join(format!("{name}{DOUBTFUL}"));
         rename_and_sync(&RealFiles, part, &path).map_err(|failure| failure.text)?;
-        self.prune_doubtful(name)?;
+        self.prune_doubtful(name, &path)?;
         Ok(path)
     }
 
-    /// Removes the doubtful files that are older than `new` and have no higher revision.
-    fn prune_doubtful(&self, new: BackupName) -> Result<(), String> {
+    /// Removes the doubtful files that the new file at `path` continues. Any other one can be the only
+    /// copy of its writes. It stays, and after the next good backup it is not read again.
+    fn prune_doubtful(&self, new: BackupName, path: &Path) -> Result<(), String> {
+        let last_good = self.good_backups()?.into_keys().rfind(|good| *good < new);
+        let read = |path: &Path| SnapshotFacts::read(path, &Meter::default()).ok();
+        let new_facts = LazyCell::new(|| read(path));
+        let is_continued = |found: &str| {
+            let both = new_facts.as_ref().zip(read(&self.dir.join(found)));
+            both.is_some_and(|(new, old)| new.continues(&old))
+        };
+        let is_candidate = |old: &BackupName| {
+            Some(*old) > last_good && old.at < new.at && old.revision <= new.revision
+        };
         for (found, is_dir) in self.entries()? {
-            let name = found.strip_suffix(DOUBTFUL).and_then(BackupName::parse);
-            if !is_dir && name.is_some_and(|old| old.at < new.at && old.revision <= new.revision) {
+            let name =
+                found.strip_suffix(DOUBTFUL).and_then(BackupName::parse).filter(is_candidate);
+            if !is_dir && name.is_some_and(|old| old.revision == 0 || is_continued(&found)) {
                 fs::remove_file(self.dir.join(&found))
                     .map_err(|error| self.failed("remove", &found, &error))?;
             }
@@ -199,7 +213,7 @@ impl BackupDirectory {
                 self.path(*newest).display()
             ));
         }
-        self.prune_doubtful(new)?;
+        self.prune_doubtful(new, &self.path(new))?;
         let mut removed = Vec::new();
         // `new` is the newest backup, so it would be removed here only if `keep` were 0.
         let protected_until = self.records.protected_until;
@@ -419,13 +433,13 @@ mod tests {
     }
 
     #[test]
-    fn a_doubtful_file_replaces_only_doubtful_ones_without_a_higher_revision() {
+    fn a_doubtful_file_that_cannot_be_compared_is_replaced_only_if_it_has_no_keys() {
         let (folder, directory) = directory(&[1]);
         let files = [(2, 8), (3, 8), (4, 0), (5, 0)].map(|(second, revision)| {
             let (part, name) = download(&directory, second, revision);
             directory.add_doubtful(&part, name).expect("renamed")
         });
-        assert_eq!(files.map(|file| folder.path().join(file).exists()), [false, true, false, true]);
+        assert_eq!(files.map(|file| folder.path().join(file).exists()), [true, true, false, true]);
         assert_eq!(seconds(&directory), [1]);
     }
 

@@ -43,6 +43,8 @@ pub(super) enum Doubt {
     Learner,
     /// The members have different revisions after the same writes.
     MembersDiffer,
+    /// The endpoints belong to several clusters that work.
+    SeveralClusters,
     /// The cluster has never had a key.
     Empty,
     /// The last backup is from another cluster.
@@ -82,8 +84,14 @@ impl fmt::Display for Doubt {
                  member in --endpoints",
             ),
             Self::MembersDiffer => f.write_str(
-                "the members have different revisions after the same writes, and no majority \
-                 decides between them. Look at their keys, and name only the right one in --endpoints",
+                "the members have different revisions after the same writes. Even a majority \
+                 can be wrong, if its members were restored from one file. Look at their keys, and \
+                 name only the right ones in --endpoints",
+            ),
+            Self::SeveralClusters => f.write_str(
+                "the endpoints belong to several clusters, and each can take writes of its own. \
+                 Compare them with `endpoint status -w json`, and give each cluster its own \
+                 --endpoints and --dir",
             ),
             Self::Empty => f.write_str(
                 "the cluster is empty: no key was ever written. If it has lost its data, restore \

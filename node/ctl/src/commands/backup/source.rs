@@ -24,8 +24,10 @@ pub(super) struct Source {
     is_learner: bool,
     /// Whether the user has named only learners, and so has chosen backups without a confirmation.
     has_no_voter: bool,
-    /// Whether the members have different keys, and no majority decides between them.
-    is_disputed: bool,
+    /// The way in which the members differ.
+    dispute: Option<Doubt>,
+    /// Whether most members have not reached its revision. Then the doubtful file is not its state.
+    is_outvoted: bool,
 }
 
 /// Asks all endpoints for their status at the same time. Returns voters before learners, and higher
@@ -37,9 +39,9 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
     let mut found = join_all(calls).await;
     let has_no_voter = found.iter().all(|(_, it)| it.as_ref().is_ok_and(|it| it.is_learner));
     found.iter_mut().flat_map(|(_, source)| source).for_each(|it| it.has_no_voter = has_no_voter);
-    reject_diverged(&mut found).await;
+    find_dispute(&mut found).await;
     found.sort_by_key(|(_, source)| {
-        Reverse(source.as_ref().ok().map(|source| (!source.is_learner, source.revision)))
+        Reverse(source.as_ref().ok().map(|it| (!it.is_learner, !it.is_outvoted, it.revision)))
     });
     found
 }
@@ -47,35 +49,38 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
 /// How the revision of a member compares with those that the members confirm later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// Most members have reached it, or none has answered.
+    /// All members have reached it, or none has answered.
     Confirmed,
-    /// A member has not reached it, and no majority decides.
+    /// Some members have not reached it.
     Disputed,
     /// Most members have not reached it.
     Outvoted,
 }
 
-/// Rejects each member whose revision others do not reach, although they confirm with a quorum that
-/// they have every write. Such a member has applied entries twice, and would be the first choice.
-async fn reject_diverged(found: &mut [(String, Result<Source, String>)]) {
+/// Marks all members if one has a revision that another does not reach, although this one confirms
+/// with a quorum that it has every write. A majority does not decide that: members that were restored
+/// from the same file apply the same entries twice, and so agree on wrong keys. Also marks them if
+/// several clusters have a quorum.
+async fn find_dispute(found: &mut [(String, Result<Source, String>)]) {
     let sources: Vec<_> = found.iter().flat_map(|(_, source)| source).collect();
-    if sources.iter().all(|source| source.revision == sources[0].revision) {
+    if sources
+        .iter()
+        .all(|it| (it.cluster, it.revision) == (sources[0].cluster, sources[0].revision))
+    {
         return;
     }
     let reads =
         sources.iter().map(|source| timeout(COMPARISON_TIMEOUT, read_position(&source.client)));
     let confirmed: Vec<_> = join_all(reads).await.into_iter().flatten().flatten().collect();
     let standing_of = |source: &Source| standing(source.cluster, source.revision, &confirmed);
-    let is_disputed = sources.iter().any(|source| standing_of(source) == Standing::Disputed);
-    for (endpoint, result) in found {
-        let Ok(source) = result else { continue };
-        source.is_disputed = is_disputed;
-        if standing_of(source) == Standing::Outvoted {
-            let why = "it has a higher revision than most members have after the same writes, so it \
-                       has other keys. Compare them with `endpoint hashkv`, and replace it";
-            print_error(&format!("warning: {endpoint} is not used: {why}"));
-            *result = Err(why.to_owned());
-        }
+    let is_disputed = sources.iter().any(|source| standing_of(source) != Standing::Confirmed);
+    let dispute = match confirmed.iter().any(|position| position.cluster != confirmed[0].cluster) {
+        true => Some(Doubt::SeveralClusters),
+        false => is_disputed.then_some(Doubt::MembersDiffer),
+    };
+    for source in found.iter_mut().flat_map(|(_, source)| source) {
+        source.dispute.clone_from(&dispute);
+        source.is_outvoted = standing_of(source) == Standing::Outvoted;
     }
 }
 
@@ -83,7 +88,7 @@ fn standing(cluster: u64, revision: i64, confirmed: &[Position]) -> Standing {
     let of_cluster = || confirmed.iter().filter(|position| position.cluster == cluster);
     let below = of_cluster().filter(|position| position.revision < revision).count();
     let reached = of_cluster().count() - below;
-    if below == 0 || below < reached {
+    if below == 0 {
         Standing::Confirmed
     } else if below > reached.max(1) {
         Standing::Outvoted
@@ -109,7 +114,8 @@ impl Source {
             cluster,
             is_learner: status.is_learner,
             has_no_voter: false,
-            is_disputed: false,
+            dispute: None,
+            is_outvoted: false,
         })
     }
 
@@ -123,8 +129,8 @@ impl Source {
         if self.is_learner {
             return Err(Doubt::Learner);
         }
-        if self.is_disputed {
-            return Err(Doubt::MembersDiffer);
+        if let Some(doubt) = &self.dispute {
+            return Err(doubt.clone());
         }
         let position = read_position(&self.client).await;
         position.map_err(|status| Doubt::Unconfirmed(error_text(&status)))
@@ -149,7 +155,8 @@ mod tests {
             standing(7, 139, &Vec::from_iter(revisions.iter().map(position)))
         };
         assert_eq!(standing(7, &[132, 132, 139]), Standing::Outvoted);
-        assert_eq!(standing(7, &[132, 139, 140]), Standing::Confirmed);
+        assert_eq!(standing(7, &[132, 139, 140]), Standing::Disputed);
+        assert_eq!(standing(7, &[139, 139, 140]), Standing::Confirmed);
         assert_eq!(standing(7, &[132, 139]), Standing::Disputed);
         assert_eq!(standing(7, &[132]), Standing::Disputed);
         assert_eq!(standing(7, &[]), Standing::Confirmed);

@@ -57,8 +57,15 @@ fn describe_replacement(
     replacement: &Replacement,
     majority: &Majority,
 ) -> (Vec<String>, Value) {
-    let Majority { has, unconfirmed_snapshots, .. } = majority;
+    let Majority { has, unconfirmed_snapshots, error, .. } = majority;
     let mut lines = list("Survivors:", survivors);
+    lines.extend(error.iter().map(|error| {
+        format!(
+            "No quorum has answered at --endpoints ({error}). Only the directories in use show that \
+             members run. Correct the flags; if the members have no quorum, stop them. Then repeat \
+             this command."
+        )
+    }));
     if !unconfirmed_snapshots.is_empty() {
         lines.push(format!(
             "The running cluster lacks the newest change of {}, or has compacted it. If the cluster was \
@@ -145,7 +152,8 @@ fn describe_plan(plan: &RecoveryPlan, question: Option<String>) -> (Vec<String>,
     lines.extend(indented(&new_cluster.commands));
     lines.extend(new_cluster.start_lines());
     lines.push(format!(
-        "If clients cache keys, as Kubernetes does, add {BUMP_FLAGS} to each restore."
+        "If clients cache keys, as Kubernetes does, add {BUMP_FLAGS} to each restore. If an \
+         earlier attempt has run with a bump, add its number to this one."
     ));
     lines.extend(alarms.iter().map(|warning| format!("In either case: {warning}.")));
     let json = json!({
@@ -255,6 +263,41 @@ fn loss(plan: &RecoveryPlan) -> Vec<String> {
     lines
 }
 
+/// Returns a warning if the member of a directory has further ones. One of them can have been copied
+/// to the machine of another member.
+fn warning_about_copies(plan: &RecoveryPlan, rank: usize) -> Option<String> {
+    let original = &plan.ranked[rank];
+    let report = original.report()?;
+    let is_copy = |survivor: &&Survivor| {
+        survivor.label() != original.label()
+            && survivor.report().is_some_and(|other| other.member == report.member)
+    };
+    let copies = Vec::from_iter(plan.ranked.iter().filter(is_copy).map(Survivor::label));
+    (!copies.is_empty()).then(|| {
+        format!(
+            "{label} and {copies} are of one member, {name}. Start only {label}, and only on the \
+             machine of {name} with the flags of {name}: move it there if it is elsewhere.",
+            label = original.label(),
+            copies = copies.join(" and "),
+            name = report.name()
+        )
+    })
+}
+
+/// Names the addresses at which restarted members look for each other. A `member update` can have
+/// stored wrong ones, and no flag replaces them.
+fn describe_peer_urls(plan: &RecoveryPlan) -> Option<String> {
+    let members = &plan.choice().report()?.members;
+    let urls = Vec::from_iter(members.iter().flat_map(|member| member.peer_urls.clone()));
+    (members.len() > 1).then(|| {
+        format!(
+            "The members look for each other at {}. If no majority listens there, run the restore \
+             below with the right URLs.",
+            urls.join(", ")
+        )
+    })
+}
+
 /// Returns the lines before the commands of a restore.
 fn advice(plan: &RecoveryPlan, replacement: &Replacement) -> Vec<String> {
     if plan.restart_is_enough {
@@ -264,10 +307,19 @@ fn advice(plan: &RecoveryPlan, replacement: &Replacement) -> Vec<String> {
             "A plain restart is enough: start the members of {labels} as before, without \
              --force-new-cluster."
         )];
+        lines.push(
+            "Each must run on exactly these files. If you have copied, moved or renamed a directory, \
+             its `member` or its `wal`, first put it where --data-dir and --wal-dir point, and move \
+             anything else there away: on other files a member can serve other keys. Start no other \
+             directory of this list."
+                .to_owned(),
+        );
+        lines.extend(describe_peer_urls(plan));
+        lines.extend(plan.restartable.iter().filter_map(|rank| warning_about_copies(plan, *rank)));
         if !replacement.is_empty() {
             lines.push(
-                "Start no other directory of this list. Replace each other member, unless it has an \
-                 undamaged and untouched directory that is not in the list:"
+                "Replace each other member, unless it has an undamaged and untouched directory that \
+                 is not in the list:"
                     .to_owned(),
             );
             lines.extend(replacement.lines());

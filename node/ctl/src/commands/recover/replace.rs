@@ -37,7 +37,8 @@ impl Replacement {
 
     /// Returns the replacement of the damaged members among the survivors, or else of the stopped ones.
     ///
-    /// Fails if the others would be no majority. Some directories are then copies of running members.
+    /// Fails if the others would be no majority. Some directories are then copies, or of an earlier
+    /// cluster with the same ids.
     pub(super) fn of_stopped(all: &[Member], survivors: &[Survivor]) -> Result<Self, Failure> {
         let is_damaged = |survivor: &&Survivor| {
             survivor.report().is_none_or(|report| report.damage.iter().any(|it| it.blocks_start))
@@ -51,8 +52,10 @@ impl Replacement {
         let removed = voters().filter(|member| stopped.contains(&Some(member.id))).count();
         if removed > 0 && removed * 2 >= voters().count() {
             return Err(Failure::error(
-                "a majority of the members runs, so some of these directories are copies of running \
-                 members. Do not restore: repeat this command with only the stopped members' directories",
+                "a majority of the members runs under the ids of these directories. If that cluster was \
+                 emptied or restored, they can have the only copy of your keys: keep them, stop all \
+                 members, and repeat this command with all directories and backups. If they are only \
+                 copies of running members, do not restore, and name only the stopped members' directories",
             ));
         }
         let mut replacement = Self::new(all, |member| stopped.contains(&Some(member.id)));
@@ -109,6 +112,9 @@ impl Replacement {
             "Do not remove a member that runs: a copy of its directory looks like a stopped member.",
             "After each `member add`, move that member's old directories elsewhere, and start it with the",
             "values that the command prints. If a command is refused as unhealthy, repeat it after 5 s.",
+            "Then compare the members: `endpoint hashkv --cluster`. If a running etcd was forced or has lost",
+            "files, a new member can get other keys, and look healthy. In that case stop all members, and",
+            "repeat this command with all directories, also the old ones.",
         ];
         commands.chain(after.map(str::to_owned)).collect()
     }

@@ -53,6 +53,8 @@ pub(super) struct Majority {
     pub(super) has: Writes,
     /// Labels of the snapshots whose newest change it lacks, or that could not be compared with it.
     pub(super) unconfirmed_snapshots: BTreeSet<String>,
+    /// The error of `--endpoints`, if only the directories in use show the majority.
+    pub(super) error: Option<String>,
 }
 
 /// The writes of the stopped members that a cluster was found to have, from least to most.
@@ -97,6 +99,7 @@ pub(super) async fn find(context: &Context, survivors: &[Survivor]) -> Result<Ru
             members,
             has: Writes::Unknown,
             unconfirmed_snapshots: BTreeSet::new(),
+            error,
         }),
         false => Running::NoMajority { error },
     })
@@ -156,6 +159,7 @@ async fn ask_member(
         };
         // The keys of such a directory can be a copy of the cluster's, and its log can have others.
         let is_doubtful = evidence.trust != Trust::Sound
+            || evidence.has_skipped_entries
             || report.damage.iter().any(|damage| damage.may_lose_entries);
         compared.push(match has(&evidence.history, evidence.committed_revision).await {
             Some(false) => return Ok(Running::OtherHistory),
@@ -186,7 +190,12 @@ async fn ask_member(
         client_urls: member.client_urls,
     });
     let has = compared.into_iter().min().unwrap_or(Writes::Unknown);
-    Ok(Running::Majority(Majority { members: members.collect(), has, unconfirmed_snapshots }))
+    Ok(Running::Majority(Majority {
+        members: members.collect(),
+        has,
+        unconfirmed_snapshots,
+        error: None,
+    }))
 }
 
 /// Whether a cluster has a stopped member, and has got as far as that member.
@@ -225,7 +234,17 @@ async fn has_change_up_to(client: &Client, history: &History, revision: i64) -> 
     loop {
         // A response has all events of its revisions.
         let events = watcher.next().await.ok()??.events;
-        if !events.is_empty() {
+        if let Some(first) = events.first() {
+            if first.kv.as_ref().is_some_and(|change| change.mod_revision > revision) {
+                // etcd 3.4 accepts a watch from the revision of its compaction, which has removed a
+                // deletion there.
+                let before = pb::RangeRequest {
+                    key: "health".into(),
+                    revision: revision - 1,
+                    ..Default::default()
+                };
+                client.range(Timeout::Never, before).await.ok()?;
+            }
             let changes = events.iter().filter_map(|event| event.kv.as_ref());
             let rows = changes.filter(|change| change.mod_revision == revision).map(as_row);
             return history.has_rows(revision, rows);

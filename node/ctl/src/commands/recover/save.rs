@@ -6,6 +6,7 @@ use std::path::Path;
 use node_recover::Meter;
 use node_recover::archive::When;
 use node_recover::plan::Obstacle;
+use node_restore::report::{Report, Trust};
 
 use super::source;
 use crate::args::Save;
@@ -71,7 +72,14 @@ fn write_file(data_dir: &Path, args: &Save, part: &Path, meter: &Meter) -> Resul
         if !args.salvage || member.obstacle() == Obstacle::Running {
             return member.save(&reading, meter, file);
         }
-        let Ok(report) = member.report(&reading, meter) else {
+        // A doubtful result of the log alone lacks the keys that the database still has.
+        let leaves_out_database = |report: &Report| {
+            report.stored == 0
+                && report.evidence.as_ref().is_some_and(|it| it.trust != Trust::Sound)
+        };
+        let Some(report) =
+            member.report(&reading, meter).ok().filter(|it| !leaves_out_database(it))
+        else {
             return salvage(&member, meter, file);
         };
         let summary = member.save(&reading, meter, file)?;

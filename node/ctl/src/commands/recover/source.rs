@@ -229,7 +229,8 @@ pub(super) fn open_member(
     // The longer history counts only if it ends with the same keys.
     let is_same = |facts: &SnapshotFacts| {
         let agreement = facts.history.compare(&newest.history, i64::MAX);
-        facts.revision == newest.revision && !matches!(agreement, Agreement::Differs(_))
+        (facts.revision, facts.history.names_total) == (newest.revision, newest.history.names_total)
+            && !matches!(agreement, Agreement::Differs(_))
     };
     let file = save(true).ok().filter(|(facts, _)| is_same(facts)).map_or(file, |(_, file)| file);
     let mut moment = BackupMoment::of_history(file, &name, when, &newest.leases, meter)?;

@@ -31,9 +31,21 @@ pub(super) fn has_never_started(member: &Member) -> bool {
     member.name.is_empty()
 }
 
+/// Names the members that have a directory here, but are not in the choice's list of members.
+fn unlisted(plan: &RecoveryPlan) -> impl Iterator<Item = String> {
+    plan.ranked.iter().filter_map(|survivor| {
+        let report = survivor.report()?;
+        let is_same = |member: &Member| member.id == report.member || member.name == report.name();
+        let label = survivor.label();
+        (!plan.members().iter().any(is_same))
+            .then(|| format!("the member of {label}, which the choice does not list"))
+    })
+}
+
 impl NewCluster {
     pub(super) fn of(plan: &RecoveryPlan) -> Self {
-        let (voters, left_out) = voters(plan.members());
+        let (voters, mut left_out) = voters(plan.members());
+        left_out.extend(unlisted(plan));
         let directory_name =
             |voter: &Member, word: &str| format!("{}.{word}", voter.name.replace('/', "-"));
         let word = free_word(|word| {
@@ -94,11 +106,16 @@ impl NewCluster {
         ];
         let flags = |member: &NewMember| format!("  {}: {}", member.name, member.directory_flags());
         lines.extend(self.members.iter().map(flags));
+        if self.members.iter().any(|member| member.peer_urls == ["http://localhost:2380"]) {
+            let text = "localhost:2380 is etcd's default, which a force can have set. If the member's \
+                        flags have another name or address, put these into the commands.";
+            lines.push(text.to_owned());
+        }
         lines.extend(self.left_out.iter().map(|member| format!("Left out: {member}.")));
         lines.extend([
             "Never start a new directory with an old --wal-dir: etcd would apply that log again."
                 .into(),
-            "Keep the old directories until the cluster works.".into(),
+            "Keep the old directories and backups until you have checked the keys.".into(),
         ]);
         lines
     }
@@ -120,15 +137,26 @@ impl NewMember {
 fn voters(members: &[Member]) -> (Vec<Member>, Vec<String>) {
     let (mut voters, mut left_out) = (Vec::new(), Vec::new());
     // The database of etcd 3.4 keeps the members from before a restore.
-    let mut seen = BTreeSet::new();
+    let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
     for member in members {
         let urls = member.peer_urls.join(",");
         if has_never_started(member) {
             left_out.push(format!("the member at {urls}, which has never started"));
+        } else if urls.is_empty() {
+            left_out.push(format!("{}, whose address is unknown; add it again later", member.name));
         } else if member.is_learner {
             left_out.push(format!("the learner {}; add it again later", member.name));
-        } else if seen.insert(member.name.clone()) && seen.insert(urls) {
-            voters.push(member.clone());
+        } else if addresses.insert(urls.clone()) {
+            if names.insert(&member.name) {
+                voters.push(member.clone());
+            } else {
+                left_out.push(format!(
+                    "the member at {urls}, because another one is named {} too. After a restore by \
+                     etcd 3.4 this can be its present address: then put it into the commands. If it \
+                     is another member, add it later with its own name",
+                    member.name
+                ));
+            }
         }
     }
     if voters.is_empty() {
@@ -148,4 +176,22 @@ fn free_word(paths: impl Fn(&str) -> Vec<String>) -> String {
     });
     let mut free = words.filter(|word| paths(word).iter().all(|path| !Path::new(path).exists()));
     free.next().expect("there are more words than files")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_member_of_one_name_is_named_unless_it_has_the_same_address() {
+        let member = |url: &str| Member {
+            name: "m1".to_owned(),
+            peer_urls: vec![url.to_owned()],
+            client_urls: vec!["client".to_owned()],
+            ..Member::default()
+        };
+        let (voters, left_out) = voters(&["one", "one", "two"].map(member));
+        assert_eq!((voters, left_out.len()), (vec![member("one")], 1));
+        assert!(left_out[0].starts_with("the member at two, because another one is named m1"));
+    }
 }

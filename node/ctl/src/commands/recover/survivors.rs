@@ -1,9 +1,10 @@
 //! Reads the inputs of a plan, and writes the report that stands for a directory on another machine.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use node_recover::archive::{Archive as _, BackupMoment, Catalog, DOUBTFUL, When};
+use node_recover::archive::{Archive as _, BackupMoment, BackupName, Catalog, DOUBTFUL, When};
 use node_recover::plan::{Obstacle, ReportFile, Survivor, SurvivorContent, Unusable};
 use node_recover::{At as _, Meter, SnapshotFacts};
 use node_restore::report::{Report, Trust};
@@ -146,7 +147,10 @@ fn read_directory(
             error: Some(error.text),
             obstacle,
             log: member.summarize_log(meter),
-            database: SnapshotFacts::read(&member.database(), meter).ok(),
+            // etcd makes a database without keys before it finds that it cannot start.
+            database: SnapshotFacts::read(&member.database(), meter)
+                .ok()
+                .filter(|it| it.revision > 1),
             database_path: Some(text(&member.database())),
             ..file
         },
@@ -182,8 +186,8 @@ fn read_snapshot(path: &Path, flags: &DirectoryFlags, meter: &Meter) -> Survivor
     of_moment(moment, path, flags, |_| vec![path.display().to_string()])
 }
 
-/// Returns the newest moment of a place with backups, that of each earlier history, and its doubtful
-/// snapshots.
+/// Returns the newest moment of a place with backups, that of each earlier history, its doubtful
+/// snapshots, and those that were saved there by hand.
 fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Survivor> {
     let opened = Store::open(place, flags.identity.as_deref(), meter)
         .and_then(|store| Ok((Catalog::read(&store)?, store)));
@@ -191,12 +195,16 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
         Ok(opened) => opened,
         Err(error) => return vec![unusable(place, error.0)],
     };
-    // If several histories have a revision, a snapshot names one of them.
-    let has_one_history = catalog.earlier_histories(None).is_empty()
+    // If several histories have a revision, a snapshot names one of them. Users and alarms change
+    // without a new revision, so two snapshots of one revision can differ too.
+    let newest_two = Vec::from_iter(catalog.snapshots.iter().rev().take(2));
+    let is_repeated = matches!(newest_two[..], [last, before] if last.revision == before.revision);
+    let is_unique = !is_repeated
+        && catalog.chains().len() <= 1
+        && catalog.earlier_histories(None).is_empty()
         && source::earlier_histories(place, &catalog).is_empty();
     let arguments = |moment: &BackupMoment| {
-        let source =
-            if has_one_history { &place.display().to_string() } else { moment.snapshot_name() };
+        let source = if is_unique { &place.display().to_string() } else { moment.snapshot_name() };
         vec![source.to_owned(), "--to-revision".to_owned(), moment.revision.to_string()]
     };
     let mut survivors = Vec::new();
@@ -213,7 +221,18 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
     }
     let doubtful = catalog.doubtful.iter().map(|name| store.describe(&format!("{name}{DOUBTFUL}")));
     survivors.extend(doubtful.map(|path| read_snapshot(path.as_ref(), flags, meter)));
+    survivors.extend(saved_by_hand(place).iter().map(|path| read_snapshot(path, flags, meter)));
     survivors
+}
+
+/// Returns the `.db` files in a local directory that `backup` has not written.
+fn saved_by_hand(place: &Path) -> BTreeSet<PathBuf> {
+    let entries = fs::read_dir(place).into_iter().flatten().flatten();
+    let is_by_hand = |entry: &fs::DirEntry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        name.strip_suffix(".db").is_some() && BackupName::parse(&name).is_none()
+    };
+    entries.filter(is_by_hand).map(|entry| entry.path()).collect()
 }
 
 /// Returns `None` if the file does not begin as a report.

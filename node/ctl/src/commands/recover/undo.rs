@@ -125,13 +125,15 @@ impl Undoing<'_> {
             return Ok(Outcome::Skipped("it was deleted after the preview"));
         }
         let (action, operation) = match &both.old {
-            None if !args.delete_new => return Ok(Outcome::Skipped("it is new; see --delete-new")),
+            None if !args.delete_new => {
+                return Ok(Outcome::Skipped("only the cluster has it; see --delete-new"));
+            }
             None => {
                 let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
                 ("delete", Operation::RequestDeleteRange(delete))
             }
             Some(_) if current > 0 && !args.overwrite => {
-                return Ok(Outcome::Skipped("it has changed since; see --overwrite"));
+                return Ok(Outcome::Skipped("the cluster has another value; see --overwrite"));
             }
             Some(old) => {
                 let lease = match old.lease == 0 || self.exists(old.lease).await? {

@@ -115,6 +115,23 @@ async fn a_doubtful_backup_is_named() {
     assert_eq!(group.json("recover plan backups")["choice"], doubtful);
 }
 
+/// The higher revision of the restored cluster made its backup delete the only copy of a write.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_doubtful_backup_outlives_the_restore_of_an_older_one() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl snapshot save old.db; mkdir backups");
+    group.put(1, "only here", "1").await;
+    let doubtful = "backups/2001-01-01T00-00-00Z-rev-3.db.doubtful";
+    group.ctl(&format!("snapshot save {doubtful}"));
+    let restored = group.restored(&ours(), "old.db --bump-revision 1000 --mark-compacted");
+    restored.put(1, "later", "1").await;
+    restored.ctl(&format!("backup --once --dir {}", group.path("backups").display()));
+    assert_has(
+        &group.ctl("recover plan backups"),
+        &format!("the last writes of {doubtful} were not"),
+    );
+}
+
 /// The name of the backup has a lower revision than its content.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_after_a_compacted_deletion_has_its_revision() {
@@ -168,4 +185,13 @@ async fn the_folders_of_k3s_and_openshift_are_read() {
     let plan = group.json("recover plan k3s");
     assert_eq!(plan["choice"], zipped);
     group.shell(plan["commands"][0].as_str().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_flag_accepts_the_backup_of_one_of_several_clusters() {
+    let one = Group::started(&ours(), 1, "").await;
+    let other = Group::started(&ours(), 1, "--initial-cluster-token=other").await;
+    let endpoints = [one.url(1), other.url(1)].join(",");
+    let line = format!("backup --once --accept-new-cluster --endpoints {endpoints}");
+    one.refuses(&line, "several clusters");
 }

@@ -51,6 +51,9 @@ async fn backup_and_log(program: &Path) {
         edit(&file, |bytes| bytes.fill(0));
     }
     assert_has(&group.ctl("recover plan m1.etcd other.db nightly.db"), "the backup is used");
+    // The hash of a backup was taken for a check of its values.
+    let saved = group.ctl("snapshot save --data-dir m1.etcd --backup nightly.db checked.db");
+    assert_has(&saved, "could not check");
     group.shell(&book("damaged-member.md", "A backup and a log"));
     assert_eq!(group.json("recover get rescued.db paid/ --prefix")["count"], 30);
     follow(&mut group, "m1.etcd nightly.db");
@@ -89,7 +92,9 @@ async fn bad_member_beside_a_majority(program: &Path) {
     group.put(2, "later", "1").await;
     let endpoints = format!("{},{}", group.url(1), group.url(2));
     let with_copy = format!("recover plan m3.etcd m2.copy --endpoints {endpoints}");
-    group.refuses(&format!("{with_copy} --dial-timeout 60s"), "copies of running members");
+    for words in ["copies of running members", "can have the only copy of your keys"] {
+        group.refuses(&format!("{with_copy} --dial-timeout 60s"), words);
+    }
     assert_has(&group.ctl("recover plan m3.etcd"), "repeat this command with --endpoints");
     let asked =
         group.json(&format!("recover plan m3.etcd --endpoints {endpoints} --dial-timeout 60s"));
@@ -293,21 +298,169 @@ mod with_etcd {
         assert_has(&plan, "Do not start m1.etcd");
     }
 
-    /// The number of rows in a page has no checksum.
+    /// The copy was started as the member that it had replaced, whose `member add` then failed.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_missing_revision_is_damage() {
-        const PAGE_BYTES: usize = 4096;
+    async fn a_copied_directory_is_started_only_as_its_own_member() {
+        let mut group = Group::started(&etcd(), 3, "").await;
+        (1..=3).for_each(|member| group.crash(member));
+        group.shell("rm -r m2.etcd; cp -a m1.etcd m2.etcd");
+        let plan = group.ctl("recover plan m2.etcd m1.etcd m3.etcd");
+        assert_has(&plan, "m2.etcd and m1.etcd are of one member, m1. Start only m2.etcd");
+    }
+
+    /// etcd makes an empty database before it fails. The log alone lacks the restored keys.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_empty_database_beside_a_restored_log_is_refused() {
         let mut group = Group::started(&etcd(), 1, "").await;
+        group.crash(1);
+        follow(&mut group, "m1.etcd");
+        group.put(1, "later", "1").await;
+        group.crash(1);
+        fs::remove_file(group.path("m1.rescued").join(DATABASE)).unwrap();
+        group.start_on(1, &group.path("m1.rescued"));
+        testkit::wait_for("the end of etcd", || !group.is_running(1));
+        group.refuses("recover plan m1.rescued", "empty database");
+    }
+
+    /// etcd 3.4 then sends no event for the deletion, which looked like another history.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_compaction_of_a_stopped_members_last_deletion_is_no_other_history() {
+        let mut group = Group::started(&etcd(), 3, "").await;
+        let deleted = group.json(&format!("del first --endpoints {}", group.url(3)));
+        group.ctl(&format!("snapshot save stored.db --endpoints {}", group.url(3)));
+        group.crash(3);
+        group.put(1, "later", "1").await;
+        let (url, revision) = (group.url(1), &deleted["header"]["revision"]);
+        group.ctl(&format!("compaction {revision} --physical --endpoints {url}"));
+        let plan = group.ctl(&format!("recover plan m3.etcd --endpoints {url} --dial-timeout 60s"));
+        assert_has(&plan, "A majority of the members runs");
+    }
+
+    /// The force of etcd 3.4 drops an entry that its database has applied. The log alone then led to
+    /// other revisions, and so to other results of the later transactions.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_database_of_a_forced_member_counts_before_its_log() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        group
+            .shell(r"printf '\nput last 1\n\n\n' | raft-ctl txn; raft-ctl snapshot save stored.db");
+        group.crash(1);
+        group.start_with(1, &group.path("m1.etcd"), "--force-new-cluster");
+        group.put(1, "later", "1").await;
+        let revision = group.json("get later")["header"]["revision"].clone();
+        group.ctl("snapshot save stored-again.db");
+        group.crash(1);
+        group.ctl("snapshot save --data-dir m1.etcd rescued.db");
+        assert_eq!(group.json("recover get rescued.db later")["kvs"][0]["mod_revision"], revision);
+    }
+
+    /// After its restart, etcd 3.4 applies the refused put. The log alone has lower revisions then.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restart_after_a_disarmed_alarm_is_not_replayed_with_a_promise() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        group.ctl("snapshot save stored.db");
+        for flags in ["--quota-backend-bytes=1", ""] {
+            group.crash(1);
+            group.start_with(1, &group.path("m1.etcd"), flags);
+            group.read(0).await;
+            group.refuses("put refused 1", "space exceeded");
+        }
+        group.shell("raft-ctl alarm disarm; raft-ctl snapshot save disarmed.db");
+        group.crash(1);
+        group.start(1);
+        let revision = group.put(1, "later", "1").await;
+        group.ctl("snapshot save later.db");
+        group.crash(1);
+        assert_eq!(
+            group.json("recover plan m1.etcd")["survivors"][0]["member"]["revision"],
+            revision
+        );
+        fs::remove_file(group.path("m1.etcd").join(DATABASE)).unwrap();
+        assert_eq!(group.json("recover plan m1.etcd")["hasEveryAcknowledgedWrite"], false);
+    }
+
+    /// Its oldest value is also in the new log, which once hid all others.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_foreign_database_with_more_keys_than_the_log_is_named() {
+        let mut old = with_some_pages().await;
+        old.ctl("snapshot save all.db");
+        old.crash(1);
+        let mut new = Group::started(&etcd(), 1, "--initial-cluster-token=other").await;
+        new.crash(1);
+        fs::copy(old.path("m1.etcd").join(DATABASE), new.path("m1.etcd").join(DATABASE)).unwrap();
+        assert_has(&new.ctl("recover plan m1.etcd"), "keys from before the log");
+    }
+
+    /// Starts a member with twenty keys that fill some pages.
+    async fn with_some_pages() -> Group {
+        let group = Group::started(&etcd(), 1, "").await;
         group.shell(
             r"for n in $(seq 20); do printf '\nput paid/%s/ %0500d\n\n\n' $n 1 | raft-ctl txn; done",
         );
+        group
+    }
+
+    /// Stops the member, and changes each page of its database that has a certain key.
+    fn change_page(group: &mut Group, change: fn(&mut [u8])) {
+        const PAGE_BYTES: usize = 4096;
         group.ctl("snapshot save stored.db");
         group.crash(1);
         edit(&group.path("m1.etcd").join(DATABASE), |database| {
             let has_key = |page: &&mut [u8]| page.windows(7).any(|bytes| bytes == b"paid/5/");
-            // The number follows the page's id and its flags.
-            database.chunks_mut(PAGE_BYTES).filter(has_key).for_each(|page| page[10] -= 1);
+            database.chunks_mut(PAGE_BYTES).filter(has_key).for_each(change);
         });
+    }
+
+    /// Leaves a valid page, as `bbolt surgery` does. Header and elements have 16 bytes each.
+    fn drop_last_row(page: &mut [u8]) {
+        page[10] -= 1;
+        let data = 16 + 16 * usize::from(page[10]);
+        page.copy_within(data + 16.., data);
+        for element in page[16..data].chunks_mut(16) {
+            let position = u32::from_le_bytes(element[4..8].try_into().unwrap());
+            element[4..8].copy_from_slice(&(position - 16).to_le_bytes());
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_key_from_before_a_compaction_comes_back_from_the_whole_log() {
+        let mut group = with_some_pages().await;
+        let revision = group.json("put later 1")["header"]["revision"].clone();
+        group.ctl(&format!("compaction {revision} --physical"));
+        change_page(&mut group, drop_last_row);
+        assert_has(&group.ctl("snapshot save --data-dir m1.etcd rescued.db"), "other keys");
+        assert_eq!(group.json("recover get rescued.db paid/ --prefix")["count"], 20);
+    }
+
+    /// etcd panics if the next page is in use.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_page_that_claims_the_next_one_needs_a_restore() {
+        let mut group = with_some_pages().await;
+        // The page is then not the last one of the file.
+        group.ctl("defrag");
+        change_page(&mut group, |page| page[12] += 1);
+        let plan = group.ctl("recover plan m1.etcd");
+        assert_has(&plan, "overlapping pages");
+        assert!(!plan.contains("plain restart is enough"), "{plan}");
+    }
+
+    /// A new member would get the log from its first entry, and no snapshot.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restored_member_without_its_snap_file_is_not_restarted() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        group.crash(1);
+        follow(&mut group, "m1.etcd");
+        group.crash(1);
+        group.shell("rm m1.rescued/member/snap/*.snap");
+        let plan = group.ctl("recover plan m1.rescued");
+        assert_has(&plan, "the log without the restored keys");
+        assert!(!plan.contains("plain restart is enough"), "{plan}");
+    }
+
+    /// The number of rows in a page has no checksum.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_missing_revision_is_damage() {
+        let mut group = with_some_pages().await;
+        change_page(&mut group, drop_last_row);
         assert_has(&group.ctl("snapshot save --data-dir m1.etcd rescued.db"), "it lacks revision");
         assert_eq!(group.json("recover get rescued.db paid/ --prefix")["count"], 20);
     }
@@ -469,4 +622,96 @@ mod with_etcd {
         assert_eq!(group.json("recover get rescued.db app/1")["count"], 0);
         assert_eq!(logs_in(&group).await, expected);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snap_file_that_the_log_does_not_cover_needs_a_restore() {
+    let mut group = Group::started(&etcd(), 1, "--snapshot-count=20").await;
+    pay(&group, 30).await;
+    group.crash(1);
+    assert_has(&group.ctl("recover plan m1.etcd"), "restart is enough");
+    // As if the file with the snapshot's entry, number 21, had been deleted.
+    group.shell("cd m1.etcd/member/wal; mv *.wal 0000000000000001-0000000000000018.wal");
+    assert_has(&group.ctl("recover plan m1.etcd"), "so etcd cannot start");
+    follow(&mut group, "m1.etcd");
+    assert_eq!(
+        group.read(0).await.kvs.iter().filter(|it| it.key.starts_with(b"paid/")).count(),
+        30
+    );
+}
+
+/// These clusters have one id, so they look like members that have applied different entries.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_majority_of_differing_members_gives_a_good_backup() {
+    let mut groups = Vec::new();
+    for writes in [5, 5, 3, 3] {
+        let group = Group::started(&ours(), 1, "").await;
+        pay(&group, writes).await;
+        groups.push(group);
+    }
+    for (named, doubtful) in groups.windows(3).zip(["rev-7.db.doubtful", "rev-5.db.doubtful"]) {
+        let endpoints = Vec::from_iter(named.iter().map(|group| group.url(1))).join(",");
+        let line = format!("ETCDCTL_ENDPOINTS={endpoints} raft-ctl backup --once --dir backups");
+        let text = named[0].shell(&format!("{line} 2>&1 || ls backups"));
+        assert_has(&text, "different revisions after the same writes");
+        assert_has(&text, doubtful);
+    }
+}
+
+/// With the workaround of etcd-io/etcd#11949, etcd takes an empty database for its newest snapshot.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_went_on_with_an_empty_database_gets_no_promise() {
+    let mut group = Group::started(&etcd(), 1, "--snapshot-count=20").await;
+    pay(&group, 30).await;
+    group.crash(1);
+    group.shell("rm m1.etcd/member/snap/db");
+    group.start(1);
+    testkit::wait_for("the end of etcd", || !group.is_running(1));
+    group.shell(r#"cd m1.etcd/member/snap; for snap in *.snap; do cp db "${snap##*-}.db"; done"#);
+    group.start(1);
+    pay(&group, 1).await;
+    group.crash(1);
+    let plan = group.ctl("recover plan m1.etcd");
+    assert_has(&plan, "This is a best guess");
+    assert_has(&plan, "can have acknowledged transactions that fail on the right keys");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_restart_is_advised_with_a_backup_in_the_place_of_the_copy() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    pay(&group, 1).await;
+    group.crash(1);
+    group.shell("mkdir -p m1.etcd/member/snap; cp stored.db m1.etcd/member/snap/db");
+    assert_eq!(group.json("recover plan m1.etcd")["restartIsEnough"], false);
+}
+
+/// The same files result if etcd has skipped a put after its log was deleted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_differs_without_a_lost_page_gives_a_best_guess() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    group.put(1, "secret", "value-1").await;
+    pay(&group, 1).await;
+    group.crash(1);
+    group.shell("LC_ALL=C sed -i s/value-1/value-2/g m1.etcd/member/snap/db");
+    let plan = group.ctl("recover plan m1.etcd");
+    assert_has(&plan, "unexplained values");
+    assert_has(&plan, "This is a best guess");
+}
+
+/// The plan ranked the newest backup, but its command took the oldest one with that revision.
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_backups_with_one_revision_the_newer_one_is_restored() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl backup --once; raft-ctl role add later; raft-ctl backup --once");
+    group.crash(1);
+    follow(&mut group, "backups");
+    group.read(0).await;
+    assert_has(&group.ctl("role list"), "later");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_was_saved_by_hand_among_the_backups_counts() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl backup --once; raft-ctl put a 1; raft-ctl snapshot save backups/own.db");
+    assert_eq!(group.json("recover plan backups")["choice"], "backups/own.db");
 }

@@ -203,6 +203,23 @@ async fn damage_is_repaired_or_refused_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_whole_log_is_no_promise_beside_an_unusable_database_with_older_keys() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    group.put(1, "old", "1").await;
+    group.shell("raft-ctl snapshot save old.db; raft-ctl snapshot restore old.db --data-dir other");
+    group.crash(1);
+    group.shell("rm -r m1.etcd");
+    group.start(1);
+    group.put(1, "new", "1").await;
+    group.crash(1);
+    group.shell(&format!("cp other/{DATABASE} m1.etcd/{DATABASE}"));
+    let plan = group.ctl("recover plan m1.etcd");
+    ["keys from before the log", "best guess"].into_iter().for_each(|it| assert_has(&plan, it));
+    assert_has(&group.ctl("snapshot save --data-dir m1.etcd --salvage s.db"), "NOT complete");
+    assert_has(&group.ctl("recover get s.db old"), "old");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_releases_treat_differently_needs_a_decision() {
     let mut group = Group::started(&etcd(), 1, "").await;
     group.shell("raft-ctl snapshot save early.db; raft-ctl role add r");

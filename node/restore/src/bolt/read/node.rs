@@ -120,6 +120,15 @@ impl Node {
         &self.bytes[range.clone()]
     }
 
+    /// Returns the number of bytes up to the end of the last element's data.
+    pub(super) fn used_bytes(&self) -> u64 {
+        let end = match &self.elements {
+            Elements::Branch(children) => children.last().map(|child| child.key.end),
+            Elements::Leaf(elements) => elements.last().map(|element| element.value.end),
+        };
+        end.unwrap_or(HEADER_BYTES) as u64
+    }
+
     pub(super) fn len(&self) -> usize {
         match &self.elements {
             Elements::Branch(children) => children.len(),
@@ -156,10 +165,10 @@ impl Node {
     }
 }
 
-/// Decodes the elements in order, and checks that their keys and values do not overlap.
+/// Decodes the elements in order, and checks that their keys and values follow each other.
 struct ElementDecoder<'a> {
     bytes: &'a [u8],
-    /// End of the previous element's data. The data of the next element must not begin before it.
+    /// End of the previous element's data. The data of the next element must begin there.
     previous_end: usize,
 }
 
@@ -195,6 +204,10 @@ impl ElementDecoder<'_> {
         let end = middle + u64::from(value_bytes);
         if begin < self.previous_end as u64 {
             return Err(format!("element {at} begins at byte {begin}, within another"));
+        }
+        // bbolt leaves no gap. Only this shows that the count of elements, or a length, has shrunk.
+        if begin > self.previous_end as u64 {
+            return Err(format!("element {at} begins at byte {begin}, after a gap"));
         }
         if end > self.bytes.len() as u64 {
             return Err(format!(

@@ -19,6 +19,7 @@ pub struct Reader<R> {
     source: R,
     meta: Meta,
     damaged_meta: Option<(u64, MetaFault)>,
+    oversized: Option<u64>,
 }
 
 impl<R: Read + Seek> Reader<R> {
@@ -74,7 +75,7 @@ impl<R: Read + Seek> Reader<R> {
             (Err(fault), Ok(second)) => (second, Some((0, fault))),
             (Err(first), Err(second)) => return Err(ReadError::NoMeta { first, second }),
         };
-        Ok((Self { source, meta, damaged_meta }, file_bytes))
+        Ok((Self { source, meta, damaged_meta, oversized: None }, file_bytes))
     }
 
     /// Returns the meta page that is used.
@@ -88,6 +89,13 @@ impl<R: Read + Seek> Reader<R> {
     #[must_use]
     pub fn damaged_meta(&self) -> Option<(u64, MetaFault)> {
         self.damaged_meta
+    }
+
+    /// Returns the first page read so far that claims more overflow pages than its data needs. Its
+    /// pairs are right, but etcd does not start if one of those pages is used by another.
+    #[must_use]
+    pub fn oversized_page(&self) -> Option<u64> {
+        self.oversized
     }
 
     /// Checks the list of free pages, if the file has one. This reader does not need the list, but
@@ -157,9 +165,10 @@ impl<R: Read + Seek> Reader<R> {
             0 => Walk::inline(
                 &mut self.source,
                 self.meta,
+                &mut self.oversized,
                 Node::parse(page, value[BUCKET_BYTES..].to_vec())?,
             )?,
-            root => Walk::new(&mut self.source, self.meta, root)?,
+            root => Walk::new(&mut self.source, self.meta, &mut self.oversized, root)?,
         };
         Ok(Some(Pairs::new(walk)))
     }
@@ -171,7 +180,7 @@ impl<R: Read + Seek> Reader<R> {
         mut visit: impl FnMut(&[u8], u64, &[u8]) -> Option<T>,
     ) -> Result<Option<T>, ReadError> {
         let root = self.meta.root;
-        let mut walk = Walk::new(&mut self.source, self.meta, root)?;
+        let mut walk = Walk::new(&mut self.source, self.meta, &mut self.oversized, root)?;
         while let Some((leaf, element)) = walk.next()? {
             let name = leaf.bytes(&element.key);
             if !element.is_bucket {

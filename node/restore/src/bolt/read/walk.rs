@@ -66,6 +66,8 @@ fn next_pair<R: Read + Seek>(walk: &mut Walk<'_, R>) -> Result<Option<Pair>, Rea
 pub(super) struct Walk<'a, R> {
     source: &'a mut R,
     meta: Meta,
+    /// Gets the first page that claims an overflow page which it does not use.
+    oversized: &'a mut Option<u64>,
     path: Vec<Level>,
     /// Number of pages read, with overflow pages.
     pages_read: u64,
@@ -82,19 +84,30 @@ struct Level {
 
 impl<'a, R: Read + Seek> Walk<'a, R> {
     /// Starts at a root page.
-    pub(super) fn new(source: &'a mut R, meta: Meta, root: u64) -> Result<Self, ReadError> {
-        let mut walk = Self { source, meta, path: Vec::new(), pages_read: 0, last_key: None };
+    pub(super) fn new(
+        source: &'a mut R,
+        meta: Meta,
+        oversized: &'a mut Option<u64>,
+        root: u64,
+    ) -> Result<Self, ReadError> {
+        let mut walk =
+            Self { source, meta, oversized, path: Vec::new(), pages_read: 0, last_key: None };
         walk.descend(root, None)?;
         Ok(walk)
     }
 
     /// Starts at the leaf of an inline bucket, which has no page of its own.
-    pub(super) fn inline(source: &'a mut R, meta: Meta, leaf: Node) -> Result<Self, ReadError> {
+    pub(super) fn inline(
+        source: &'a mut R,
+        meta: Meta,
+        oversized: &'a mut Option<u64>,
+        leaf: Node,
+    ) -> Result<Self, ReadError> {
         if matches!(leaf.elements, Elements::Branch(_)) {
             return Err(ReadError::damaged(leaf.page(), "an inline bucket is a branch"));
         }
         let path = vec![Level { node: leaf, next: 0 }];
-        Ok(Self { source, meta, path, pages_read: 0, last_key: None })
+        Ok(Self { source, meta, oversized, path, pages_read: 0, last_key: None })
     }
 
     /// Returns the next leaf element, with its leaf.
@@ -143,6 +156,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             return fault(
                 "the tree has more pages than the file, so some pages overlap".to_owned(),
             );
+        }
+        if node.used_bytes() < (page_count - 1) * self.meta.page_size.bytes() {
+            self.oversized.get_or_insert(page);
         }
         let is_leaf = matches!(node.elements, Elements::Leaf(_));
         let Some(first) = node.first_key() else {
