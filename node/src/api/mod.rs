@@ -19,7 +19,7 @@ mod connection_limits;
 mod counted_body;
 mod dispatch;
 mod election;
-pub mod gateway;
+mod gateway;
 mod hpack;
 mod listener;
 mod lock;

@@ -5,7 +5,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use node::api::gateway::Splitter;
+use etcd_json::Splitter;
 use serde_json::{Deserializer, Value};
 
 const MAX_BYTES: usize = 200;

@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
+use etcd_json::{Route, Splitter, read_message, write_message};
 use futures_util::{
     FutureExt, StreamExt, TryFutureExt, TryStreamExt,
     stream::{self, BoxStream, PollNext, select_with_strategy},
@@ -26,9 +27,7 @@ use tonic::{
     metadata::MetadataMap,
 };
 
-use super::routes::Route;
-use super::splitter::Splitter;
-use super::{json, offload};
+use super::{errors, offload};
 use crate::api::services::{ResponseFuture, Services};
 use crate::api::timeout::{GRPC_TIMEOUT, read_timeout};
 use node_service::api::{Budget, Reservation, ResponseStream, until_error};
@@ -159,7 +158,7 @@ impl Call {
             let reservation = (bytes >= LARGE_BYTES).then(|| budget.reserve(2 * bytes));
             answer(encoded, is_stream, reservation)
         });
-        let error = if is_stream { json::stream_error } else { json::error };
+        let error = if is_stream { errors::stream_error } else { errors::error };
         let refusal = move |status: Status| {
             let status = match status.code() == Code::OutOfRange && is_too_large(&status) {
                 true => Status::resource_exhausted(
@@ -220,7 +219,7 @@ async fn answer(
         let (before, after) = if is_stream { (r#"{"result":"#, "}") } else { ("", "") };
         let mut json = Vec::with_capacity(bytes + bytes / 2);
         json.extend_from_slice(before.as_bytes());
-        json::write_message(&message, &mut json);
+        write_message(&message, &mut json);
         json.extend_from_slice(after.as_bytes());
         Ok::<_, prost::DecodeError>(Answer { code: Code::Ok, json, _reservation: reservation })
     };
@@ -246,7 +245,7 @@ impl Requests {
         loop {
             if let Some(object) = self.splitter.take(&mut self.chunk)? {
                 let (kind, bytes) = (self.kind.clone(), object.len());
-                let read = offload::convert(bytes, move || json::read_message(&kind, &object));
+                let read = offload::convert(bytes, move || read_message(&kind, &object));
                 return read.await?.map(Some);
             }
             match self.chunks.next().await {

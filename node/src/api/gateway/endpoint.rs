@@ -7,6 +7,7 @@ use axum::{
     extract::{FromRequestParts, WebSocketUpgrade},
     response::{IntoResponse, Response},
 };
+use etcd_json::Route;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::{
     Method, Request, StatusCode,
@@ -15,8 +16,7 @@ use http::{
 use tonic::{Code, Status};
 
 use super::call::{Call, Transport};
-use super::routes::Route;
-use super::{json, websocket};
+use super::{errors, websocket};
 use crate::api::services::Services;
 use node_service::api::CertificateName;
 
@@ -46,7 +46,7 @@ pub(in crate::api) async fn answer(services: Arc<Services>, request: Request<Bod
     }
     let call = match Call::new(services.clone(), route, &parts.headers) {
         Ok(call) => call,
-        Err(status) => return respond(status.code(), json::error(&status).into()),
+        Err(status) => return respond(status.code(), errors::error(&status).into()),
     };
     match upgrade {
         Some(upgrade) => websocket::open(upgrade, call, &services),
@@ -77,5 +77,23 @@ async fn post(call: Call, body: Body) -> Response {
 }
 
 fn respond(code: Code, body: Body) -> Response {
-    (json::http_status(code), [(CONTENT_TYPE, "application/json")], body).into_response()
+    (errors::http_status(code), [(CONTENT_TYPE, "application/json")], body).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::api::{methods::METHODS, range_stream};
+
+    #[test]
+    fn every_served_method_of_etcd_3_5_has_a_route() {
+        let routed: BTreeSet<_> = Route::all().map(|route| route.grpc_path).collect();
+        let served = METHODS.iter().map(|(path, _)| *path);
+        let expected: BTreeSet<_> = served
+            .filter(|path| !path.starts_with("/grpc.health") && *path != range_stream::PATH)
+            .collect();
+        assert_eq!(routed, expected);
+    }
 }

@@ -74,6 +74,11 @@ pub struct Route {
 }
 
 impl Route {
+    /// Returns the routes of all paths.
+    pub fn all() -> impl Iterator<Item = Self> {
+        ROUTES.into_iter().filter_map(|(path, _)| Self::of(&format!("/v3/{path}")))
+    }
+
     /// Returns the route of a path such as `/v3/kv/put`.
     pub fn of(path: &str) -> Option<Self> {
         let path = without_prefix(path)?;
@@ -86,31 +91,10 @@ impl Route {
 }
 
 /// Whether a path begins with a prefix of the gateway.
-pub(crate) fn is_gateway_path(path: &str) -> bool {
+pub fn is_gateway_path(path: &str) -> bool {
     without_prefix(path).is_some()
 }
 
 fn without_prefix(path: &str) -> Option<&str> {
     path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-    use crate::api::{methods::METHODS, range_stream};
-
-    #[test]
-    fn every_served_method_of_etcd_3_5_has_a_route() {
-        let routed: BTreeSet<_> = ROUTES
-            .iter()
-            .map(|(path, _)| Route::of(&format!("/v3/{path}")).expect(path).grpc_path)
-            .collect();
-        let served = METHODS.iter().map(|(path, _)| *path);
-        let expected: BTreeSet<_> = served
-            .filter(|path| !path.starts_with("/grpc.health") && *path != range_stream::PATH)
-            .collect();
-        assert_eq!(routed, expected);
-    }
 }
