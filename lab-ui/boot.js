@@ -9,8 +9,9 @@ try {
 } catch {
   // If the browser forbids the storage, the system's theme is used.
 }
-// The fragment of the address names the run, so a new fragment starts the page again.
-addEventListener("hashchange", () => location.reload());
+// The fragment of the address names the run, so a new fragment starts the page again. Once the page
+// runs, `start.rs` replaces this handler.
+onhashchange = () => location.reload();
 try {
   const { default: init } = await import("./lab-ui.js");
   await init({ module_or_path: new URL("./lab-ui_bg.wasm", import.meta.url) });

@@ -22,10 +22,14 @@ def decode(text: str) -> str:
 class Client:
     """One connection to one member. A failed call raises OSError."""
 
-    def __init__(self, timeout: float | None, *, fail_over: bool = True) -> None:
+    def __init__(
+        self, timeout: float | None, *, fail_over: bool = True, renew_token: bool = True
+    ) -> None:
         self.endpoints = os.environ["ENDPOINTS"].split(",")
         self.timeout = timeout
         self.fail_over = fail_over
+        self.renew_token = renew_token
+        self.token: str | None = None
         self.connection = self.connect()
 
     def connect(self) -> http.client.HTTPConnection:
@@ -36,9 +40,20 @@ class Client:
         tls.load_cert_chain(os.environ["ETCDCTL_CERT"], os.environ["ETCDCTL_KEY"])
         return http.client.HTTPSConnection(address, timeout=self.timeout, context=tls)
 
+    def headers(self) -> dict[str, str]:
+        """Logs in if the cluster has passwords, and returns the header with the token."""
+        name, _, password = os.environ.get("ETCDCTL_USER", "").partition(":")
+        if name and not self.token:
+            login = json.dumps({"name": name, "password": password})
+            self.connection.request("POST", "/v3/auth/authenticate", login)
+            with self.connection.getresponse() as response:
+                self.token = json.load(response).get("token")
+        return {"Authorization": self.token} if self.token else {}
+
     def stream(self, path: str, **request: object) -> Iterator[Json]:
         try:
-            self.connection.request("POST", f"/v3/{path}", json.dumps(request))
+            headers = self.headers()
+            self.connection.request("POST", f"/v3/{path}", json.dumps(request), headers)
             with self.connection.getresponse() as response:
                 for line in response:
                     answer = json.loads(line)
@@ -49,6 +64,8 @@ class Client:
                     yield answer
         except (OSError, ValueError, http.client.HTTPException) as error:
             self.connection.close()
+            if self.renew_token:
+                self.token = None
             if self.fail_over:
                 self.endpoints.append(self.endpoints.pop(0))
             self.connection = self.connect()

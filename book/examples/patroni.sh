@@ -17,8 +17,6 @@ scope: lab
 name: $COPY
 etcd3:
   hosts: $ENDPOINTS
-  # Without this, Patroni reads the members' addresses from the cluster, and leaves the lab's links.
-  use_proxies: true
 restapi:
   listen: 127.0.0.1:$((port + 10))
   authentication: {username: lab, password: "$password"}

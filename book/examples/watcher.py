@@ -14,7 +14,7 @@ def show(pair: Json) -> None:
 
 def main(*, careful: bool) -> None:
     # Silence can mean a dead connection, or a member without a leader. Try another member.
-    client = Client(timeout=2) if careful else Client(timeout=None, fail_over=False)
+    client = Client(timeout=2) if careful else Client(None, fail_over=False, renew_token=False)
     revision = 0
     while True:
         try:

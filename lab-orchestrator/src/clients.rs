@@ -40,6 +40,8 @@ pub struct ClientSettings {
     pub seed: u64,
     /// Whether the clients that watch send progress requests.
     pub requests_progress: bool,
+    /// Whether every change of a key is reported at once. The rules for programs need this.
+    pub reports_all_changes: bool,
     /// Channel for the events of the clients, in the order in which they happen: `Invoked`,
     /// `Returned`, `AnsweredBy`, `Reconnected`, `ReadBack`, `ChangesSeen` and the events of
     /// watches.

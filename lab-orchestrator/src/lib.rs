@@ -18,21 +18,19 @@
 //! choice comes from the run's seed, which the journal's first event contains.
 //!
 //! `headless::simulated` runs the same lab without processes, for scenarios with many seeds. Only
-//! this module links the members' code into `raft-lab`; everywhere else the members are processes.
+//! it and the puzzles link the members' code into `raft-lab`; everywhere else the members are
+//! processes.
 
 pub mod attach;
-#[cfg(feature = "all-commands")]
 pub mod bench;
 pub mod cli;
 pub mod clients;
 pub mod clock;
-#[cfg(feature = "all-commands")]
 pub mod doctor;
 pub mod engine;
 pub mod env;
 pub mod fabric;
 pub mod handle;
-#[cfg(feature = "all-commands")]
 pub mod headless;
 pub mod http;
 pub mod journal;
@@ -43,16 +41,13 @@ pub mod observer;
 pub mod program;
 pub mod record;
 pub mod replay;
-#[cfg(feature = "all-commands")]
 pub mod report;
 pub mod scenario;
-#[cfg(feature = "all-commands")]
 mod second_client;
 pub mod security;
 pub mod session;
 pub mod steps;
 pub mod supervisor;
-#[cfg(feature = "all-commands")]
 pub mod trials;
 pub mod up;
 pub mod workload;

@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 /// Faster than the system's allocator for the checks, which make many small allocations.
-#[cfg(feature = "all-commands")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -7,12 +7,13 @@
 //! ```
 //!
 //! Each start of a lab makes a new CA, whose key stays in memory. So no certificate of a resumed
-//! lab has expired. The lab's users have no passwords: their certificates name them. The files are
+//! lab has expired. The lab's own users have no passwords: their certificates name them. The files are
 //! outside the desk, so the terminal cannot print a key into the journal.
 //!
 //! Some drills let a person manage the members' certificates. Then these files and the CA's key are
 //! on the desk, and `cat` refuses to print a key.
 
+use std::fmt;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,8 @@ use node_tls::{
     AuthorityError, CertificateAuthority, CertificateSpec, Credentials, TlsOptions,
     write_private_file,
 };
+use rand::TryRngCore as _;
+use rand::rngs::OsRng;
 use serde::{Deserialize, Serialize};
 
 /// The user with all rights. The lab changes members, compacts and reads back with this name.
@@ -31,6 +34,35 @@ pub const ROOT: &str = "root";
 
 /// The user of the workload, and the name of its role. It may read and write all keys.
 pub const APP: &str = "app";
+
+/// The user with which programs log in, if they use a password. It has the role [`APP`].
+pub const PROGRAM: &str = "program";
+
+/// The files of a certificate without a name. With users, the JSON gateway refuses any other one.
+pub const NAMELESS: &str = "nameless";
+
+/// The password of [`PROGRAM`] during one run. Debug output never contains it.
+#[derive(Clone)]
+pub struct Password(String);
+
+impl Password {
+    /// Draws it from the system's random source, because the run's seed is recorded.
+    pub(crate) fn new() -> Self {
+        let random = OsRng.try_next_u64().expect("the system has a random source");
+        Self(format!("{random:016x}"))
+    }
+
+    /// Returns its text.
+    pub fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password")
+    }
+}
 
 /// Common name in the certificates of all members. Members accept only this name as a peer, because
 /// the certificates of users have the same CA. etcd 3.4 can allow only one name.
@@ -81,7 +113,7 @@ impl SecurityArgs {
 impl Security {
     /// The level that a scenario asks for.
     pub fn of(cluster: &ClusterSettings) -> Self {
-        SecurityArgs { tls: cluster.has_tls(), users: cluster.users }.level()
+        SecurityArgs { tls: cluster.has_tls(), users: cluster.users || cluster.passwords }.level()
     }
 
     /// Whether the cluster is unprotected.
@@ -182,7 +214,8 @@ impl Certificates {
     pub fn issue_to_user(&self, name: &str) -> Result<CertificateFiles, IssueError> {
         let files = self.of_user(name);
         if !files.cert.is_file() {
-            self.issue(&CertificateSpec::user(name), &files)?;
+            let common_name = if name == NAMELESS { "" } else { name };
+            self.issue(&CertificateSpec::user(common_name), &files)?;
         }
         Ok(files)
     }
@@ -195,6 +228,22 @@ impl Certificates {
     /// The files of a client whose certificate was issued.
     pub fn of_user(&self, name: &str) -> CertificateFiles {
         self.files(&format!("users/{name}"))
+    }
+
+    /// Finds the files of a certificate that was issued to a client or a member.
+    pub fn files_of(&self, certificate: &[u8]) -> Option<CertificateFiles> {
+        let folders = [self.dir.join("users"), self.dir.clone()];
+        let paths = folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|it| it.path());
+        let mut paths = paths.filter(|path| path.extension().is_some_and(|it| it == "pem"));
+        let cert = paths.find(|path| {
+            node_tls::read_certificates(path)
+                .is_ok_and(|all| all.iter().any(|it| **it == *certificate))
+        })?;
+        Some(CertificateFiles {
+            ca: self.dir.join("ca.pem"),
+            key: cert.with_extension("key"),
+            cert,
+        })
     }
 
     fn files(&self, stem: &str) -> CertificateFiles {

@@ -1,16 +1,18 @@
 //! `raft-lab do`: performs actions of the scenario language on a running lab.
 //!
 //! The lab listens on a Unix socket that only its user can reach. A connection carries one line of
-//! JSON in each direction: the actions, then their result. Closing it ends the actions.
+//! JSON in each direction: the actions, then their result with the output of typed lines.
+//! Closing it ends the actions.
 
 use std::fs::{self, DirBuilder};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use lab_check::RunCounters;
+use lab_protocol::TerminalOutput;
 use lab_runner::{ActionError, Runner};
 use lab_scenario::{Action, TimeUnitLengths};
 use serde::{Deserialize, Serialize};
@@ -39,7 +41,7 @@ enum Answer {
     LabFailed(String),
 }
 
-/// Sends actions to a running lab, and waits for their end.
+/// Sends actions to a running lab, waits for their end, and prints the output of `type`.
 ///
 /// # Errors
 /// No such lab runs, or it ended meanwhile.
@@ -53,7 +55,13 @@ pub async fn send(dir: Option<&Path>, actions: &[Action]) -> Result<Outcome> {
     socket.write_all(format!("{request}\n").as_bytes()).await.context("send the actions")?;
     let mut line = String::new();
     BufReader::new(socket).read_line(&mut line).await.context("read the lab's answer")?;
-    let answer = serde_json::from_str(&line).ok().context("get an answer: the lab has ended")?;
+    let (answer, typed): (_, Vec<TerminalOutput>) =
+        serde_json::from_str(&line).ok().context("get an answer: the lab has ended")?;
+    for TerminalOutput { out, errors, .. } in typed {
+        // A closed pipe is not an error.
+        io::stdout().write_all(out.as_bytes()).ok();
+        io::stderr().write_all(errors.as_bytes()).ok();
+    }
     let (outcome, why) = match answer {
         Answer::Done => return Ok(Outcome::Valid),
         Answer::NotReached(why) => (Outcome::Invalid, why),
@@ -128,18 +136,23 @@ async fn serve(mut socket: UnixStream, lab: LabHandle, units: TimeUnitLengths) -
     Ok(socket.write_all((serde_json::to_string(&answer)? + "\n").as_bytes()).await?)
 }
 
-async fn perform(request: &str, lab: LabHandle, units: TimeUnitLengths) -> Answer {
+async fn perform(
+    request: &str,
+    lab: LabHandle,
+    units: TimeUnitLengths,
+) -> (Answer, Vec<TerminalOutput>) {
     let actions: Vec<Action> = match serde_json::from_str(request) {
         Ok(actions) => actions,
-        Err(error) => return Answer::NotPossible(error.to_string()),
+        Err(error) => return (Answer::NotPossible(error.to_string()), Vec::new()),
     };
     let state = lab.journal().state();
     let (lab, mut quiet) = (connect_after(lab, state.seq), |_: &str| {});
     let mut runner = Runner::joining(lab, RunCounters::joining(state, units), &mut quiet);
-    match runner.perform_actions(&actions).await {
+    let answer = match runner.perform_actions(&actions).await {
         Ok(()) => Answer::Done,
         Err(ActionError::Violated(why)) => Answer::NotReached(why),
         Err(ActionError::Inconclusive(why)) => Answer::NotPossible(why),
         Err(ActionError::Lab(error)) => Answer::LabFailed(error.to_string()),
-    }
+    };
+    (answer, runner.typed)
 }

@@ -17,22 +17,12 @@ const PREFIX = `raftlab ${registration.scope} `;
 const CACHE = PREFIX + VERSION;
 const URLS = new Set(FILES.map((file) => new URL(file, registration.scope).href));
 
-// The worker of the puzzles is large. It is copied only for a visitor who has opened a puzzle.
-const PUZZLES = new URL("puzzle-worker/puzzle-worker_bg.wasm", registration.scope).href;
-
 let retryAt = 0;
 
 async function copyFiles() {
   const cache = await caches.open(CACHE);
-  const hadPuzzles = await caches.match(PUZZLES, { ignoreVary: true });
-  const urls = [...URLS].filter((url) => url !== PUZZLES || hadPuzzles);
-  await cache.addAll(urls.map((url) => new Request(url, { cache: "no-cache" })));
+  await cache.addAll([...URLS].map((url) => new Request(url, { cache: "no-cache" })));
   await skipWaiting();
-}
-
-async function copyPuzzles() {
-  const cache = await caches.open(CACHE);
-  if (!(await cache.match(PUZZLES, { ignoreVary: true }))) await cache.add(PUZZLES);
 }
 
 async function deleteOldCopies() {
@@ -63,7 +53,6 @@ async function respond(request, url) {
 }
 
 addEventListener("install", (event) => event.waitUntil(copyFiles()));
-addEventListener("message", (event) => event.waitUntil(copyPuzzles()));
 addEventListener("activate", (event) => event.waitUntil(deleteOldCopies()));
 addEventListener("fetch", (event) => {
   const url = event.request.url.split(/[?#]/)[0].replace(/\/$/, "/index.html");

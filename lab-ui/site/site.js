@@ -25,7 +25,6 @@ for (const box of document.querySelectorAll(".live-lab")) {
 setTimeout(async () => {
   try {
     await navigator.serviceWorker.register(new URL("offline.js", import.meta.url));
-    if (location.hash.includes("puzzle")) (await navigator.serviceWorker.ready).active.postMessage("puzzles");
   } catch {
     // Browsers allow service workers only with HTTPS or on localhost. The pages work without one.
   }

@@ -1,8 +1,9 @@
-//! The root component. It owns the store (the lab's data) and the state of the view, and passes a
+//! The component of a lab. It owns the store (the lab's data) and the state of the view, and passes a
 //! summary of the data to the panels.
 
 mod keys;
 mod layout;
+mod listeners;
 mod runs;
 mod time;
 
@@ -14,19 +15,22 @@ use lab_state::{
     ClassSummary, ClientFrame, OpenedRun,
     terminal::{LineResult, TerminalLine},
 };
-use wasm_bindgen::{JsCast as _, closure::Closure};
+use wasm_bindgen::JsCast as _;
 use wasm_bindgen_futures::spawn_local;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
+use self::listeners::Listener;
 use self::runs::{AfterAddress, RunSource};
 use crate::{
     course,
     feed::{Feed, page_millis},
+    files,
     model::{
         Connection, Store, Summary, TourSummary,
         course::{Achieved, Course},
     },
+    reload,
     settings::{self, DARK_MODE, REDUCED_MOTION},
     view::{
         Action, ActionGroup, MemberAction,
@@ -39,7 +43,7 @@ use crate::{
 /// Interval at which the panels are updated.
 const UPDATE_MILLIS: i32 = 100;
 
-/// The root component.
+/// The page of a lab.
 pub struct App {
     store: Rc<RefCell<Store>>,
     canvas_view: Rc<RefCell<CanvasView>>,
@@ -50,8 +54,6 @@ pub struct App {
     summary_version: u64,
     pointer_callbacks: PointerCallbacks,
     listeners: Vec<Listener>,
-    /// Media queries with listeners; a dropped query no longer calls its listener.
-    preferences: Vec<web_sys::MediaQueryList>,
     /// The editor of partitions is open.
     editing_partition: bool,
     /// The group of buttons that is shown.
@@ -112,7 +114,7 @@ struct TapeTimes {
     landmarks: (bool, bool),
 }
 
-/// Messages to the root component.
+/// Messages to the page of a lab.
 #[derive(Debug)]
 pub enum Msg {
     /// A tenth of a second has passed.
@@ -131,11 +133,6 @@ pub enum Msg {
     Open(RunSource),
     /// A run was read, or it cannot be read for this reason.
     Opened(RunSource, Result<Box<OpenedRun>, String>),
-}
-
-/// A callback of the document or of a timer; it lives as long as the page.
-struct Listener {
-    _closure: Closure<dyn FnMut(web_sys::Event)>,
 }
 
 impl std::fmt::Debug for App {
@@ -163,7 +160,6 @@ impl Component for App {
             summary_version: 0,
             pointer_callbacks,
             listeners: Vec::new(),
-            preferences: Vec::new(),
             editing_partition: false,
             group: ActionGroup::default(),
             next_focus: None,
@@ -244,6 +240,12 @@ impl Component for App {
             false => {}
         }
     }
+
+    fn destroy(&mut self, _: &Context<Self>) {
+        self.feed.iter().for_each(Feed::stop);
+        self.frames.take();
+        files::stop_listening();
+    }
 }
 
 impl App {
@@ -253,47 +255,24 @@ impl App {
         let search = window.location().search().unwrap_or_default();
         self.embed = search.contains("embed=1");
         self.follow_preferences();
+        reload::begin_visit();
         self.open_first_run(ctx, window.location().hash().unwrap_or_default());
         let link = ctx.link().clone();
         spawn_local(async move { link.send_message(Msg::Course(course::read().await)) });
-        let link = ctx.link().clone();
-        let tick = Closure::new(move |_: web_sys::Event| link.send_message(Msg::Tick));
-        window
-            .set_interval_with_callback_and_timeout_and_arguments_0(
-                tick.as_ref().unchecked_ref(),
-                UPDATE_MILLIS,
-            )
-            .ok(); // Fails only while the window closes.
-        self.listeners.push(Listener { _closure: tick });
+        let tick = ctx.link().callback(|_| Msg::Tick);
+        self.listeners.extend(Listener::of_interval(&window, UPDATE_MILLIS, tick));
         let Some(document) = window.document() else { return };
-        let link = ctx.link().clone();
-        let key = Closure::new(move |event: web_sys::Event| {
-            if let Ok(event) = event.dyn_into::<KeyboardEvent>() {
-                link.send_message(Msg::Key(event));
-            }
-        });
-        let callback = key.as_ref().unchecked_ref();
-        document.add_event_listener_with_callback("keydown", callback).ok(); // Cannot fail.
-        self.listeners.push(Listener { _closure: key });
-        let link = ctx.link().clone();
+        let key = ctx.link().batch_callback(|event: Event| event.dyn_into().ok().map(Msg::Key));
+        self.listeners.push(Listener::of_event(&document, "keydown", key));
         let page = document.clone();
-        let visible = Closure::new(move |_: web_sys::Event| {
-            link.send_message(Msg::Visible(!page.hidden()));
-        });
-        let callback = visible.as_ref().unchecked_ref();
-        // Cannot fail.
-        document.add_event_listener_with_callback("visibilitychange", callback).ok();
-        self.listeners.push(Listener { _closure: visible });
-        let link = ctx.link().clone();
-        let changed = Closure::new(move |_: web_sys::Event| link.send_message(Msg::Preferences));
+        let visible = ctx.link().callback(move |_| Msg::Visible(!page.hidden()));
+        self.listeners.push(Listener::of_event(&document, "visibilitychange", visible));
         for query in [DARK_MODE, REDUCED_MOTION] {
             if let Ok(Some(list)) = window.match_media(query) {
-                let callback = changed.as_ref().unchecked_ref();
-                list.add_event_listener_with_callback("change", callback).ok(); // Cannot fail.
-                self.preferences.push(list);
+                let changed = ctx.link().callback(|_| Msg::Preferences);
+                self.listeners.push(Listener::of_event(&list, "change", changed));
             }
         }
-        self.listeners.push(Listener { _closure: changed });
     }
 
     /// Applies the preferred theme and motion.

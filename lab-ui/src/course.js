@@ -34,8 +34,7 @@ export async function saveResult(name, score, of) {
 }
 
 export async function readServed() {
-  hasNoCourse = true;
-  const { course, scenario } = await (await fetch("/api/run")).json();
+  const { course, scenario } = await fetch("/api/run").then((response) => response.json()).catch(() => ({}));
   hasNoCourse = !course;
   return course ? (scenario ?? "") : null;
 }
@@ -45,15 +44,64 @@ export async function startRun(scenario, secured) {
   if (!response.ok) throw (await response.json()).error;
 }
 
-export async function readPuzzle(name, base64) {
+const toBase64 = (bytes) => btoa(String.fromCharCode(...bytes));
+
+// The files of the puzzles and lessons that were played, by path.
+const files = new Map();
+
+async function readFile(path, base64) {
   if (base64) return Uint8Array.from(atob(base64.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
-  return new Uint8Array(await (await fetch(`puzzles/${name}.toml`)).arrayBuffer());
+  if (!files.has(path)) {
+    const response = await fetch(path);
+    if (!response.ok) throw new Error(`${path}: ${response.status}`);
+    files.set(path, new Uint8Array(await response.arrayBuffer()));
+  }
+  return files.get(path);
+}
+
+let worker;
+
+const nextMessage = () =>
+  new Promise((resolve, reject) => {
+    worker.onmessage = (event) => resolve(event.data);
+    worker.onerror = (event) => {
+      worker.terminate();
+      worker = undefined;
+      reject(event);
+    };
+  });
+
+async function askWorker(request) {
+  if (!worker) {
+    worker = new Worker("puzzle-worker/start.js", { type: "module" });
+    await nextMessage();
+  }
+  worker.postMessage(request);
+  return nextMessage();
+}
+
+async function askServer(request) {
+  const response = await post("/api/play", { request: toBase64(request) });
+  if (!response.ok) throw new Error(await response.text());
+  return new Uint8Array(await response.arrayBuffer());
+}
+
+// Each request waits for the one before it, so the answers come in order.
+let lastRequest = Promise.resolve();
+
+export function play(line, path, base64) {
+  const ask = async () => {
+    const request = Uint8Array.from([...new TextEncoder().encode(`${line}\n`), ...(await readFile(path, base64))]);
+    return hasServer() ? askServer(request) : askWorker(request);
+  };
+  lastRequest = lastRequest.then(ask, ask);
+  return lastRequest;
 }
 
 export async function openPuzzleFile(event) {
   // The worker refuses more than 32 KiB.
   const bytes = new Uint8Array(await event.target.files[0].slice(0, 32769).arrayBuffer());
-  const base64 = btoa(String.fromCharCode(...bytes) || " ").replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  const base64 = (toBase64(bytes) || "IA").replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   location.hash = `puzzle=own&file=${base64}`;
 }
 

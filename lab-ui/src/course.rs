@@ -22,9 +22,9 @@ extern "C" {
 
     #[wasm_bindgen(js_name = startRun)]
     fn request_run(scenario: Option<&str>, is_secured: bool) -> Promise;
-    /// Loads the bytes of a puzzle: by its name, or from the text of an address.
-    #[wasm_bindgen(js_name = readPuzzle)]
-    pub fn read_puzzle(name: &str, base64: Option<&str>) -> Promise;
+    /// Sends a request to `lab_puzzle::Player`, and returns the bytes of the answer. The file is at
+    /// `path`, unless `base64` has it.
+    pub fn play(line: &str, path: &str, base64: Option<&str>) -> Promise;
     /// Opens the address that contains the file of this `change` event.
     #[wasm_bindgen(js_name = openPuzzleFile)]
     pub fn open_puzzle_file(event: web_sys::Event);
@@ -34,14 +34,14 @@ extern "C" {
 }
 
 /// The run that the server shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Served {
     /// A recording, an observed cluster or a teacher's lab; or the server refuses this browser.
     NoCourse,
     /// The free lab.
     FreeLab,
-    /// A lesson or drill.
-    Scenario,
+    /// The lesson or drill with this name.
+    Scenario(String),
 }
 
 /// Waits for a text. Returns `None` if the promise fails or has another value.
@@ -71,7 +71,7 @@ pub async fn served() -> Served {
     match text_of(read_served()).await.as_deref() {
         None => Served::NoCourse,
         Some("") => Served::FreeLab,
-        Some(_) => Served::Scenario,
+        Some(name) => Served::Scenario(name.to_owned()),
     }
 }
 

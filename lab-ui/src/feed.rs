@@ -148,8 +148,9 @@ impl Feed {
     pub fn stop(&self) {
         let mut inner = self.inner.borrow_mut();
         inner.stopped = true;
-        if let Some(SimulatedLab { worker, .. }) = &inner.simulated {
+        if let Some(SimulatedLab { worker, .. }) = &inner.simulated.take() {
             worker.set_onmessage(None);
+            worker.set_onerror(None);
             worker.terminate();
         }
         if let Some(open) = &inner.socket {

@@ -48,20 +48,26 @@ export async function saveCompressed(name, bytes) {
   return file.size;
 }
 
+let listening;
+
+export const stopListening = () => listening?.abort();
+
 // Passes each file that the user drops on the page or chooses in it to `open`, with its name.
 export function listenForFiles(open) {
+  listening = new AbortController();
+  const { signal } = listening;
   const take = ([file]) => file && open(file, file.name);
   for (const kind of ["dragover", "drop"]) {
     addEventListener(kind, (event) => {
       if (!event.dataTransfer?.types.includes("Files")) return;
       event.preventDefault();
       if (kind === "drop") take(event.dataTransfer.files);
-    });
+    }, { signal });
   }
   addEventListener("change", ({ target }) => {
     if (!target.files) return;
     take(target.files);
     // The user can then choose the same file again.
     target.value = "";
-  });
+  }, { signal });
 }

@@ -18,6 +18,10 @@ extern "C" {
 
     #[wasm_bindgen(js_name = listenForFiles)]
     fn listen_for_files(open: &JsValue);
+
+    /// Ends the calls of [`listen`].
+    #[wasm_bindgen(js_name = stopListening)]
+    pub fn stop_listening();
 }
 
 /// Reads a run from a file of the browser or from a URL.

@@ -3,12 +3,19 @@
 //! They are in the session storage, under a number that is kept in the entry of the browser's
 //! history. A new entry has no number, and [`crate::feed::replace_fragment`] removes it.
 
+use std::cell::RefCell;
+
 use web_sys::Storage;
 
 thread_local! {
-    /// The number is read only once: after a click on a link, this page still runs for a moment
-    /// under the next entry of the history.
-    static VISIT: Option<String> = read_or_begin_visit();
+    /// The number is read once for each lab: after a click on a link, the old one still runs for
+    /// a moment under the next entry of the history.
+    static VISIT: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// From now on, the values are those of the present entry of the history.
+pub fn begin_visit() {
+    VISIT.set(number_of_visit());
 }
 
 /// Returns a value, unless it is missing or empty.
@@ -35,11 +42,11 @@ pub fn set_number(run: &str, name: &str, number: u64) {
 fn place(name: &str) -> Option<(Storage, String)> {
     // The tests of the views run without a browser.
     let window = cfg!(target_family = "wasm").then(web_sys::window)??;
-    let visit = VISIT.with(Clone::clone)?;
+    let visit = VISIT.with_borrow(Clone::clone)?;
     Some((window.session_storage().ok()??, format!("raftlab.{visit}.{name}")))
 }
 
-fn read_or_begin_visit() -> Option<String> {
+fn number_of_visit() -> Option<String> {
     let history = web_sys::window()?.history().ok()?;
     if !history.state().ok()?.is_string() {
         history.replace_state(&(js_sys::Date::now() as u64).to_string().into(), "").ok()?;

@@ -9,7 +9,7 @@ set -eu
 seconds=${1:?give the time for each target in seconds}
 shift
 cd "$(dirname "$0")/../.."
-[ $# -gt 0 ] || set -- gateway streams http2 certificates tokens rescue
+[ $# -gt 0 ] || set -- gateway streams http2 certificates tokens rescue calls
 
 # Test the versions that the member is built with.
 cp Cargo.lock node/fuzz/Cargo.lock

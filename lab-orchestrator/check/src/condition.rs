@@ -14,6 +14,7 @@ use lab_state::{MemberState, Standing};
 
 use crate::convergence;
 use crate::counters::{Baseline, RunCounters};
+use crate::programs::Unmet;
 
 /// Returns whether the condition is true now. Events before `since` are not counted.
 pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) -> bool {
@@ -31,7 +32,19 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
     let replicate_in_state = |target: &Target, wanted: ProgressState| {
         every(members(target), |member| progress(counters, member) == Some(wanted))
     };
+    let of_programs = |target: &Target| {
+        counters.programs.holds(condition, &counters.members_of(target), since.seq)
+    };
     match condition {
+        Condition::Lead(target) | Condition::Resigned(target) | Condition::InSync(target)
+            if counters.members_of(target).iter().any(|no| no.is_program()) =>
+        {
+            of_programs(target)
+        }
+        Condition::Wrote(target)
+        | Condition::Served(target)
+        | Condition::Hit(target)
+        | Condition::Expired(target) => of_programs(target),
         Condition::Leader => followed_leader(counters).is_some(),
         Condition::NewLeader => {
             followed_leader(counters).is_some_and(|(_, term)| term > since.leader_term())
@@ -73,6 +86,36 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         Condition::Compare(comparison) => compares(comparison, counters, since).unwrap_or(false),
         Condition::Not(condition) => !holds(condition, counters, since),
         Condition::Both(one, other) => holds(one, counters, since) && holds(other, counters, since),
+    }
+}
+
+/// Returns the copies of programs that must do something, so that a condition holds.
+pub fn copies_in(condition: &Condition, counters: &RunCounters) -> BTreeSet<MemberNo> {
+    match condition {
+        Condition::Printed(target, _)
+        | Condition::Lead(target)
+        | Condition::InSync(target)
+        | Condition::Resigned(target)
+        | Condition::Wrote(target)
+        | Condition::Served(target)
+        | Condition::Hit(target)
+        | Condition::Expired(target) => {
+            let mut copies = counters.members_of(target);
+            copies.retain(|no| no.is_program());
+            copies
+        }
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Says why a condition about a program does not hold; `None` if the facts add nothing.
+pub fn explain(condition: &Condition, counters: &RunCounters, since: &Baseline) -> Option<Unmet> {
+    match condition {
+        _ if holds(condition, counters, since) => None,
+        Condition::Both(one, other) => {
+            explain(one, counters, since).or_else(|| explain(other, counters, since))
+        }
+        _ => counters.programs.explain(condition, &copies_in(condition, counters)),
     }
 }
 

@@ -7,10 +7,11 @@ use lab_protocol::{
     Call, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, ProgramEvent, TxnOp,
     WatchContent,
 };
-use lab_scenario::{Operations, Program, Quantile, Scenario, Target, TimeUnitLengths};
+use lab_scenario::{Operations, Quantile, Scenario, Target, TimeUnitLengths};
 use lab_state::LabState;
 
 use crate::printed::PrintedLines;
+use crate::programs::ProgramFacts;
 
 /// The members that each name of a scenario stands for.
 pub type Names = BTreeMap<String, BTreeSet<MemberNo>>;
@@ -57,7 +58,8 @@ pub struct RunCounters {
     leaderless_micros: u64,
     /// Start of the current period without a leader, microseconds; `None` while there is a leader.
     leaderless_since: Option<u64>,
-    programs: Vec<(MemberNo, Program)>,
+    /// The facts about the scenario's programs.
+    pub programs: ProgramFacts,
     printed: PrintedLines,
 }
 
@@ -104,6 +106,8 @@ pub(crate) struct MemberCounters {
 pub struct Baseline {
     /// Time of the baseline, microseconds of the run.
     pub at_micros: u64,
+    /// Number of the last event before it.
+    pub(crate) seq: u64,
     counts: ClusterCounters,
     members: BTreeMap<MemberNo, MemberCounters>,
     links: BTreeMap<Link, (u64, u64)>,
@@ -166,7 +170,7 @@ impl RunCounters {
 
     /// Creates empty counters, with the zones and the time units of a scenario.
     pub fn of(scenario: &Scenario) -> Self {
-        let programs = scenario.copies().map(|(copy, program)| (copy, program.clone())).collect();
+        let programs = ProgramFacts::of(&scenario.programs);
         Self { names: zones(scenario), programs, ..Self::new(scenario.cluster.unit_lengths()) }
     }
 
@@ -193,7 +197,7 @@ impl RunCounters {
             unknown_values: BTreeSet::new(),
             leaderless_micros: 0,
             leaderless_since: Some(0),
-            programs: Vec::new(),
+            programs: ProgramFacts::default(),
             printed: PrintedLines::default(),
         }
     }
@@ -201,6 +205,11 @@ impl RunCounters {
     /// Takes the next event of the journal. No event may be left out.
     pub fn observe(&mut self, numbered: &Numbered) {
         self.state.apply(numbered, false);
+        if self.programs.observe(numbered) {
+            for (name, copy) in self.programs.leaders() {
+                self.names.insert(name, BTreeSet::from([copy]));
+            }
+        }
         let now = numbered.at_micros;
         match &numbered.event {
             Event::RunStarted { .. } => {
@@ -291,15 +300,12 @@ impl RunCounters {
                     self.names.entry(name).or_default().insert(copy);
                 }
             }
-            ProgramEvent::Line(line) => {
-                if let Some((_, program)) = self.programs.iter().find(|(no, _)| *no == copy)
-                    && program.one_leader.as_ref().and_then(|words| words.leads(line)) == Some(true)
-                {
-                    self.names.insert(program.leader_name(), BTreeSet::from([copy]));
-                }
-                self.printed.lines.push((copy, line.clone()));
-            }
-            ProgramEvent::Process(_) | ProgramEvent::OutputCut => {}
+            ProgramEvent::Line(line) => self.printed.lines.push((copy, line.clone())),
+            ProgramEvent::Process(_)
+            | ProgramEvent::OutputCut
+            | ProgramEvent::Configured(_)
+            | ProgramEvent::Calls(_)
+            | ProgramEvent::Checked { .. } => {}
         }
     }
 
@@ -402,6 +408,7 @@ impl RunCounters {
     pub fn baseline(&self) -> Baseline {
         Baseline {
             at_micros: self.state.at_micros,
+            seq: self.state.seq,
             counts: self.counts,
             members: self.members.clone(),
             links: self.links.clone(),

@@ -18,6 +18,10 @@ use crate::condition::{holds, measure};
 use crate::counters::{Baseline, RunCounters};
 use crate::measure::{Measurements, grade};
 
+/// The members' reports can come after the event that decides an answer. So a moment within this time
+/// after it has the better picture. Microseconds.
+const LATE_REPORT_MICROS: u64 = 1_000_000;
+
 /// The questions and moments of a lesson, and what the run has shown so far.
 #[derive(Debug)]
 pub struct LessonObserver {
@@ -212,8 +216,6 @@ impl LessonObserver {
         };
         let choices = predict.choices.iter().zip(&question.first_held_micros);
         let found = (0..).zip(choices).find(|(_, choice)| is_true(choice));
-        let moments = self.moments.iter().filter_map(|(_, found)| Some(found.as_ref()?.at_micros));
-        let first_moment = moments.filter(|at_micros| *at_micros >= since.at_micros).min();
         let first_held = found.and_then(|(_, (_, first_held))| *first_held);
         MeasuredAnswer {
             choice: found.map(|(position, _)| position),
@@ -222,7 +224,23 @@ impl LessonObserver {
                 .iter()
                 .map(|text| fill(text, &self.counters, since))
                 .collect(),
-            at_micros: first_held.or(first_moment).or(Some(self.counters.state.at_micros)),
+            at_micros: Some(self.time_of_answer(first_held, since)),
+        }
+    }
+
+    /// Returns the time whose picture shows the answer of a period that ends now. It is inside the
+    /// period, because the next step can heal the cluster.
+    fn time_of_answer(&self, first_held_micros: Option<u64>, since: &Baseline) -> u64 {
+        let moments = self.moments.iter().filter_map(|(_, found)| Some(found.as_ref()?.at_micros));
+        match first_held_micros {
+            Some(held) => {
+                let soon = held..held + LATE_REPORT_MICROS;
+                moments.filter(|at_micros| soon.contains(at_micros)).min().unwrap_or(held)
+            }
+            None => {
+                let last = moments.filter(|at_micros| *at_micros >= since.at_micros).max();
+                last.unwrap_or(self.counters.state.at_micros.saturating_sub(1))
+            }
         }
     }
 
@@ -359,6 +377,15 @@ mod tests {
         assert_eq!((moment.text.as_str(), moment.beside), ("2 run", Some(MemberNo(1))));
         assert_eq!(observer.review().questions[0].at_micros, Some(moment.at_micros));
         assert!(observer.take_moments().is_empty());
+    }
+
+    /// The answer about a partition stood beside the healed cluster.
+    #[test]
+    fn an_answer_without_a_moment_is_shown_before_the_next_step() {
+        let observer = run(300, false);
+        let shown_micros = observer.review().questions[0].at_micros.expect("a time");
+        assert!(shown_micros + 9_000_000 < observer.counters.state.at_micros);
+        assert!(shown_micros > 299_000);
     }
 
     #[test]

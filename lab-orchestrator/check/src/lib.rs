@@ -43,6 +43,7 @@
 //! | `backups` | a total loss costs only the writes since the last verified backup |
 //! | `history`, `views` | the operations of a run; all reads and deletions of keys |
 //! | `cluster`, `logs`, `convergence` | the state of the members, and their logs |
+//! | `programs` | a user's program: its calls, its lines and its exit codes |
 //! | `other_clients` | changes that clients outside the lab may have made |
 //!
 //! Invariants: no I/O, no clock, no random source; the same events give the same text; memory grows
@@ -97,7 +98,7 @@ pub use backups::BackupsBoundLoss;
 pub use bootstrap::BootstrapMeasured;
 pub use clients::{LoadPerSurvivor, OnlyDeadMembersClients, ReadsSucceed, ReconnectsAtMost};
 pub use commit_rules::{LeaderCompleteness, StateMachineSafety};
-pub use condition::{holds, measure};
+pub use condition::{copies_in, explain, holds, measure};
 pub use counters::{Baseline, Names, RunCounters};
 pub use durable::{AckedNotLost, Converged, MembersEqual};
 pub use election::{ElectionSafety, NoTermChange};
@@ -110,6 +111,7 @@ pub use locks::LockFenced;
 pub use log_rules::{LeaderAppendOnly, LogMatching};
 pub use membership::{LeadershipHandedOver, Restarted, ToleranceKept, Voters};
 pub use partition::{MinorityLeaderResigns, MinorityTailTruncated};
+pub use programs::{ProgramFacts, Unmet};
 pub use quorum::{SerializableReadsAnswer, WritesStopWithoutQuorum};
 pub use recovery::{
     IdentityChanged, IdentityKept, LostWrites, NoUnexpectedExit, WatchesResume, WritesResumed,

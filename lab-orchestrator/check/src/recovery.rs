@@ -41,13 +41,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use lab_protocol::{
     Call, CheckResult, Command, CommandId, Ended, Event, KeyRange, MemberNo, Numbered, OpId,
-    Process, ReportKind, TxnResult, WatchContent,
+    Process, ReportKind, TxnResult, WatchContent, WatchId,
 };
 
 use crate::cluster::{Cluster, LATE_MICROS, REMOVAL_MICROS};
 use crate::history::{History, Moment, Operation};
 use crate::lineage::Lineage;
-use crate::{Check, Finding};
+use crate::{Check, Finding, Violation};
 
 /// The maximum number of lost writes named in a verdict.
 const MAX_NAMED: usize = 3;
@@ -481,6 +481,12 @@ pub struct WatchesResume {
     /// Watches that were cancelled because their revision is compacted. Their clients then list the
     /// keys again.
     relisted: u32,
+    /// The revision of the newest change that each watch has received.
+    newest: BTreeMap<WatchId, i64>,
+    /// The same when a member last ended. From the restore on: only those above the snapshot.
+    before_restore: BTreeMap<WatchId, i64>,
+    /// A watch that had received a lost change, and went on.
+    went_on: Option<Violation>,
 }
 
 impl WatchesResume {
@@ -495,6 +501,9 @@ impl WatchesResume {
             last_micros: 0,
             seen: 0,
             relisted: 0,
+            newest: BTreeMap::new(),
+            before_restore: BTreeMap::new(),
+            went_on: None,
         }
     }
 
@@ -523,10 +532,18 @@ impl Check for WatchesResume {
         self.last_micros = numbered.at_micros;
         match &numbered.event {
             Event::RunStarted { .. } => *self = Self::new(self.at_least),
-            Event::Restored { cluster, .. } if self.restored != Some(*cluster) => {
-                let (history, watched) = (self.history.clone(), self.watched.clone());
-                let restored = Some(*cluster);
-                *self = Self { restored, history, watched, ..Self::new(self.at_least) };
+            Event::Restored { cluster, revision, .. } if self.restored != Some(*cluster) => {
+                self.restored = Some(*cluster);
+                (self.written, self.seen, self.relisted, self.went_on) = (Vec::new(), 0, 0, None);
+                self.before_restore.retain(|_, newest| *newest > *revision);
+            }
+            Event::Process { process: Process::Down { .. }, .. } if self.restored.is_none() => {
+                self.before_restore.clone_from(&self.newest);
+            }
+            Event::WatchHeard { watch, response } if self.restored.is_none() => {
+                if let WatchContent::Events(events) = &response.content {
+                    self.newest.extend(events.last().map(|last| (*watch, last.row.mod_revision)));
+                }
             }
             Event::WatchOpened { request, .. } if self.restored.is_none() => {
                 self.watched.push(request.keys.clone());
@@ -536,17 +553,20 @@ impl Check for WatchesResume {
             {
                 self.written.push(numbered.at_micros);
             }
-            Event::WatchHeard { response, .. } if self.restored.is_some() => {
-                match &response.content {
-                    WatchContent::Events(events) => {
-                        self.seen += u32::try_from(events.len()).unwrap_or(u32::MAX);
+            Event::WatchHeard { watch, response } => match &response.content {
+                WatchContent::Events(events) => {
+                    self.seen += u32::try_from(events.len()).unwrap_or(u32::MAX);
+                    if let Some(lost) = self.before_restore.remove(watch) {
+                        let why = format!(
+                            "watch {} had received revision {lost}, which the restore has lost. It was not cancelled, so its client has kept lost values and missed new ones",
+                            watch.0
+                        );
+                        self.went_on.get_or_insert((why, vec![numbered.seq]));
                     }
-                    WatchContent::Compacted { .. } => self.relisted += 1,
-                    WatchContent::Created
-                    | WatchContent::Progress
-                    | WatchContent::Canceled { .. } => {}
                 }
-            }
+                WatchContent::Compacted { .. } => self.relisted += 1,
+                WatchContent::Created | WatchContent::Progress | WatchContent::Canceled { .. } => {}
+            },
             _ => {}
         }
     }
@@ -558,6 +578,8 @@ impl Check for WatchesResume {
         let written = self.written.iter().filter(is_due).count();
         let finding = if restored.is_none() {
             Finding::unknown("nothing was restored in this run")
+        } else if let Some((why, evidence)) = self.went_on.clone() {
+            Finding::invalid(why, evidence)
         } else if seen < at_least && written < *at_least as usize {
             let cases = "writes since the restore to keys that were watched before it";
             Finding::too_few(written, *at_least, cases)

@@ -6,13 +6,13 @@ use lab_protocol::{CheckResult, EngineKind, Event, Judgement, Numbered, Verdict}
 use lab_scenario::Scenario;
 
 use crate::expectations::Expectations;
-use crate::programs::ProgramRules;
+use crate::programs::ProgramFacts;
 use crate::{Check, checks_of};
 
 /// All checks and expectations of one scenario.
 pub struct CheckSuite {
     checks: Vec<Box<dyn Check>>,
-    programs: Vec<ProgramRules>,
+    programs: ProgramFacts,
     expectations: Expectations,
     /// Checks and expectations that must be violated, because the scenario enables a planted bug.
     expected_violations: Vec<String>,
@@ -33,7 +33,7 @@ impl From<Vec<Box<dyn Check>>> for CheckSuite {
     fn from(checks: Vec<Box<dyn Check>>) -> Self {
         Self {
             checks,
-            programs: Vec::new(),
+            programs: ProgramFacts::default(),
             expectations: Expectations::none(),
             expected_violations: Vec::new(),
             known_etcd_failures: BTreeMap::new(),
@@ -48,7 +48,7 @@ impl CheckSuite {
     pub fn of(scenario: &Scenario) -> Self {
         Self {
             checks: checks_of(scenario),
-            programs: scenario.programs.iter().map(ProgramRules::of).collect(),
+            programs: ProgramFacts::of(&scenario.programs),
             expectations: Expectations::of(scenario),
             expected_violations: scenario.violated.clone(),
             known_etcd_failures: scenario.on_etcd.clone(),
@@ -64,14 +64,14 @@ impl CheckSuite {
         for check in &mut self.checks {
             check.observe(numbered);
         }
-        self.programs.iter_mut().for_each(|rules| rules.observe(numbered));
+        self.programs.observe(numbered);
         self.expectations.observe(numbered);
     }
 
     /// The result of each check on all events so far.
     pub fn results(&self) -> Vec<CheckResult> {
         let checks = self.checks.iter().map(|check| check.verdict());
-        let programs = self.programs.iter().flat_map(ProgramRules::results);
+        let programs = self.programs.results();
         let all = checks.chain(programs).chain(self.expectations.results());
         all.map(|result| self.invert_expected(result))
             .map(|result| self.with_known_reason(result))

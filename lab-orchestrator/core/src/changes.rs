@@ -58,6 +58,11 @@ impl ClusterChanges {
         self.bytes > MAX_UNEXPLAINED_BYTES
     }
 
+    /// Whether there is an unexplained change that is not reported yet.
+    pub fn has_news(&self) -> bool {
+        !self.unexplained.is_empty()
+    }
+
     /// Returns the request of a watch over all keys.
     pub fn watch_request(start_revision: i64) -> WatchRequest {
         WatchRequest {

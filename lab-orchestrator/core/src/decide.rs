@@ -6,8 +6,8 @@ mod faults;
 use std::collections::BTreeSet;
 
 use lab_protocol::{
-    Call, Command, Damage, Endpoints, Fault, HeldOrder, Judgement, LessonDetail, Link,
-    LinkCondition, MemberFile, MemberNo, MixSpec, Process, TxnOp, WorkloadSpec,
+    Call, CheckVariables, Command, Damage, Endpoints, Fault, HeldOrder, Judgement, LessonDetail,
+    Link, LinkCondition, MemberFile, MemberNo, MixSpec, Process, TxnOp, WorkloadSpec,
 };
 use lab_state::{LabState, MemberState, Standing};
 use node_protocol::MemberId;
@@ -110,6 +110,8 @@ pub enum Effect {
     DamageMember(MemberNo, MemberFile, Damage),
     LosePower(MemberNo),
     CrashAt(MemberNo, String),
+    /// Runs the user's check of a copy of a program.
+    Check(MemberNo, Box<CheckVariables>),
 }
 
 /// Returns the effects of a command in this state.
@@ -152,7 +154,9 @@ pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String
                 Err(format!("{member} was removed from the cluster, for ever; add a new member"))
             }
             Process::Planned | Process::Down { .. } => Ok(vec![Effect::Start(*member)]),
-            Process::Up { .. } => Err(format!("{member} is up; crash or stop it first")),
+            Process::Up { .. } => {
+                Err(format!("{} is up; crash or stop it first", name(state, *member)))
+            }
             Process::Paused { .. } => Err(format!("{member} is paused; resume it instead")),
         },
         Command::Wipe { member } => match &member_state(state, *member)?.process {
@@ -250,6 +254,8 @@ pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String
             let ask = state.leader().ok_or("there is no leader now that could hand over")?;
             Ok(vec![Effect::ChangeMembers { ask, change }])
         }
+        Command::Check { copy, .. } if !copy.is_program() => Err(format!("{copy} is no program")),
+        Command::Check { copy, variables } => Ok(vec![Effect::Check(*copy, variables.clone())]),
         Command::Type { line } => Ok(vec![Effect::Type(line.clone())]),
         // These commands have no effects here. The scenario runner finds them in the journal.
         Command::Hint
@@ -346,6 +352,12 @@ fn undo_faults(state: &LabState) -> Vec<Effect> {
     faults.chain(links).chain(clients).chain(processes).chain(programs).collect()
 }
 
+/// Returns `m1`, or a copy with the name of its program: `apiserver (p1)`.
+fn name(state: &LabState, no: MemberNo) -> String {
+    let program = state.programs.iter().find(|program| program.copy == no);
+    program.map_or_else(|| no.to_string(), |program| format!("{} ({no})", program.name))
+}
+
 fn already_down(state: &LabState, member: MemberNo) -> String {
     match state.members.get(&member) {
         Some(known) if known.standing == Standing::Removed => {
@@ -354,7 +366,7 @@ fn already_down(state: &LabState, member: MemberNo) -> String {
         Some(known) if known.has_lost_disk => {
             format!("{member} is already down, and its disk is empty; replace it")
         }
-        _ => format!("{member} is already down; restart it first"),
+        _ => format!("{} is already down; restart it first", name(state, member)),
     }
 }
 
@@ -362,8 +374,11 @@ fn already_down(state: &LabState, member: MemberNo) -> String {
 fn suits_programs(command: &Command) -> bool {
     match command {
         Command::For { command, .. } => suits_programs(command),
-        Command::Inject { fault } | Command::Lift { fault } => fault.member().is_none(),
-        Command::Crash { .. }
+        Command::Inject { fault } | Command::Lift { fault } => {
+            matches!(fault, Fault::Call { .. }) || fault.member().is_none()
+        }
+        Command::Check { .. }
+        | Command::Crash { .. }
         | Command::Stop { .. }
         | Command::Pause { .. }
         | Command::Resume { .. }

@@ -107,6 +107,20 @@ pub enum Command {
     Predict { guesses: Vec<Guess> },
     /// Replaces the running workload. An idle `spec` ends it.
     SetWorkload { spec: WorkloadSpec },
+    /// Runs the user's own check of a copy of a program once. The lab got its command line at the
+    /// start. The result is a [`crate::ProgramEvent::Checked`].
+    Check { copy: MemberNo, variables: Box<CheckVariables> },
+}
+
+/// The variables of one run of the user's check.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckVariables {
+    /// `$KEY`: a key that the lab changes.
+    pub key: Option<String>,
+    /// `$VALUE`: its value now; `None` if it is deleted.
+    pub value: Option<String>,
+    /// `$LEADER`: the copy that holds the lock.
+    pub leader: Option<MemberNo>,
 }
 
 /// Properties of a command.
@@ -222,6 +236,7 @@ impl Command {
                 .with_ability(Ability::Failpoints),
             Self::StepMode { .. } => cluster_action("step mode"),
             Self::Predict { .. } => other("predict"),
+            Self::Check { copy, .. } => other("check").with_members([*copy]),
         }
     }
 

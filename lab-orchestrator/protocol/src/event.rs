@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Call, ChangesSeen, ClientNo, Command, Damage, DrillEvent, Fault, LessonEvent, Link,
-    LinkCondition, MemberFile, MemberNo, OpId, Outcome, Score, Verdict, WatchId, WatchRequest,
-    WatchResponse, WorkloadSpec,
+    LinkCondition, MemberFile, MemberNo, OpId, Outcome, Process, ProgramEvent, Score, Verdict,
+    WatchId, WatchRequest, WatchResponse, WorkloadSpec,
 };
 
 /// The text of the [`Event::Step`] after a scenario's last step, when faults are healed and all keys
@@ -320,56 +320,6 @@ impl MemberPlan {
 /// Returns the host and the port of a URL such as `https://127.0.0.1:2379`.
 pub fn without_scheme(url: &str) -> &str {
     url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")).unwrap_or(url)
-}
-
-/// The condition of a process, as the supervisor sees it.
-#[expect(missing_docs, reason = "the fields' names say it")]
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Process {
-    /// Not started yet.
-    #[default]
-    Planned,
-    /// Runs. The process id is 0 if the lab does not control the process, and in a simulation.
-    Up { pid: u32 },
-    /// Stopped by SIGSTOP.
-    Paused { pid: u32 },
-    /// Does not run.
-    Down {
-        /// How it ended.
-        ended: Ended,
-        /// Whether the lab ended the process on purpose.
-        asked: bool,
-        /// Whether the data directory was deleted afterwards.
-        wiped: bool,
-    },
-}
-
-/// An event of one copy of a program.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ProgramEvent {
-    /// The lab can start this copy of the program with this name.
-    Planned(String),
-    /// Its process changed. An end by signal N has the exit code 128 + N, as in a shell.
-    Process(Process),
-    /// It printed a line, to standard output or standard error.
-    Line(String),
-    /// It has printed too much. Its later lines are not in the journal.
-    OutputCut,
-}
-
-/// How a process ended.
-#[expect(missing_docs, reason = "the fields' names say it")]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ended {
-    /// It exited with this code.
-    Exit { code: i32 },
-    /// A signal ended it. The command *crash* uses SIGKILL, which is number 9.
-    Signal { number: i32 },
-    /// It could not be started.
-    NotStarted { why: String },
-    /// Unknown. The lab does not receive the exit code of a process that it did not start, or that
-    /// it could not wait for.
-    Unseen,
 }
 
 /// Whether the lab receives a member's telemetry.

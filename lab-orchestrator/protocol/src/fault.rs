@@ -11,6 +11,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Ability, Link, MemberNo};
 
+/// A fault that hits one call of a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum CallFault {
+    /// Its next write does not arrive. The connection is silent from then on, and breaks later.
+    LoseRequest,
+    /// Its next write arrives, but the answer does not. The connection is silent, and breaks later.
+    LoseAnswer,
+    /// Its next write stays on the link until the fault is lifted.
+    HoldWrite,
+    /// One stream with watches ends with an error.
+    EndWatch,
+    /// One stream of keep-alives ends with an error.
+    EndKeepAlive,
+}
+
+impl fmt::Display for CallFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::LoseRequest => "a write is lost",
+            Self::LoseAnswer => "the answer to a write is lost",
+            Self::HoldWrite => "a write is held",
+            Self::EndWatch => "a watch stream ends",
+            Self::EndKeepAlive => "a keep-alive stream ends",
+        })
+    }
+}
+
 /// A lasting fault of a process, a disk, a clock or a link.
 #[expect(missing_docs, reason = "the fields' names say it")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -37,6 +64,9 @@ pub enum Fault {
     FrozenClock { member: MemberNo },
     /// The process can have only this number of files and connections open (EMFILE).
     FewFiles { member: MemberNo, files: u32 },
+    /// The fault waits for a call of this copy of a program. It ends when it has hit one, except
+    /// that a held write stays held.
+    Call { copy: MemberNo, fault: CallFault },
 }
 
 /// The place where a fault acts.
@@ -69,7 +99,8 @@ impl Fault {
         match self {
             Self::Starved { member, .. }
             | Self::Restarting { member, .. }
-            | Self::FewFiles { member, .. } => FaultPlace::Process(member),
+            | Self::FewFiles { member, .. }
+            | Self::Call { copy: member, .. } => FaultPlace::Process(member),
             Self::Flapping { link, .. } => FaultPlace::Link(link),
             Self::SlowSync { member, .. }
             | Self::StuckSync { member }
@@ -100,6 +131,7 @@ impl Fault {
             Self::Starved { .. }
             | Self::Restarting { .. }
             | Self::FewFiles { .. }
+            | Self::Call { .. }
             | Self::Flapping { .. }
             | Self::SlowSync { .. }
             | Self::StuckSync { .. }
@@ -122,6 +154,7 @@ impl Fault {
             Self::DriftingClock { .. } => "drifting clock",
             Self::FrozenClock { .. } => "frozen clock",
             Self::FewFiles { .. } => "few open files",
+            Self::Call { .. } => "fault of a call",
         }
     }
 
@@ -152,6 +185,7 @@ impl Fault {
             | Self::FailingSync { .. }
             | Self::FullDisk { .. }
             | Self::ReadOnlyDisk { .. }
+            | Self::Call { .. }
             | Self::FrozenClock { .. } => (true, ""),
         };
         if fits { Ok(()) } else { Err(limits) }
@@ -173,6 +207,7 @@ impl Fault {
             }
             Self::FrozenClock { member } => format!("{member}'s clocks run again."),
             Self::FewFiles { member, .. } => format!("{member} can open files again."),
+            Self::Call { copy, .. } => format!("The calls of {copy} pass again."),
         }
     }
 
@@ -213,6 +248,7 @@ impl fmt::Display for Fault {
             Self::FewFiles { member, files } => {
                 write!(f, "{member} can have only {files} files and connections open")
             }
+            Self::Call { copy, fault } => write!(f, "{copy}: {fault}"),
         }
     }
 }

@@ -49,6 +49,8 @@ pub enum LessonDetail {
     QuotaBytes(u64),
     /// The members' election timeout.
     ElectionTimeoutMillis(u32),
+    /// The first words of the actions that solve the task. The picture offers only these moves.
+    Verbs(Vec<String>),
 }
 
 impl LessonDetail {
@@ -94,6 +96,8 @@ pub enum PicturePart {
     Disks,
     /// The numbers of messages that the leader and a follower have sent.
     Traffic,
+    /// The newest value of each key that single requests have written.
+    Values,
 }
 
 /// A decisive moment of a run. The page holds its picture and explains it.

@@ -21,7 +21,8 @@ pub mod gather;
 mod lesson;
 pub mod mix;
 mod operation;
-
+mod process;
+mod program;
 pub mod recording;
 mod retired;
 mod transaction;
@@ -30,16 +31,17 @@ mod watch;
 
 pub use node_protocol;
 
-pub use command::{Command, Grudge, WorkloadSpec};
+pub use command::{CheckVariables, Command, Grudge, WorkloadSpec};
 pub use drill::{DrillBrief, DrillEvent, Fog, Goal};
 pub use engine::{Ability, EngineKind, ReportKind, SIMULATION};
 pub use event::{
-    Authentication, Backup, BackupVerdict, ClockMove, CommandId, CommandSource, Delivery, Ended,
-    Event, Integrity, LinkTraffic, LossReason, MemberPlan, Message, Numbered, Process,
-    ProgramEvent, ReadBack, SnapshotFile, THE_END, TelemetryState, TerminalOutput, without_scheme,
+    Authentication, Backup, BackupVerdict, ClockMove, CommandId, CommandSource, Delivery, Event,
+    Integrity, LinkTraffic, LossReason, MemberPlan, Message, Numbered, ReadBack, SnapshotFile,
+    THE_END, TelemetryState, TerminalOutput, without_scheme,
 };
 pub use fault::{
-    Damage, Fault, FaultPlace, HeldOrder, LinkCondition, Mangling, MemberFile, MessageKinds,
+    CallFault, Damage, Fault, FaultPlace, HeldOrder, LinkCondition, Mangling, MemberFile,
+    MessageKinds,
 };
 pub use lesson::{
     Grade, Guess, KeyMoment, LessonBrief, LessonDetail, LessonEvent, LessonResult, LessonReview,
@@ -48,6 +50,11 @@ pub use lesson::{
 };
 pub use mix::{Endpoints, MixSpec, Shares};
 pub use operation::{Answer, Call, ClientNo, OpId, Outcome};
+pub use process::{Ended, Process};
+pub use program::{
+    CallEvent, CopySettings, Coverage, ProgramEvent, beginning_of_cut_value, key_family,
+    short_value,
+};
 
 pub use retired::{PutsAndReads, RetiredCommand};
 pub use transaction::{

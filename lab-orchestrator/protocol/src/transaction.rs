@@ -6,6 +6,8 @@
 //!
 //! Source: `etcd-io/etcd api/etcdserverpb/rpc.proto` (`TxnRequest`).
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 /// A comparison of one key. All comparisons of a transaction must hold.
@@ -44,7 +46,7 @@ impl CompareResult {
     }
 }
 
-/// The compared property of a key, and its expected value. If the key does not exist, the three
+/// The compared property of a key, and its expected value. If the key does not exist, the
 /// numbers are 0, and a comparison of the value never holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareTarget {
@@ -56,6 +58,8 @@ pub enum CompareTarget {
     CreateRevision(i64),
     /// The revision that last wrote the key.
     ModRevision(i64),
+    /// The lease of the key. Only programs of users compare it.
+    Lease(i64),
 }
 
 /// One operation of a transaction.
@@ -93,11 +97,12 @@ impl TxnOp {
 }
 
 /// One key, or all keys from one up to another.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct KeyRange {
     /// The key, or the first key of the range.
     pub key: String,
-    /// The end of the range, which is excluded; `None` for a single key.
+    /// The end of the range, which is excluded; `None` for a single key. As in etcd, `\0` means no
+    /// end.
     pub end: Option<String>,
 }
 
@@ -111,7 +116,23 @@ impl KeyRange {
     pub fn contains(&self, key: &str) -> bool {
         match &self.end {
             None => key == self.key,
-            Some(end) => self.key.as_str() <= key && key < end.as_str(),
+            Some(end) => self.key.as_str() <= key && (end == "\0" || key < end.as_str()),
+        }
+    }
+}
+
+impl fmt::Display for KeyRange {
+    /// Writes `key`, `prefix*`, or `first..end`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let first = self.key.trim_start_matches('\0');
+        let Some(end) = &self.end else { return f.write_str(first) };
+        let (mut prefix, mut after) = (first.chars(), end.chars());
+        let is_prefix = prefix.next_back().map_or(0, |last| u32::from(last) + 1)
+            == after.next_back().map_or(0, u32::from)
+            && prefix.as_str() == after.as_str();
+        match is_prefix {
+            true => write!(f, "{first}*"),
+            false => write!(f, "{first}..{}", end.trim_start_matches('\0')),
         }
     }
 }

@@ -2,6 +2,9 @@
 
 mod board;
 mod clients;
+mod fields;
+mod frames;
+mod marks;
 mod moves;
 mod story;
 
@@ -11,12 +14,15 @@ use lab_check::CheckSuite;
 use lab_protocol::{CheckResult, Command, CommandSource, Event, Fault, HeldOrder, MemberNo};
 use lab_scenario::{Move, Puzzle, Scenario, Step};
 use lab_sim::{LabSettings, SimulatedLab};
-use lab_state::puzzle::Piece;
+use lab_state::puzzle::{Board, Piece};
 use node_core::consensus::Driver;
 use node_core::training::{ActiveBug, BROKEN_RULES};
 use node_protocol::{FrameKind, Index, Term};
 
+pub(crate) use board::Sign;
 use clients::Client;
+use frames::Frames;
+pub(crate) use marks::Group;
 pub(crate) use story::Line;
 
 /// Time without an event after which the cluster is at rest, in microseconds. A disk that was stuck
@@ -38,6 +44,8 @@ pub enum Rule {
 /// A game.
 pub struct Game {
     pub(crate) puzzle: Puzzle,
+    /// Name of the bug, while its rule is switched off.
+    bug: Option<String>,
     lab: SimulatedLab,
     checks: CheckSuite,
     members: Vec<MemberNo>,
@@ -49,12 +57,18 @@ pub struct Game {
     newest_leader: (Term, MemberNo),
     /// Members whose clock stays stopped during a wait.
     frozen: BTreeSet<MemberNo>,
+    /// Members whose disk is lost.
+    destroyed: BTreeSet<MemberNo>,
     clients: Vec<Client>,
+    /// The parts of the picture that the player knows.
+    pub(crate) signs: BTreeSet<Sign>,
+    /// The frames of the move that is being played, if they are wanted.
+    frames: Option<Frames>,
     /// The revision that wrote x, as last read from a leader.
     revision_of_x: i64,
     /// Each member's last reported commit index.
     commits: BTreeMap<MemberNo, Index>,
-    /// The entries that each member had on its disk before the last move in which it ran.
+    /// The entries that each member had on its disk when it last ran.
     stored_logs: BTreeMap<MemberNo, Vec<Piece>>,
     /// The effects of the last move.
     pub(crate) story: Vec<Line>,
@@ -91,12 +105,16 @@ impl Game {
             members: (1..=settings.members).map(MemberNo).collect(),
             wait_millis: puzzle.wait_millis(scenario),
             delay_millis: (2 * settings.election_timeout_millis).min(60_000),
+            bug: scenario.cluster.bug.clone().filter(|_| rule == Rule::Off),
             lab: SimulatedLab::start(settings).map_err(|error| error.to_string())?,
+            signs: Sign::of_puzzle(&puzzle),
             puzzle,
             first_index: Index(0),
             newest_leader: (Term(0), MemberNo(1)),
             frozen: BTreeSet::new(),
+            destroyed: BTreeSet::new(),
             clients: Vec::new(),
+            frames: None,
             revision_of_x: 0,
             commits: BTreeMap::new(),
             stored_logs: BTreeMap::new(),
@@ -124,11 +142,20 @@ impl Game {
             return false;
         }
         self.remember_logs();
+        self.record_released_messages(one);
         self.perform(one);
         self.settle();
         self.read_back();
         self.narrate_silence();
         true
+    }
+
+    /// Makes a move like [`Self::play`]. Returns a board for each round of its messages, or `None` if
+    /// the move was not possible.
+    pub(crate) fn play_slowly(&mut self, one: &Move) -> Option<Vec<Board>> {
+        self.frames = Some(Frames::default());
+        let was_possible = self.play(one);
+        self.frames.take().filter(|_| was_possible).map(Frames::into_boards)
     }
 
     /// The first violated check. With it the puzzle is won.
@@ -183,26 +210,15 @@ impl Game {
 
     /// Runs the lab, and reads its events. Returns whether there were any.
     fn run_for(&mut self, micros: u64) -> bool {
-        self.lab.run_until(self.stop_micros.min(self.lab.now_micros() + micros));
+        let end_micros = self.stop_micros.min(self.lab.now_micros() + micros);
+        let mut events = self.record_frames_until(end_micros);
+        self.lab.run_until(end_micros);
         // Heartbeats and reads are repeated anyway. On a held link they would bury the other messages.
-        let is_shown = |kind| {
-            use FrameKind as K;
-            matches!(
-                kind,
-                K::Append
-                    | K::AppendResponse
-                    | K::Vote
-                    | K::VoteResponse
-                    | K::PreVote
-                    | K::PreVoteResponse
-                    | K::Forward
-            )
-        };
         let hidden = self.lab.state().held.values().filter(|held| !is_shown(held.kind));
         for number in hidden.map(|held| held.number).collect::<Vec<_>>() {
             self.submit(&Command::Held { number, order: HeldOrder::Drop });
         }
-        let events = self.lab.take_events();
+        events.extend(self.lab.take_events());
         for numbered in &events {
             self.checks.observe(numbered);
             self.narrate(numbered);
@@ -225,6 +241,21 @@ impl Game {
             self.run_for(0);
         }
     }
+}
+
+/// Whether the board shows a message of this kind.
+fn is_shown(kind: FrameKind) -> bool {
+    use FrameKind as K;
+    matches!(
+        kind,
+        K::Append
+            | K::AppendResponse
+            | K::Vote
+            | K::VoteResponse
+            | K::PreVote
+            | K::PreVoteResponse
+            | K::Forward
+    )
 }
 
 fn settings(scenario: &Scenario, puzzle: &Puzzle, rule: Rule) -> Result<LabSettings, String> {

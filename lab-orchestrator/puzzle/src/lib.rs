@@ -1,18 +1,22 @@
-//! Plays puzzles on the simulated lab.
+//! Plays puzzles, and the lessons of the first track, on the simulated lab.
 //!
 //! ```text
 //!  move ─► commands ─► SimulatedLab, until nothing more happens ─► events ─┬─► checks: won?
-//!                                                                          └─► story, board
+//!                                                                          └─► story, frames, board
 //! ```
 //!
 //! The members' clocks stand still, except in the move `wait`. A game depends only on its file and
 //! its moves. So an undo, a shared link and the twin with the rule on all play the moves again.
 
 mod game;
+mod lesson;
+mod player;
 mod session;
 mod twins;
 mod verdict;
 
 pub use game::{Game, Rule};
+pub use lesson::play_lesson;
+pub use player::Player;
 pub use session::PuzzleSession;
 pub use verdict::perform;

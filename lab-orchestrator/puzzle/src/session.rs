@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use lab_scenario::{CHECK_NAMES, Move, Puzzle, Scenario, check_file};
+use lab_scenario::{Move, Puzzle, Scenario, check_file};
 use lab_state::puzzle::PuzzleView;
 
 use crate::game::{Game, Rule};
@@ -71,18 +71,15 @@ impl PuzzleSession {
         PuzzleView { problem: problem.unwrap_or_default(), ..self.views[self.moves.len()].clone() }
     }
 
-    /// Does the slow work that [`Self::show`] has left: the game after an undo, and the twins after
+    /// Does the slow work that [`Self::show`] has left: the game after an undo, and the twin after
     /// a win. Returns the view if it has changed.
     pub fn catch_up(&mut self) -> Option<PuzzleView> {
         self.game();
         let view = self
             .views
             .last_mut()
-            .filter(|it| !it.harm.is_empty() && !it.rule.is_empty() && it.twins.is_empty())?;
-        let setup = &self.scenario.puzzle.as_ref()?.setup;
-        let (position, boards) =
-            twins::first_difference(&self.scenario, &[&setup[..], &self.moves].concat())?;
-        (view.twins, view.twins_move) = (boards.into(), (position + 1).saturating_sub(setup.len()));
+            .filter(|it| !it.harm.is_empty() && !it.rule.is_empty() && it.twin.is_none())?;
+        view.twin = Some(twins::first_difference(&self.scenario, &self.moves)?);
         Some(view.clone())
     }
 
@@ -108,7 +105,7 @@ impl PuzzleSession {
             "Move {number} of this address is not possible, so the game stops before it."
         ))?;
         view.moves.push(game.name(&one));
-        game.play(&one);
+        view.frames = game.play_slowly(&one).unwrap_or_default();
         let view = updated(view, game);
         self.views.push(view);
         self.moves.push(one);
@@ -116,17 +113,19 @@ impl PuzzleSession {
     }
 }
 
-fn updated(mut view: PuzzleView, game: &Game) -> PuzzleView {
-    let mut harm = String::new();
-    if let Some(violated) = game.harm() {
-        harm = format!("The check found: {}.", violated.because);
-        if !game.puzzle.harm.is_empty() {
-            let finding = std::mem::replace(&mut harm, game.puzzle.harm.clone());
-            // The finding of an expectation is in the language of scenario files.
-            view.explanation.extend(CHECK_NAMES.contains(&&*violated.check).then_some(finding));
+fn updated(view: PuzzleView, game: &Game) -> PuzzleView {
+    let mut board = game.board();
+    let harm = match game.harm() {
+        None => String::new(),
+        Some(violated) => {
+            Game::mark_harm(&mut board);
+            match game.puzzle.harm.is_empty() {
+                true => format!("The check found: {}.", violated.because),
+                false => game.puzzle.harm.clone(),
+            }
         }
-    }
+    };
     let offers =
         game.offers().iter().filter(|_| harm.is_empty()).map(|one| game.name(one)).collect();
-    PuzzleView { harm, offers, board: game.board(), ..view }
+    PuzzleView { harm, offers, board, ..view }
 }

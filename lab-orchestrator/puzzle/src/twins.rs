@@ -1,47 +1,48 @@
 //! Plays the same moves with the rule off and on, and finds the moment at which the rule acts.
 
-use lab_scenario::{Move, Scenario};
-use lab_state::puzzle::{Board, Piece};
+use lab_scenario::{Move, Puzzle, Scenario};
+use lab_state::puzzle::{Board, Piece, Twin};
 
 use crate::game::{Game, Line, Rule};
 
-/// Returns the position of the first move with different effects, and the boards with the rule off
-/// and on. The second one stands at the refusal, if a member sends one. `moves` includes the setup.
-pub(crate) fn first_difference(scenario: &Scenario, moves: &[Move]) -> Option<(usize, [Board; 2])> {
+/// Returns the twin at the first of the player's moves with different effects.
+pub(crate) fn first_difference(scenario: &Scenario, played: &[Move]) -> Option<Twin> {
+    let Puzzle { setup, instead, .. } = scenario.puzzle.as_ref()?;
+    let moves = [setup, played].concat();
     let start = |rule| Game::before_setup(scenario, rule).ok();
     let (mut off, mut on) = (start(Rule::Off)?, start(Rule::On)?);
+    let mut frames = Vec::new();
     let position = moves.iter().position(|one| {
         off.play(one);
-        on.play(one);
+        frames = on.play_slowly(one).unwrap_or_default();
         only_in(&off, &on).chain(only_in(&on, &off)).next().is_some()
     })?;
-    let broken = marked_board(&off, &on, "fault");
+    let story_with_rule_off = own_story(&off, &on, "fault");
     let refusal = only_in(&on, &off).find_map(|line| Some((line.at_micros, line.refusal.clone()?)));
     if let Some((at_micros, _)) = refusal {
         on = start(Rule::On)?;
         on.stop_micros = at_micros;
-        moves[..=position].iter().for_each(|one| _ = on.play(one));
+        moves[..position].iter().for_each(|one| _ = on.play(one));
+        frames = on.play_slowly(&moves[position]).unwrap_or_default();
     }
-    let mut sound = marked_board(&on, &off, "holds");
+    let mut board = Board { story: own_story(&on, &off, "holds"), ..on.board() };
     if let Some((_, message)) = refusal {
-        sound.messages.retain(|other| other.place != message.place);
-        sound.messages.push(message);
-    } else if sound.story.is_empty()
-        && let Some(missing) = broken.story.first()
-    {
-        let text = format!("This does not happen: {}", missing.text);
-        sound.story.push(Piece { text, look: "holds".into(), ..Piece::default() });
+        board.messages.retain(|other| other.place != message.place);
+        board.messages.push(message);
+    } else if board.story.is_empty() && !instead.is_empty() {
+        board.story.push(Piece { text: instead.clone(), look: "holds".into(), ..Piece::default() });
     }
-    Some((position, [broken, sound]))
+    let move_number = (position + 1).saturating_sub(setup.len());
+    Some(Twin { move_number, story_with_rule_off, frames, board })
 }
 
 fn only_in<'a>(game: &'a Game, other: &'a Game) -> impl Iterator<Item = &'a Line> {
     game.story.iter().filter(|line| other.story.iter().all(|it| it.text != line.text))
 }
 
-/// Returns a board whose story has only the effects that the other game lacks.
-fn marked_board(game: &Game, other: &Game, look: &str) -> Board {
+/// Returns the effects that the other game lacks.
+fn own_story(game: &Game, other: &Game, look: &str) -> Vec<Piece> {
     let piece =
         |line: &Line| Piece { text: line.text.clone(), look: look.into(), ..Piece::default() };
-    Board { story: only_in(game, other).map(piece).collect(), ..game.board() }
+    only_in(game, other).map(piece).collect()
 }

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use lab_check::holds;
+use lab_check::{copies_in, holds};
 use lab_protocol::{Authentication, Command, Event, Link, LinkCondition};
 use lab_scenario::{Action, Condition, Mix, Scenario, Span, Step, TimeUnit, Verb};
 
@@ -48,7 +48,12 @@ enum Actions<'s> {
 /// Time or condition of a list's next action.
 enum Due {
     At(LabTime),
-    When { condition: Condition, within: Duration, deadline: LabTime },
+    /// Without `within`, the list goes on at the deadline.
+    When {
+        condition: Condition,
+        within: Option<Duration>,
+        deadline: LabTime,
+    },
     Never,
 }
 
@@ -60,7 +65,9 @@ impl Runner<'_> {
         scenario: &Scenario,
     ) -> Result<(), ActionError> {
         if scenario.cluster.hold_back.is_empty() {
-            let formed = self.session.wait_for(&Condition::AllAgree, CLUSTER_FORM_TIMEOUT).await;
+            let within =
+                CLUSTER_FORM_TIMEOUT.max(self.shortest_limit).max(self.within.unwrap_or_default());
+            let formed = self.session.wait_for(&Condition::AllAgree, within).await;
             self.record_failure("the start", "the cluster forms", formed)?;
             let enabled = self.wait_for_users().await;
             self.record_failure("the start", "the cluster gets its users", enabled)?;
@@ -163,9 +170,7 @@ impl Runner<'_> {
         step: &Step,
     ) -> Result<(), ActionError> {
         // Programs start inside the first step, so that its conditions see their first lines.
-        for member in std::mem::take(&mut self.unstarted) {
-            self.submit(Command::Restart { member }).await?;
-        }
+        self.start_programs().await?;
         let unit_lengths = self.session.unit_lengths();
         let now = self.session.now();
         let drawn = match step.one_of.len() {
@@ -199,7 +204,11 @@ impl Runner<'_> {
         }
         self.perform_lists(number, repetition, &mut tracks).await?;
         if let Some(condition) = &step.wait_until {
-            let within = step.within.unwrap_or(DEFAULT_WAIT).duration(unit_lengths);
+            // A step that is repeated until something happens expects that its waits run out.
+            let within = match self.repeats(step) {
+                true => step.within.unwrap_or(DEFAULT_WAIT).duration(unit_lengths),
+                false => self.time_limit(condition, step.within),
+            };
             let is_last = repetition + 1 >= step.repeat.unwrap_or(1);
             match self.session.wait_since(condition, within).await {
                 // The condition may hold after the next repetition.
@@ -214,6 +223,20 @@ impl Runner<'_> {
             self.session.wait_until_time(self.session.now() + hold.duration(unit_lengths)).await?;
         }
         Ok(())
+    }
+
+    /// Returns the time limit of a wait. The user's limit replaces that for the recovery of a
+    /// program, and can only raise the others.
+    fn time_limit(&self, condition: &Condition, within: Option<Span>) -> Duration {
+        let limit = within.unwrap_or(DEFAULT_WAIT).duration(self.session.unit_lengths());
+        let is_recovery = matches!(
+            condition,
+            Condition::InSync(_) | Condition::Wrote(_) | Condition::Printed(..)
+        ) && !copies_in(condition, &self.session.observed.counters).is_empty();
+        match self.within {
+            Some(given) if is_recovery => given,
+            given => limit.max(given.unwrap_or_default()).max(self.shortest_limit),
+        }
     }
 
     /// Whether a step has an `until` that does not hold yet.
@@ -241,14 +264,15 @@ impl Runner<'_> {
                     Due::At(due) => next = Some(next.map_or(*due, |next| next.min(*due))),
                     Due::When { condition, within, deadline } => {
                         waits = true;
-                        if self.session.holds(condition) {
+                        let is_late = *deadline <= now;
+                        if self.session.holds(condition) || is_late && within.is_none() {
                             ready = ready.or(Some(index));
-                        } else if *deadline <= now {
-                            return Err(self.session.timeout_error(condition, *within));
+                        } else if let Some(within) = within.filter(|_| is_late) {
+                            return Err(self.session.timeout_error(condition, within));
                         } else {
                             // Another list could restart a program.
-                            if tracks.len() == 1 {
-                                self.session.check_programs_can_print(condition)?;
+                            if tracks.len() == 1 && within.is_some() {
+                                self.session.check_programs_run(condition)?;
                             }
                             next = Some(next.map_or(*deadline, |next| next.min(*deadline)));
                         }
@@ -292,9 +316,15 @@ impl Runner<'_> {
                         track.due = Due::At(self.session.now() + span.duration(unit_lengths));
                     }
                     Verb::WaitUntil { condition, within } => {
-                        let within = within.unwrap_or(DEFAULT_WAIT).duration(unit_lengths);
-                        let deadline = self.session.now() + within;
-                        track.due = Due::When { condition: condition.clone(), within, deadline };
+                        let within = self.time_limit(condition, *within);
+                        let (condition, deadline) =
+                            (condition.clone(), self.session.now() + within);
+                        track.due = Due::When { condition, within: Some(within), deadline };
+                    }
+                    Verb::WaitAtMost { condition, time } => {
+                        let deadline = self.session.now() + time.duration(unit_lengths);
+                        track.due =
+                            Due::When { condition: condition.clone(), within: None, deadline };
                     }
                     _ => self.perform_action_at([step, number, *next, repetition], action).await?,
                 }

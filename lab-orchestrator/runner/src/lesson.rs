@@ -18,6 +18,9 @@ const PERSON_WAIT: Duration = Duration::from_secs(60);
 /// Time for the cluster to heal before the lab shows a solution.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Time for which the goal of a task must hold.
+const GOAL_HOLD: Duration = Duration::from_millis(300);
+
 impl Runner<'_> {
     /// Lets a person take the lesson: the steps begin when the person has made the predictions.
     pub fn with_lesson(mut self, learn: Learn) -> Self {
@@ -89,7 +92,10 @@ impl Runner<'_> {
         let open = vec![LessonDetail::Hint(task.hint.clone()), goal(Judgement::Unknown, "")];
         self.append_lesson_event(LessonEvent::Details(open)).await?;
         let mut shown = 0;
-        while !is_solved(&self.session.observed) {
+        // Several crashes are seen one after the other, and must not pass through the goal.
+        while !is_solved(&self.session.observed)
+            || self.session.follow_for(GOAL_HOLD, |observed| !is_solved(observed)).await?
+        {
             if self.session.observed.hints > shown {
                 match self.show_solution(&task).await {
                     Ok(()) => {}

@@ -24,14 +24,16 @@ mod flow;
 mod lesson;
 mod observed;
 mod play;
+mod programs;
 mod runner;
 mod session;
+mod stopping;
 mod target;
 mod verbs;
 
 pub use connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
 pub use futures_util::future::{BoxFuture, LocalBoxFuture};
 pub use observed::Observed;
-pub use play::Play;
+pub use play::{PREPARATION, Play};
 pub use runner::{Progress, Runner};
 pub use session::{ActionError, JournalSession};

@@ -16,6 +16,8 @@ pub struct Observed {
     pub acked: u64,
     /// Writes with an unknown outcome.
     pub unknown: u64,
+    /// The error of the last write, if it has failed.
+    pub(crate) write_error: Option<String>,
     /// Id of the last lease that was granted.
     pub(crate) granted: Option<i64>,
     /// The user's commands `Hint` and `FinishDrill` that are not done yet.
@@ -35,6 +37,7 @@ impl Observed {
             open: BTreeMap::new(),
             acked: 0,
             unknown: 0,
+            write_error: None,
             granted: None,
             asked: BTreeMap::new(),
             hints: 0,
@@ -45,6 +48,14 @@ impl Observed {
 
     pub(crate) fn observe(&mut self, numbered: &Numbered) {
         self.counters.observe(numbered);
+        if let Event::Returned { op, outcome } = &numbered.event
+            && self.open.get(op).is_some_and(Call::is_write)
+        {
+            self.write_error = match outcome {
+                Outcome::Fail { error } | Outcome::Info { error } => Some(error.clone()),
+                Outcome::Ok(_) | Outcome::Txn(_) => None,
+            };
+        }
         match &numbered.event {
             Event::RunStarted { .. } => self.open.clear(),
             Event::Invoked { op, call, .. } => {

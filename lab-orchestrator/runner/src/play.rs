@@ -5,6 +5,9 @@ use std::fmt;
 use lab_protocol::{Judgement, Score, Verdict};
 use lab_scenario::Scenario;
 
+/// The name of the only check of a drill that could not be prepared.
+pub const PREPARATION: &str = "the preparation";
+
 /// The solution that replaces the person in a drill.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Play {
@@ -66,11 +69,7 @@ impl Play {
                 !won && wrong.filter(|wrong| wrong.name == *name).all(|wrong| explained(&wrong.why))
             }
         };
-        // A verdict contains steps only if they failed. The scenario's own steps, which damage the
-        // cluster, must have succeeded.
-        let own_steps: Vec<_> =
-            (1..=scenario.steps.len()).map(|step| format!("step {step}")).collect();
-        is_as_expected && verdict.checks.iter().all(|check| !own_steps.contains(&check.check))
+        is_as_expected && verdict.checks.iter().all(|check| check.check != PREPARATION)
     }
 }
 

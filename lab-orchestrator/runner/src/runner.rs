@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use lab_check::{CheckSuite, LessonObserver, RunCounters, Scorer};
 use lab_protocol::{
-    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, MemberNo, Process, Score,
-    Verdict,
+    CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, MemberNo, Score,
+    TerminalOutput, Verdict,
 };
 use lab_scenario::{Condition, Drill, Learn, Scenario, THE_END};
 
 use crate::connection::{LabConnection, LabFailure};
 use crate::draws::Draws;
 use crate::observed::Observed;
-use crate::play::Play;
+use crate::play::{PREPARATION, Play};
 use crate::session::{ActionError, CALL_DEADLINE, JournalSession, SessionChecks};
+use crate::stopping::stop_programs;
 
 /// Time for a healed cluster to converge, in addition to ten election timeouts.
 const CONVERGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -30,6 +31,10 @@ const STATUS_AGE: Duration = Duration::from_secs(2);
 
 /// Time between two updates of the goals that a person sees in a drill.
 const GOALS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time limit that each wait has at least while a drill is prepared. A slow machine needs it, and
+/// the player is not judged by these waits.
+const PREPARATION_LIMIT: Duration = Duration::from_secs(60);
 
 /// The text of the step in which a person repairs the cluster.
 const PERSONS_STEP: &str = "you repair the cluster";
@@ -68,6 +73,14 @@ pub struct Runner<'a> {
     /// The copies of the scenario's programs, and those of them that have not started yet.
     copies: BTreeSet<MemberNo>,
     pub(crate) unstarted: BTreeSet<MemberNo>,
+    /// The output of the lines that it has typed.
+    pub typed: Vec<TerminalOutput>,
+    /// The user's time limit for waits.
+    pub within: Option<Duration>,
+    /// The time limit that each wait has at least while a drill is prepared.
+    pub preparation_limit: Duration,
+    /// The time limit that each wait has at least now.
+    pub(crate) shortest_limit: Duration,
 }
 
 impl<'a> Runner<'a> {
@@ -116,6 +129,10 @@ impl<'a> Runner<'a> {
             lesson: None,
             copies: BTreeSet::new(),
             unstarted: BTreeSet::new(),
+            typed: Vec::new(),
+            within: None,
+            preparation_limit: PREPARATION_LIMIT,
+            shortest_limit: Duration::ZERO,
         }
     }
 
@@ -130,10 +147,13 @@ impl<'a> Runner<'a> {
         play: &Play,
     ) -> Result<(Verdict, Option<Score>), LabFailure> {
         self.ask_for_predictions(scenario).await?;
-        let mut performed = self.perform_all_steps(scenario).await;
-        if let (Ok(()), Some(drill)) = (&performed, &scenario.drill) {
-            performed = self.play_solution(drill, play, scenario.steps.len()).await;
-        }
+        let performed = match &scenario.drill {
+            None => self.perform_all_steps(scenario).await,
+            Some(drill) => match self.prepare_drill(name, scenario).await? {
+                Some(verdict) => return Ok((verdict, None)),
+                None => self.play_solution(drill, play, scenario.steps.len()).await,
+            },
+        };
         match performed {
             Ok(()) | Err(ActionError::Inconclusive(_) | ActionError::Violated(_)) => {}
             Err(ActionError::Lab(error)) => return Err(error),
@@ -192,17 +212,16 @@ impl<'a> Runner<'a> {
         };
         self.ask_for_predictions(scenario).await?;
         self.append_drill_event(DrillEvent::Told(Box::new(brief))).await?;
-        let mut performed = self.perform_all_steps(scenario).await;
-        if performed.is_ok() {
-            // The person's turn is a step, so that questions about the failure end before it.
-            let number = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX).saturating_add(1);
-            self.session.lab.append(Event::Step { number, text: PERSONS_STEP.to_owned() }).await?;
-            self.wait_for_person(scenario, drill).await?;
-            self.step_results.extend(judge_turn());
-            self.say_judging("The lab tests the cluster as you left it.").await?;
-            performed = self.perform_steps(number, &drill.after).await;
+        if let Some(verdict) = self.prepare_drill(name, scenario).await? {
+            return Ok((verdict, None));
         }
-        if let Err(ActionError::Lab(error)) = performed {
+        // The person's turn is a step, so that questions about the failure end before it.
+        let number = u32::try_from(scenario.steps.len()).unwrap_or(u32::MAX).saturating_add(1);
+        self.session.lab.append(Event::Step { number, text: PERSONS_STEP.to_owned() }).await?;
+        self.wait_for_person(scenario, drill).await?;
+        self.step_results.extend(judge_turn());
+        self.say_judging("The lab tests the cluster as you left it.").await?;
+        if let Err(ActionError::Lab(error)) = self.perform_steps(number, &drill.after).await {
             return Err(error);
         }
         self.say_judging("The lab waits until all members agree. Then it reads every key.").await?;
@@ -211,6 +230,38 @@ impl<'a> Runner<'a> {
         let verdict = Verdict::of(name, persons_results(scenario, self.verdict(name).checks));
         self.append_debrief(drill, &verdict).await?;
         self.append_results(verdict).await
+    }
+
+    /// Performs the steps that damage the cluster for a drill. If one fails, the drill is over, and
+    /// its verdict is returned: it is unknown, because the player has done nothing.
+    async fn prepare_drill(
+        &mut self,
+        name: &str,
+        scenario: &Scenario,
+    ) -> Result<Option<Verdict>, LabFailure> {
+        self.shortest_limit = self.preparation_limit;
+        let prepared = self.perform_all_steps(scenario).await;
+        self.shortest_limit = Duration::ZERO;
+        let why = match prepared {
+            Ok(()) => return Ok(None),
+            Err(ActionError::Lab(error)) => return Err(error),
+            Err(ActionError::Inconclusive(why) | ActionError::Violated(why)) => why,
+        };
+        self.say_judging("The drill could not be prepared. Start it again.").await?;
+        let verdict = Verdict::of(
+            name,
+            vec![CheckResult {
+                check: PREPARATION.to_owned(),
+                guards: "the lab prepares the drill".to_owned(),
+                judgement: Judgement::Unknown,
+                because: format!(
+                    "the drill did not begin, so no solution and no script has run; try again, on a less busy machine: {why}"
+                ),
+                evidence: vec![self.session.known_state().seq],
+            }],
+        );
+        self.session.lab.append(Event::Judged(Box::new(verdict.clone()))).await?;
+        Ok(Some(verdict))
     }
 
     async fn say_judging(&self, text: &str) -> Result<(), LabFailure> {
@@ -435,24 +486,6 @@ impl<'a> Runner<'a> {
     pub(crate) fn say(&mut self, line: &str) {
         (self.progress)(line);
     }
-}
-
-/// Ends the copies that still run.
-async fn stop_programs(
-    session: &mut JournalSession,
-    copies: &BTreeSet<MemberNo>,
-) -> Result<(), LabFailure> {
-    for &member in copies {
-        session.catch_up()?;
-        let has_ended = matches!(session.known_state().process(member), Some(Process::Down { .. }));
-        // The command is refused if the copy has just ended.
-        if !has_ended
-            && let Err(ActionError::Lab(error)) = session.submit(Command::Stop { member }).await
-        {
-            return Err(error);
-        }
-    }
-    Ok(())
 }
 
 /// Leaves out the expectations that end before the person's turn. They test the drill, and the

@@ -10,8 +10,13 @@ use std::fmt;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lab_check::{Baseline, CheckSuite, LessonObserver, RunCounters, Scorer, convergence, holds};
-use lab_protocol::{Call, Command, Event, LessonEvent, MemberNo, Verdict, WorkloadSpec};
+use lab_check::{
+    Baseline, CheckSuite, LessonObserver, RunCounters, Scorer, Unmet, convergence, copies_in,
+    explain, holds,
+};
+use lab_protocol::{
+    Call, Command, Ended, Event, LessonEvent, MemberNo, Process, Verdict, WorkloadSpec,
+};
 use lab_scenario::{Condition, TimeUnitLengths};
 use lab_state::{LabState, ProgramState};
 
@@ -231,27 +236,33 @@ impl JournalSession {
             if self.holds(condition) {
                 return Ok(());
             }
-            self.check_programs_can_print(condition)?;
+            self.check_programs_run(condition)?;
             if !self.wait_for_change(deadline).await? {
                 return Err(self.timeout_error(condition, within));
             }
         }
     }
 
-    /// Ends a wait for a line if all programs have ended by themselves.
-    pub(crate) fn check_programs_can_print(
-        &self,
-        condition: &Condition,
-    ) -> Result<(), ActionError> {
-        let has_ended = |it: &ProgramState| {
-            matches!(it.process, lab_protocol::Process::Down { asked: false, .. })
-        };
-        match condition {
-            Condition::Printed(..) if self.known_state().programs.iter().all(has_ended) => {
-                Err(ActionError::Violated(format!("all programs have ended before `{condition}`")))
+    /// Ends a wait for the work of a program if its copies have ended by themselves, for good.
+    pub(crate) fn check_programs_run(&self, condition: &Condition) -> Result<(), ActionError> {
+        let counters = &self.observed.counters;
+        let has_ended = |copy: &MemberNo| match counters.state.process(*copy) {
+            Some(Process::Down { ended: Ended::Exit { code }, asked: false, .. }) => {
+                counters.programs.settings(*copy).is_none_or(|it| !it.restarts_after(*code))
             }
-            _ => Ok(()),
+            _ => false,
+        };
+        let copies = copies_in(condition, counters);
+        // A lease ends without its program.
+        if copies.is_empty()
+            || !copies.iter().all(has_ended)
+            || matches!(condition, Condition::Expired(_))
+        {
+            return Ok(());
         }
+        let all = counters.state.programs.len() == copies.len();
+        let ended = if all { "all programs have" } else { "the program has" };
+        Err(self.unmet(condition, &format!("{ended} ended before `{condition}`"), ""))
     }
 
     /// Follows the journal until the time `at`.
@@ -295,18 +306,39 @@ impl JournalSession {
 
     /// Returns the error for a condition that did not hold in time.
     pub(crate) fn timeout_error(&self, condition: &Condition, within: Duration) -> ActionError {
-        let mut state = convergence::describe(self.known_state());
-        for ProgramState { copy, lines, .. } in &self.known_state().programs {
-            state += &match lines.back() {
+        let waited = format!("waited {:.1} s for `{condition}`", within.as_secs_f64());
+        let mut cluster = format!("; then {}", convergence::describe(self.known_state()));
+        if let (Condition::Acked(_), Some(error)) = (condition, &self.observed.write_error) {
+            cluster += &format!("; the last write got `{error}`");
+        }
+        self.unmet(condition, &waited, &cluster)
+    }
+
+    /// Returns the error for a wait that has ended, with all that is known about the programs.
+    fn unmet(&self, condition: &Condition, start: &str, cluster: &str) -> ActionError {
+        let mut lines = String::new();
+        for ProgramState { copy, lines: printed, .. } in &self.known_state().programs {
+            lines += &match printed.back() {
                 Some(line) => format!("; the last line of {copy} is `{line}`"),
-                None => format!("; {copy} has printed nothing"),
+                None if matches!(condition, Condition::Printed(..)) => {
+                    format!("; {copy} has printed nothing, or has not flushed its output")
+                }
+                None => String::new(),
             };
         }
-        ActionError::Violated(format!(
-            "waited {:.1} s for `{condition}`; then {}",
-            within.as_secs_f64(),
-            state
-        ))
+        let advice = match self.known_state().programs.is_empty() {
+            true => "",
+            false => "; a slow program needs --within",
+        };
+        match explain(condition, &self.observed.counters, &self.since) {
+            Some(Unmet::Inconclusive(why)) => {
+                ActionError::Inconclusive(format!("{start}: {why}{lines}"))
+            }
+            Some(Unmet::Violated(why)) => {
+                ActionError::Violated(format!("{start}: {why}{lines}{advice}"))
+            }
+            None => ActionError::Violated(format!("{start}{cluster}{lines}{advice}")),
+        }
     }
 
     /// Ends the workload and waits until all its operations have returned.

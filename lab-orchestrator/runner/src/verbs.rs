@@ -6,7 +6,7 @@ use std::time::Duration;
 use lab_check::RunCounters;
 use lab_protocol::{
     Call, Command, Compare, CompareResult, CompareTarget, EngineKind, Event, Grudge, Link,
-    LinkCondition, MemberNo, TxnOp, WorkloadSpec,
+    LinkCondition, MemberNo, TerminalOutput, TxnOp, WorkloadSpec,
 };
 use lab_scenario::{Action, KeyWrite, LinkTarget, MemberVerb, Span, Target, Verb};
 use lab_state::terminal::LineResult;
@@ -75,6 +75,7 @@ impl Runner<'_> {
             Verb::Partition { groups } => self.partition(groups).await,
             Verb::UndoFaults => self.submit(Command::UndoFaults).await,
             Verb::StartOver => self.submit(Command::StartOver).await,
+            Verb::FinishDrill => self.submit(Command::FinishDrill).await,
             Verb::ReadBack => self.submit(Command::ReadBack).await,
             Verb::Members { change, must_fail } => self.change_members(change, *must_fail).await,
             Verb::Workload { puts, reads } => {
@@ -120,7 +121,9 @@ impl Runner<'_> {
                 self.name_members(name.clone(), members).await
             }
             // `Runner::perform_next_action` performs waits.
-            Verb::Wait(_) | Verb::WaitUntil { .. } => Ok(()),
+            Verb::Wait(_) | Verb::WaitUntil { .. } | Verb::WaitAtMost { .. } => Ok(()),
+            Verb::ChangeKey { change, target } => self.change_key(*change, target).await,
+            Verb::Check { target, within } => self.check_copies(target, *within).await,
             Verb::Damage { file } => {
                 self.submit(Command::DamageSnapshot { name: file.clone() }).await
             }
@@ -213,6 +216,7 @@ impl Runner<'_> {
             .and_then(|line| line.result.clone());
         // The start of a member has no exit code; its process shows whether it runs.
         let Some(LineResult::Said(output)) = result else { return Ok(()) };
+        self.typed.push(TerminalOutput::clone(&output));
         let last_error = output.errors.lines().last().unwrap_or_default().to_owned();
         match (output.code, must_fail) {
             (0, false) => Ok(()),

@@ -6,9 +6,11 @@
 //! starts a fault can end with `for TIME`. The lab then undoes the fault after this time.
 
 mod fault;
+mod program;
 mod write;
 
 pub use fault::{FaultVerb, MemberFault, NamedTarget, Shape};
+pub use program::KeyChange;
 pub use write::KeyWrite;
 
 use std::fmt;
@@ -94,6 +96,7 @@ pub enum Verb {
     UndoFaults,
     StartOver,
     ReadBack,
+    FinishDrill,
     /// A change of the members. If `must_fail` is set, the cluster must refuse the change.
     Members {
         change: MemberVerb,
@@ -146,6 +149,21 @@ pub enum Verb {
         condition: Condition,
         within: Option<Span>,
     },
+    /// A wait that may end without its condition.
+    WaitAtMost {
+        condition: Condition,
+        time: Span,
+    },
+    /// A write to one of the keys that a program follows.
+    ChangeKey {
+        change: KeyChange,
+        target: Target,
+    },
+    /// Runs the user's own check of a program: once, or until it passes `within` this time.
+    Check {
+        target: Target,
+        within: Option<Span>,
+    },
     Name {
         target: Target,
         name: String,
@@ -177,7 +195,7 @@ const CALL_DEADLINE: Span = Span::Millis(10_000);
 const FIRST_WORDS: &str = "crash, stop, pause, resume, restart, wipe, isolate, cut, heal, delay, \
     partition, undo faults, start over, read back, add member, add learner, promote, remove, \
     transfer leadership to, token, workload, put, read, lease, time to live, wait, wait until, name, type, \
-    backups, damage";
+    backups, damage, change key of, delete key of, create key of, check, finish drill";
 
 /// Words that people write instead of an action's own word, for suggestions.
 const SYNONYMS: [(&str, &str); 22] = [
@@ -242,6 +260,9 @@ fn parse_verb(text: &str) -> Result<Verb, String> {
         let (target, name) = parse_named_target(rest)?;
         Ok(make(target, name))
     };
+    if let Some(verb) = program::parse_verb(first, rest) {
+        return verb;
+    }
     if let Some(fault) = fault::parse_verb(first, rest) {
         return fault.map(Verb::Fault);
     }
@@ -267,6 +288,7 @@ fn parse_verb(text: &str) -> Result<Verb, String> {
         }
         "undo" if rest == "faults" => Ok(Verb::UndoFaults),
         "start" if rest == "over" => Ok(Verb::StartOver),
+        "finish" if rest == "drill" => Ok(Verb::FinishDrill),
         "read" if rest == "back" => Ok(Verb::ReadBack),
         "add" | "promote" | "remove" | "transfer" => parse_members(first, rest),
         "token" => match rest.rsplit_once(' ') {
@@ -340,6 +362,7 @@ impl Verb {
             Self::Heal { .. }
             | Self::UndoFaults
             | Self::ReadBack
+            | Self::FinishDrill
             | Self::Workload { .. }
             | Self::Put { .. }
             | Self::Write(_)
@@ -348,6 +371,9 @@ impl Verb {
             | Self::LeaseTimeToLive { .. }
             | Self::Wait(_)
             | Self::WaitUntil { .. }
+            | Self::WaitAtMost { .. }
+            | Self::ChangeKey { .. }
+            | Self::Check { .. }
             | Self::Name { .. } => true,
             Self::Crash { .. }
             | Self::Stop { .. }
@@ -470,6 +496,11 @@ fn parse_delay(text: &str) -> Result<Verb, String> {
 }
 
 fn parse_wait(text: &str) -> Result<Verb, String> {
+    if let Some(rest) = text.strip_prefix("at most ") {
+        let (time, condition) =
+            rest.split_once(" until ").ok_or("write `wait at most 5s until CONDITION`")?;
+        return Ok(Verb::WaitAtMost { condition: condition.parse()?, time: time.trim().parse()? });
+    }
     let Some(condition) = text.strip_prefix("until ") else {
         return text.parse().map(Verb::Wait);
     };
@@ -578,167 +609,4 @@ impl From<Action> for String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::TimeUnit;
-    use lab_protocol::MemberNo;
-
-    #[test]
-    fn sentences_become_actions() {
-        let m = |number| Target::Member(MemberNo(number));
-        for (text, expected) in [
-            (
-                "crash leader as old_leader",
-                Verb::Crash { target: Target::Leader, name: Some("old_leader".into()) },
-            ),
-            ("restart m2", Verb::Restart { target: m(2), name: None }),
-            ("cut m1>m3", Verb::Cut { link: LinkTarget { from: m(1), to: m(3), both: false } }),
-            (
-                "heal leader<>m3",
-                Verb::Heal { link: LinkTarget { from: Target::Leader, to: m(3), both: true } },
-            ),
-            (
-                "delay m1>m2 50ms jitter 5ms",
-                Verb::Delay {
-                    link: LinkTarget { from: m(1), to: m(2), both: false },
-                    by: Span::Millis(50),
-                    jitter: Span::Millis(5),
-                },
-            ),
-            (
-                "partition minority with leader as small | rest as large",
-                Verb::Partition {
-                    groups: vec![
-                        (Target::Minority { with_leader: true }, Some("small".into())),
-                        (Target::Rest, Some("large".into())),
-                    ],
-                },
-            ),
-            ("undo\u{a0}faults", Verb::UndoFaults),
-            ("Ｕｎｄｏ　ＦＡＵＬＴＳ", Verb::UndoFaults),
-            ("Crash Leader", Verb::Crash { target: Target::Leader, name: None }),
-            (
-                "Type raft-ctl --endpoints $M1 put A B",
-                Verb::Type { line: "raft-ctl --endpoints $M1 put A B".into(), must_fail: false },
-            ),
-            ("Type In Vain ls A", Verb::Type { line: "ls A".into(), must_fail: true }),
-            (
-                "pause leader as slow for 2ET",
-                Verb::For {
-                    verb: Box::new(Verb::Pause {
-                        target: Target::Leader,
-                        name: Some("slow".into()),
-                    }),
-                    lasts: Span::Tenths(20, TimeUnit::ElectionTimeout),
-                },
-            ),
-            (
-                "crash m2 for 2m as old",
-                Verb::For {
-                    verb: Box::new(Verb::Crash { target: m(2), name: Some("old".into()) }),
-                    lasts: Span::Millis(120_000),
-                },
-            ),
-            ("backups every 1s keep 10", Verb::Backups(Some((Span::Millis(1_000), 10)))),
-            ("backups off", Verb::Backups(None)),
-            ("damage $BACKUP", Verb::Damage { file: "$BACKUP".into() }),
-            ("read back", Verb::ReadBack),
-            (
-                "add learner as newcomer",
-                Verb::Members {
-                    change: MemberVerb::Add { learner: true, name: Some("newcomer".into()) },
-                    must_fail: false,
-                },
-            ),
-            (
-                "promote newcomer in vain",
-                Verb::Members {
-                    change: MemberVerb::Promote { target: Target::Named("newcomer".into()) },
-                    must_fail: true,
-                },
-            ),
-            (
-                "remove leader as old_leader",
-                Verb::Members {
-                    change: MemberVerb::Remove {
-                        target: Target::Leader,
-                        name: Some("old_leader".into()),
-                    },
-                    must_fail: false,
-                },
-            ),
-            (
-                "transfer leadership to m2",
-                Verb::Members {
-                    change: MemberVerb::TransferLeadership { to: m(2) },
-                    must_fail: false,
-                },
-            ),
-            ("wait 2ticks", Verb::Wait(Span::Tenths(20, TimeUnit::Tick))),
-            (
-                "wait until m3 down within 2s",
-                Verb::WaitUntil {
-                    condition: Condition::Down(m(3)),
-                    within: Some(Span::Millis(2_000)),
-                },
-            ),
-            ("name freshest as best", Verb::Name { target: Target::Freshest, name: "best".into() }),
-            ("token m3 run", Verb::Token { target: m(3), token: None }),
-            ("workload 0 puts 5 reads", Verb::Workload { puts: 0, reads: 5 }),
-            (
-                "put a_follower times 3 deadline 300ms",
-                Verb::Put { target: Target::AFollower, times: 3, deadline: Span::Millis(300) },
-            ),
-            (
-                "read survivors serializable",
-                Verb::Read {
-                    target: Target::Named("survivors".into()),
-                    serializable: true,
-                    times: 1,
-                    deadline: CALL_DEADLINE,
-                },
-            ),
-            (
-                "lease leader ttl 10s as mine",
-                Verb::LeaseGrant { target: Target::Leader, ttl_seconds: 10, name: "mine".into() },
-            ),
-            (
-                "time to live mine at m2",
-                Verb::LeaseTimeToLive { name: "mine".into(), target: m(2) },
-            ),
-        ] {
-            assert_eq!(text.parse::<Action>().map(|action| action.verb), Ok(expected), "{text}");
-        }
-    }
-
-    #[test]
-    fn wrong_sentences_say_what_is_allowed() {
-        for (text, needle) in [
-            ("kill leader", "did you mean `crash`"),
-            ("dance leader", "actions are crash"),
-            ("crash leader for 2 as old", "`2` is not a time"),
-            ("undo-faults", "did you mean `undo faults`"),
-            ("readBack", "did you mean `read back`"),
-            ("crash a-follower", "did you mean `a_follower`"),
-            ("wait 2s as old", "directly after the members"),
-            ("craash leader", "did you mean `crash`"),
-            ("wipe m1 for 3s", "only a fault"),
-            ("crash M-1", "targets are all, leader"),
-            ("crash leader as m2", "names are"),
-            ("cut m1 m2", "m1>m2"),
-            ("partition m1", "two groups"),
-            ("put m1 times lots", "number"),
-            ("put m1 serializable", "serializable"),
-            ("lease m1 ttl 500ms as x", "whole seconds"),
-            ("delay m1>m2 soon", "not a time"),
-            ("crash", "missing"),
-            ("backups often", "backups off"),
-            ("add voter", "add learner"),
-            ("add member as m4", "add learner"),
-            ("transfer m2", "leadership to"),
-        ] {
-            let error = text.parse::<Action>().expect_err(text);
-            assert!(error.contains(needle), "{text}: {error}");
-        }
-    }
-}
+mod tests;

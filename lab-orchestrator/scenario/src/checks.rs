@@ -209,7 +209,7 @@ checks! {
     identity_kept: NoParameters = "{}",
     /// Writes were acknowledged again after the last loss of the quorum.
     writes_resumed: AtLeast = "{ at_least = 20 }",
-    /// Watches received changes after a restore, so none waits for a future revision.
+    /// Watches received changes after a restore, and those that had a lost change were cancelled.
     watches_see: AtLeast = "{ at_least = 20 }",
     /// No process ended without a command.
     nobody_ended_by_itself: NoParameters = "{}",

@@ -51,6 +51,10 @@ pub enum Condition {
     FedASnapshot(Target),
     Said(String),
     Printed(Target, String),
+    Wrote(Target),
+    Served(Target),
+    Hit(Target),
+    Expired(Target),
     Compare(Comparison),
     Not(Box<Self>),
     Both(Box<Self>, Box<Self>),
@@ -61,7 +65,7 @@ const ALL_PHRASES: &str = "leader, new leader, no leader, TARGET lead, TARGET re
     TARGET down, TARGET lost, TARGET voter, TARGET learner, TARGET removed, TARGET in sync, \
     voters N, all agree, converged, acked N, answered, backups N, damaged backup, total loss, quorum, settled, \
     TARGET paused, TARGET campaigning, TARGET probed, TARGET replicating, TARGET fed a snapshot, \
-    said \"WORDS\", PROGRAM printed \"WORDS\", \
+    said \"WORDS\", PROGRAM printed \"WORDS\", PROGRAM wrote, PROGRAM served, PROGRAM hit, PROGRAM expired, \
     comparisons such as `elections >= 3`, `not` before one, `and` between two";
 
 /// Conditions without a target, for suggestions.
@@ -89,7 +93,7 @@ const SYNONYMS: [(&str, &str); 6] = [
 ];
 
 /// Words that follow a target, for suggestions.
-const STATES: [&str; 12] = [
+const STATES: [&str; 15] = [
     "lead",
     "resigned",
     "up",
@@ -102,6 +106,9 @@ const STATES: [&str; 12] = [
     "campaigning",
     "probed",
     "replicating",
+    "wrote",
+    "hit",
+    "expired",
 ];
 
 /// Words that people write after a target instead of those in [`STATES`], for suggestions.
@@ -226,6 +233,10 @@ impl FromStr for Condition {
             "campaigning" => with_target(Self::Campaigning),
             "probed" => with_target(Self::Probed),
             "replicating" => with_target(Self::Replicating),
+            "wrote" => with_target(Self::Wrote),
+            "served" => with_target(Self::Served),
+            "hit" => with_target(Self::Hit),
+            "expired" => with_target(Self::Expired),
             _ => Err(wrong()),
         }
     }
@@ -263,6 +274,10 @@ impl fmt::Display for Condition {
             Self::FedASnapshot(target) => write!(f, "{target} fed a snapshot"),
             Self::Said(words) => write!(f, "said \"{words}\""),
             Self::Printed(target, words) => write!(f, "{target} printed \"{words}\""),
+            Self::Wrote(target) => write!(f, "{target} wrote"),
+            Self::Served(target) => write!(f, "{target} served"),
+            Self::Hit(target) => write!(f, "{target} hit"),
+            Self::Expired(target) => write!(f, "{target} expired"),
             Self::Compare(comparison) => comparison.fmt(f),
             Self::Not(condition) => write!(f, "not {condition}"),
             Self::Both(one, other) => write!(f, "{one} and {other}"),
@@ -318,6 +333,7 @@ mod tests {
             "m3 fed a snapshot",
             "said \"2 leaders and more\"",
             "not m3 lead",
+            "app wrote and old hit and old expired",
             "quorum and leaders = 1 and not m2 up",
             "lag of m3 < 10",
         ] {

@@ -67,8 +67,21 @@ pub struct LearnerTask {
     pub goal: Condition,
     /// A hint.
     pub hint: String,
-    /// The actions of *Show me*. The lab undoes all faults before them.
+    /// The actions of *Show me*. The lab undoes all faults before them. The picture offers only
+    /// moves of these kinds.
     pub solution: Vec<Action>,
+}
+
+impl LearnerTask {
+    /// Returns the first word of each action of the solution, once.
+    fn verbs(&self) -> Vec<String> {
+        let mut verbs = Vec::new();
+        for action in &self.solution {
+            let verb = action.to_string().split(' ').next().unwrap_or_default().to_owned();
+            verbs.extend((!verbs.contains(&verb)).then_some(verb));
+        }
+        verbs
+    }
 }
 
 /// A question before the run. It is answered by the conditions of its choices, or by a `measure`.
@@ -299,6 +312,7 @@ impl Learn {
         let mut details: Vec<_> = self.shows.iter().copied().map(LessonDetail::Shows).collect();
         details.extend(self.in_fact.clone().map(LessonDetail::InFact));
         details.extend(self.on_etcd.clone().map(LessonDetail::OnEtcd));
+        details.extend(self.task.as_ref().map(|task| LessonDetail::Verbs(task.verbs())));
         let certain = self.moments.iter().map(|moment| u32::from(!moment.rare));
         details.push(LessonDetail::Moments(certain.sum()));
         for (name, targets) in &cluster.zones {

@@ -43,7 +43,9 @@ mod target;
 mod template;
 mod variant;
 
-pub use action::{Action, FaultVerb, KeyWrite, MemberFault, MemberVerb, NamedTarget, Shape, Verb};
+pub use action::{
+    Action, FaultVerb, KeyChange, KeyWrite, MemberFault, MemberVerb, NamedTarget, Shape, Verb,
+};
 pub use checks::{
     AtLeast, AtMost, BootstrapSteps, CHECK_DOCS, CHECK_NAMES, CheckDoc, Checks, NoParameters,
     ReconnectLimit, ResignTimeLimit, SinceStep, Tolerance, VotersAtEnd, list_of_checks,
@@ -60,7 +62,9 @@ pub use learn::{
 pub use measure::{AnswerKind, Measure, NumberQuestion, Range, Thousandths};
 pub use nearest::{did_you_mean, nearest};
 pub use only_the_lab::OnlyTheLab;
-pub use program::{API_SERVER, LeaderWords, Program, has_words};
+pub use program::{
+    API_SERVER, CallRule, LeaderWords, Program, Restart, has_words, places_of, without_escapes,
+};
 pub use puzzle::{Move, MoveKind, Puzzle};
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
 pub use span::{Span, TimeUnit, TimeUnitLengths};
@@ -89,7 +93,7 @@ pub const GRAMMARS: [(&str, &str); 8] = [
 ];
 
 /// A scenario file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
@@ -189,6 +193,8 @@ pub struct ClusterSettings {
     /// Whether the lab creates the users `root` and `app`, and enables authentication before the
     /// workload starts. This includes `tls`, because a client's certificate names its user.
     pub users: bool,
+    /// Whether programs log in with a password and get a token. This includes `users`.
+    pub passwords: bool,
     /// Whether the members' certificates and their CA are in the terminal's folder `pki`, where
     /// `raft-ctl certs` can replace them. This includes `tls`.
     pub own_certificates: bool,
@@ -219,6 +225,7 @@ impl Default for ClusterSettings {
             strict_reconfig_check: true,
             tls: false,
             users: false,
+            passwords: false,
             own_certificates: false,
             kubernetes: false,
             training: false,
@@ -233,7 +240,7 @@ impl Default for ClusterSettings {
 impl ClusterSettings {
     /// Whether any setting turns TLS on.
     pub fn has_tls(&self) -> bool {
-        self.tls || self.users || self.own_certificates || self.kubernetes
+        self.tls || self.users || self.passwords || self.own_certificates || self.kubernetes
     }
 
     /// Returns the election timeout (ET).

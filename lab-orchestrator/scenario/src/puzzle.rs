@@ -10,7 +10,7 @@ use super::{Scenario, Span, did_you_mean, normal_width};
 
 /// The part of a scenario that makes it a puzzle. The player wins when one of the scenario's checks
 /// or expectations is violated.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Puzzle {
@@ -22,6 +22,9 @@ pub struct Puzzle {
     /// The first sentence that the winner reads; the finding of the check when left out.
     #[serde(default)]
     pub harm: String,
+    /// What happens with the rule on, if the move then has no effect of its own.
+    #[serde(default)]
+    pub instead: String,
     /// The moves before the player's first one. Before them m1 leads, and every member has `x = 0`.
     #[serde(default)]
     pub setup: Vec<Move>,
@@ -131,6 +134,7 @@ pub enum MoveKind {
     Lock,
     Crash,
     Power,
+    Destroy,
     Restart,
     Isolate,
     Rejoin,
@@ -149,13 +153,14 @@ pub enum MoveKind {
 
 impl MoveKind {
     /// All kinds with their words, in the order of the menus.
-    pub const ALL: [(Self, &str); 20] = [
+    pub const ALL: [(Self, &str); 21] = [
         (Self::Timeout, "timeout"),
         (Self::Write, "write"),
         (Self::Read, "read"),
         (Self::Lock, "lock"),
         (Self::Crash, "crash"),
         (Self::Power, "power"),
+        (Self::Destroy, "destroy"),
         (Self::Restart, "restart"),
         (Self::Isolate, "isolate"),
         (Self::Rejoin, "rejoin"),

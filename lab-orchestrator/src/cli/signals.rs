@@ -3,7 +3,7 @@
 /// A signal ended the command before its result was known. The text completes the sentence "failed
 /// to …".
 #[derive(Debug, thiserror::Error)]
-#[error("go on after a signal")]
+#[error("finish, because Ctrl-C or SIGTERM has stopped it")]
 pub struct Signalled;
 
 /// Waits for Ctrl-C or SIGTERM. Cancel safe.

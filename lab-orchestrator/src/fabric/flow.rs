@@ -10,12 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
+use lab_calls::Side;
 use lab_protocol::{Delivery, HeldOrder, LinkCondition, LossReason, Mangling, Message};
 use node_protocol::FrameHeader;
 use node_protocol::frame::{FRAME_VERSION, HEADER_BYTES, MAX_FRAME_BYTES};
 use node_protocol::{FrameKind, Index, Term};
 use tokio::time::{Instant, sleep_until};
 
+use super::calls::CallReader;
 use super::fault::{NO_MESSAGE, delay_micros, lateness_micros, mangled};
 use super::links::{LinkEvent, LinkTable, ProxiedLink};
 use super::stream::{Source, Target};
@@ -37,6 +39,8 @@ pub(super) struct Flow {
     table: Arc<LinkTable>,
     link: Arc<ProxiedLink>,
     contents: Contents,
+    /// The reader of a program's calls, and the side that sends in this flow.
+    calls: Option<(Arc<CallReader>, Side)>,
     /// Data that was read. The link's condition was not applied to it yet.
     input: BytesMut,
     /// Data to write, in order.
@@ -89,6 +93,7 @@ impl Flow {
         Self {
             table,
             contents,
+            calls: None,
             input: BytesMut::new(),
             queue: VecDeque::new(),
             queued_bytes: 0,
@@ -103,10 +108,14 @@ impl Flow {
         }
     }
 
-    /// Makes a flow for a stream that does not consist of our frames.
-    pub(super) fn opaque(table: Arc<LinkTable>, link: Arc<ProxiedLink>) -> Self {
+    /// Makes a flow of a client's connection, which does not consist of our frames.
+    pub(super) fn of_client(
+        table: Arc<LinkTable>,
+        link: Arc<ProxiedLink>,
+        calls: Option<(Arc<CallReader>, Side)>,
+    ) -> Self {
         let mut flow = Self::new(table, link);
-        flow.contents = Contents::Opaque;
+        (flow.contents, flow.calls) = (Contents::Opaque, calls);
         flow
     }
 
@@ -125,7 +134,35 @@ impl Flow {
         }
         self.execute_orders(now);
         self.is_blocked = false;
-        while !self.is_blocked && self.handle_next(now) {}
+        match self.calls.clone() {
+            Some((calls, side)) if !self.receiver_gone => self.pass_calls(&calls, side, now),
+            Some(_) | None => while !self.is_blocked && self.handle_next(now) {},
+        }
+    }
+
+    /// Passes the input through the reader of calls, which can also hold it or add to it.
+    fn pass_calls(&mut self, calls: &CallReader, side: Side, now: u64) {
+        if self.condition.blocks() {
+            // Without input it goes on reading, and so notices the end of the connection.
+            self.is_blocked = !self.input.is_empty() || !calls.takes_input(side);
+            return;
+        }
+        let mut bytes = calls.pass(side, &mut self.input);
+        self.is_blocked = !calls.takes_input(side);
+        while !bytes.is_empty() {
+            self.queue_in_order(bytes.split_to(self.piece_length(bytes.len())), None, now);
+        }
+    }
+
+    /// Returns the number of opaque bytes that are sent together. A throttled link sends pieces of a
+    /// twentieth of a second each, so that the receiver sees a steady rate.
+    fn piece_length(&self, available: usize) -> usize {
+        match self.condition {
+            LinkCondition::Throttled { bytes_per_second } => {
+                (bytes_per_second as usize / 20).clamp(1, available)
+            }
+            _ => available,
+        }
     }
 
     /// Handles the first item in the input; returns false if it is incomplete or must wait.
@@ -142,14 +179,7 @@ impl Flow {
                 if self.must_wait() {
                     return false;
                 }
-                let length = match self.condition {
-                    // Send pieces of a twentieth of a second each, so that the receiver sees a
-                    // steady rate.
-                    LinkCondition::Throttled { bytes_per_second } => {
-                        (bytes_per_second as usize / 20).clamp(1, self.input.len())
-                    }
-                    _ => self.input.len(),
-                };
+                let length = self.piece_length(self.input.len());
                 let bytes = self.input.split_to(length).freeze();
                 if !self.receiver_gone {
                     self.queue_in_order(bytes, None, now);
@@ -498,6 +528,10 @@ pub(super) async fn pump(flow: &mut Flow, source: &mut Source, target: &Target) 
         condition.mark_unchanged();
         let now = flow.table.clock.now_micros();
         flow.apply_condition(now);
+        // A call is in the journal before its effects.
+        if let Some((calls, _)) = &flow.calls {
+            calls.report().await;
+        }
         if let Some(end) = flow.forced_end() {
             return end;
         }
@@ -538,6 +572,18 @@ pub(super) async fn pump(flow: &mut Flow, source: &mut Source, target: &Target) 
 /// keeps the connection.
 pub(super) async fn discard_input(flow: &mut Flow, source: &mut Source) {
     flow.lose_receiver();
+    // A user's program may rely on TCP keepalive, which a machine that is gone does not answer.
+    let is_program = matches!(flow.calls, Some((_, Side::Program)));
+    if is_program {
+        source.drop_packets(true);
+    }
+    read_while_half_open(flow, source).await;
+    if is_program {
+        source.drop_packets(false);
+    }
+}
+
+async fn read_while_half_open(flow: &mut Flow, source: &mut Source) {
     let mut condition = flow.link.condition.subscribe();
     loop {
         if *condition.borrow_and_update() != LinkCondition::HalfOpen {

@@ -217,7 +217,7 @@ impl ProxiedLink {
     }
 
     /// Wakes every flow of this link.
-    fn wake(&self) {
+    pub(super) fn wake(&self) {
         self.condition.send_modify(|_| {});
     }
 

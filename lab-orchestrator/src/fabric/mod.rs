@@ -28,13 +28,15 @@
 //!
 //! The lab's own clients reach each member through another listener. Their bytes are opaque and
 //! pass the links between [`MemberNo::CLIENTS`] and the member. Each copy of a program has such
-//! listeners and links of its own.
+//! listeners and links of its own, and the fabric reads its calls (`calls`).
 //!
 //! Invariants: connections stay established under every condition except refused. A link's
 //! condition survives restarts of its members. A message is reported, or counted as unreported,
 //! before it is counted as landed or lost. Changes of a condition and the messages under it are
 //! reported in order.
 
+mod calls;
+mod clients;
 mod fault;
 mod flow;
 mod links;
@@ -42,6 +44,7 @@ mod socks;
 mod stream;
 mod tls;
 
+pub use calls::{ProgramEvents, ProgramTls};
 pub use fault::delay_micros;
 pub use links::LinkEvent;
 pub use tls::{Encryption, MemberKeys};
@@ -53,13 +56,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lab_protocol::{HeldOrder, Link, LinkCondition, MemberNo};
+use lab_calls::CopyLinks;
+use lab_protocol::{CallFault, HeldOrder, Link, LinkCondition, MemberNo};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::clock::RunClock;
+use calls::CopyReader;
+use clients::ClientWay;
 use links::LinkTable;
 
 /// Capacity of the channel of [`LinkEvent`]s. When the channel is nearly full, messages are counted
@@ -103,6 +109,8 @@ pub struct Fabric {
     proxies: BTreeMap<MemberNo, SocketAddr>,
     client_ports: BTreeMap<MemberNo, u16>,
     client_listeners: BTreeMap<Link, SocketAddr>,
+    /// The copies whose calls are read.
+    copies: BTreeMap<MemberNo, Arc<CopyLinks>>,
     listeners: TaskTracker,
     connections: TaskTracker,
     ended: CancellationToken,
@@ -139,29 +147,57 @@ impl Fabric {
             proxies,
             client_ports,
             client_listeners: BTreeMap::new(),
+            copies: BTreeMap::new(),
             listeners,
             connections,
             ended,
         };
-        fabric.listen_to(MemberNo::CLIENTS).await?;
+        fabric.listen_to(MemberNo::CLIENTS, None).await?;
         Ok(fabric)
     }
 
-    /// Opens a listener for each member, whose connections pass the links of this client.
-    pub async fn listen_to(&mut self, from: MemberNo) -> io::Result<()> {
+    /// Opens a listener for each member, whose connections pass the links of this client. With
+    /// `calls`, the fabric reads the client's calls and sends them there.
+    pub async fn listen_to(
+        &mut self,
+        from: MemberNo,
+        calls: Option<(ProgramTls, ProgramEvents)>,
+    ) -> io::Result<()> {
+        let (mut listeners, mut ports) = (Vec::new(), Vec::new());
         for (&to, &port) in &self.client_ports {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
             self.client_listeners.insert(Link { from, to }, listener.local_addr()?);
-            self.listeners.spawn(socks::listen_to_clients(
+            ports.push((port, listener.local_addr()?.port()));
+            listeners.push(listener);
+        }
+        let reader = calls.map(|(tls, events)| {
+            let links = Arc::new(CopyLinks::new(ports));
+            self.copies.insert(from, links.clone());
+            Arc::new(CopyReader { links, tls, events, clients: Default::default() })
+        });
+        for (listener, (&to, &port)) in listeners.into_iter().zip(&self.client_ports) {
+            let way = ClientWay {
+                link: Link { from, to },
+                address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+                table: self.table.clone(),
+                reader: reader.clone(),
+            };
+            self.listeners.spawn(way.listen(
                 listener,
-                Link { from, to },
-                SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
-                self.table.clone(),
                 self.connections.clone(),
                 self.ended.clone(),
             ));
         }
         Ok(())
+    }
+
+    /// Sets the fault for the next call of a copy, and releases a held write. Returns false if the
+    /// fabric does not read the calls of this copy.
+    pub fn set_call_fault(&self, copy: MemberNo, fault: Option<CallFault>) -> bool {
+        let Some(links) = self.copies.get(&copy) else { return false };
+        links.set_fault(fault);
+        self.table.links.values().filter(|link| link.id.from == copy).for_each(|link| link.wake());
+        true
     }
 
     /// Virtual name and port at which peers dial a member.

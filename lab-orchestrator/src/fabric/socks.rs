@@ -107,59 +107,6 @@ async fn serve_member(mut stream: TcpStream, from: MemberNo, table: Arc<LinkTabl
     forward_both_ways(&mut flows, stream, target, (sender_ended, receiver_ended)).await;
 }
 
-/// Accepts connections of clients to one member until the fabric ends.
-pub(super) async fn listen_to_clients(
-    listener: TcpListener,
-    link: Link,
-    address: SocketAddr,
-    table: Arc<LinkTable>,
-    connections: TaskTracker,
-    ended: CancellationToken,
-) {
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = ended.cancelled() => return,
-        };
-        match accepted {
-            Ok((stream, _)) => {
-                let (table, ended) = (table.clone(), ended.clone());
-                connections.spawn(async move {
-                    tokio::select! {
-                        () = serve_client(stream, link, address, table) => {}
-                        () = ended.cancelled() => {}
-                    }
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%link, %error, "cannot accept a client's connection");
-                // Most likely, no file descriptor is free. Give other connections time to end.
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        }
-    }
-}
-
-/// Forwards one connection of a client as the links allow; a refused one is reset.
-async fn serve_client(stream: TcpStream, link: Link, address: SocketAddr, table: Arc<LinkTable>) {
-    // Send small writes at once. If this fails, the lab is only slower.
-    stream.set_nodelay(true).ok();
-    let Link { from, to } = link;
-    let receiver_ended = table.end_of_process(to);
-    let Ok(target) = dial(None, &table, from, to, address).await else {
-        stream.set_zero_linger().ok(); // If this fails, it is closed normally instead of reset.
-        return;
-    };
-    let outbound = table.links[&Link { from, to }].clone();
-    let inbound = table.links[&Link { from: to, to: from }].clone();
-    let mut outbound = Flow::opaque(table.clone(), outbound);
-    let mut inbound = Flow::opaque(table, inbound);
-    let mut flows =
-        FlowPair { outbound: &mut outbound, inbound: &mut inbound, why: LossReason::SenderDown };
-    let (stream, target) = (Stream::plain(stream), Stream::plain(target));
-    forward_both_ways(&mut flows, stream, target, (CancellationToken::new(), receiver_ended)).await;
-}
-
 /// Reads a member's request and connects to the target. Returns the target, the host that
 /// was requested and the connection; `None` if this is not possible. A valid request that is
 /// refused gets a reply.
@@ -193,11 +140,11 @@ async fn accept_request(
 
 /// The two flows of a connection: `outbound` goes from the side that dialled to its target,
 /// `inbound` goes back. Dropping it counts their messages in flight as lost.
-struct FlowPair<'a> {
-    outbound: &'a mut Flow,
-    inbound: &'a mut Flow,
+pub(super) struct FlowPair<'a> {
+    pub(super) outbound: &'a mut Flow,
+    pub(super) inbound: &'a mut Flow,
     /// Reason for which messages of the outbound flow are lost.
-    why: LossReason,
+    pub(super) why: LossReason,
 }
 
 impl Drop for FlowPair<'_> {
@@ -216,7 +163,7 @@ impl Drop for FlowPair<'_> {
 }
 
 /// Forwards bytes in both directions until the connection ends.
-async fn forward_both_ways(
+pub(super) async fn forward_both_ways(
     flows: &mut FlowPair<'_>,
     stream: Stream,
     target: Stream,

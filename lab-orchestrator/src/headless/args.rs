@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use lab_scenario::Scenario;
+use lab_scenario::{Scenario, Span};
 
 use super::grade::Grader;
 use super::performance::{Performance, variants};
@@ -76,6 +76,10 @@ pub struct RunArgs {
     /// faults.
     #[arg(long, conflicts_with_all = ["play", "every_way", "both_ways", "simulated", "grade"])]
     pub without_faults: bool,
+    /// Time limit of waits, such as 60s. It replaces the time that a program has for its recovery.
+    /// Every other wait gets at least this time.
+    #[arg(long, value_name = "TIME", conflicts_with = "simulated")]
+    pub within: Option<Span>,
     /// Print the reports as JSON (also when the output is not a terminal).
     #[arg(long)]
     pub json: bool,
@@ -179,6 +183,7 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
         args.programs.plans(file, &scenario)?;
     }
     args.security.add_to(&mut scenario.cluster);
+    scenario.cluster.passwords |= args.programs.passwords;
     let mut chosen = variants(&name, &scenario);
     if let Some(wanted) = &args.variant {
         let named = scenario.variants.iter().find(|variant| variant.is_named(wanted));
@@ -204,6 +209,7 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
                 seed,
                 script: args.solution.clone(),
                 programs: args.programs.clone(),
+                within: args.within,
                 without_faults: args.without_faults,
                 second_client: args.second_client,
             });

@@ -8,6 +8,7 @@
 //! The file has a failure or an error exactly if the exit code is not 0.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -64,6 +65,24 @@ impl<T: Args> WithJUnit<T> {
         let why = judged.as_ref().map_err(|error| format!("the lab failed to {error:#}"));
         file.write(&[JUnitRun::Only { name, result: why.as_deref().map_err(String::as_str) }])?;
         Ok(judged?.outcome.into())
+    }
+}
+
+/// Replaces the JUnit file of an earlier run, after the command line with these words was refused.
+pub fn replace_old_junit(words: &[OsString]) {
+    let options = words.split(|word| word == "--").next().unwrap_or_default();
+    let separate =
+        options.windows(2).filter(|pair| pair[0] == "--junit").map(|pair| Path::new(&pair[1]));
+    let joined =
+        options.iter().filter_map(|word| Some(Path::new(word.to_str()?.strip_prefix("--junit=")?)));
+    // On a wrong command line, the word after `--junit` can be any other file.
+    let is_junit = |path: &&Path| {
+        path.is_file() && fs::read_to_string(path).is_ok_and(|text| text.contains("<testsuites"))
+    };
+    for path in separate.chain(joined).filter(is_junit) {
+        if let Err(error) = JUnitFile::prepare(Some(path)) {
+            eprintln!("raft-lab: failed to {error:#}");
+        }
     }
 }
 

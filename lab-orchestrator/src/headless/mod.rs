@@ -25,7 +25,7 @@ mod ways;
 pub use args::RunArgs;
 pub use grade::Grader;
 pub use history_file::judge_history;
-pub use junit::WithJUnit;
+pub use junit::{WithJUnit, replace_old_junit};
 pub use language::{LanguageArgs, language, schema};
 pub use recheck::{CheckFileArgs, check_files, judge_recording};
 pub use report::Report;

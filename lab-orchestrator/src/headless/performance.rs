@@ -1,8 +1,9 @@
 //! One run of one scenario: a lab of its own, the recording, the verdict and the report.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use lab_protocol::recording::About;
@@ -56,6 +57,8 @@ pub(super) struct Performance {
     pub(super) script: Option<PathBuf>,
     pub(super) programs: ProgramArgs,
     pub(super) seed: u64,
+    /// The user's time limit for waits.
+    pub(super) within: Option<Span>,
     /// Whether the scenario is performed without its faults.
     pub(super) without_faults: bool,
     /// Whether a second client writes beside the lab.
@@ -164,11 +167,15 @@ impl Performance {
         let command = command_to_repeat(self, node);
         std::fs::write(run.join(COMMAND_FILE), &command)
             .context("save the command with the run")?;
-        if self.script.is_some() {
-            say(&format!("     the script's output: {}", run.join(runbook::OUTPUT_FILE).display()));
-        }
         let mut runner = Runner::of(connect(handle.clone()), scenario, seed, &mut *say);
+        runner.within = self.within.map(|span| span.duration(scenario.cluster.unit_lengths()));
+        if self.without_faults {
+            // Its waits are expected to run out.
+            runner.preparation_limit = Duration::ZERO;
+        }
         let played = Box::pin(async {
+            // The runner's memory is free again before the recording is read.
+            let mut runner = runner;
             match &self.script {
                 Some(script) => {
                     runbook::perform(&mut runner, &lab, (name, scenario), script, &run).await
@@ -202,6 +209,26 @@ impl Performance {
         }
         lab.shutdown().await;
         recorder.finish().await.context("record the run")?;
+        // The journal's memory is needed for the recording.
+        drop(handle);
+        let say_output = |say: &mut (dyn FnMut(&str) + Send)| {
+            if !scenario.programs.is_empty() {
+                say(&format!(
+                    "     the programs' output: {}",
+                    run.join(report::PROGRAMS_FILE).display()
+                ));
+                say(&format!(
+                    "     the programs' calls: {}",
+                    run.join(report::CALLS_FILE).display()
+                ));
+            }
+        };
+        if verdict.is_err()
+            && let Ok(recording) = record::read(&run)
+            && report::program_output(&recording.events, &BTreeSet::new(), &run).is_ok()
+        {
+            say_output(say);
+        }
         let (verdict, score) = verdict?;
         record::save_verdict(&verdict, &run).context("save the verdict")?;
         let recording = record::read(&run).context("read the recording")?;
@@ -209,11 +236,9 @@ impl Performance {
         let page = write_report(&run, &scenario.title, &recording.events, judged)?;
         say(&format!("     seed {seed}, recorded in {}", run.display()));
         say(&format!("     report: {}", page.display()));
-        if !scenario.programs.is_empty() {
-            say(&format!(
-                "     the programs' output: {}",
-                run.join(report::PROGRAMS_FILE).display()
-            ));
+        say_output(say);
+        if run.join(runbook::OUTPUT_FILE).exists() {
+            say(&format!("     the script's output: {}", run.join(runbook::OUTPUT_FILE).display()));
         }
         say(&format!("     again: {command}"));
         let seconds = began.elapsed().as_secs_f64();
@@ -250,6 +275,9 @@ pub(super) fn command_to_repeat(performance: &Performance, node: &NodeChoice) ->
     if performance.second_client {
         words.push("--second-client".into());
     }
+    words.extend(
+        performance.within.iter().flat_map(|span| ["--within".into(), span.to_string().into()]),
+    );
     words.extend(performance.programs.words().map(OsString::from));
     let words: Vec<_> = words.iter().map(|word| quoted(Path::new(word))).collect();
     words.join(" ")
@@ -283,8 +311,9 @@ pub(super) fn write_report(
     // Recordings of earlier versions do not have this file.
     let command = std::fs::read_to_string(run.join(COMMAND_FILE)).ok();
     let command = command.as_deref();
+    let evidence = verdict.checks.iter().flat_map(|check| &check.evidence).copied().collect();
     let output =
-        report::program_output(events, verdict, run).context("save the programs' output")?;
+        report::program_output(events, &evidence, run).context("save the programs' output")?;
     let more = output.as_slice();
     let page = Page { title, run, command, about: &about, verdict, score, figures, more };
     let path = run.join(REPORT_FILE);
@@ -374,6 +403,7 @@ mod tests {
             play: Play::Nothing,
             script: None,
             seed: 7,
+            within: None,
             without_faults: false,
             second_client: true,
         };

@@ -1,25 +1,82 @@
 //! Decides whether a scenario may start its programs. No other code takes commands from a file.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use lab_protocol::MemberNo;
-use lab_scenario::Scenario;
+use lab_protocol::{CopySettings, MemberNo};
+use lab_scenario::{Program, Restart, Scenario};
 
 use crate::supervisor::ProgramPlan;
 
-/// The programs that the command line allows.
+/// The variables that the lab replaces in the arguments of a command, besides `$M1` to `$M9`.
+const VARIABLES: [&str; 11] = [
+    "ENDPOINTS",
+    "ENDPOINT_URLS",
+    "COPY",
+    "COPY_NUMBER",
+    "COPY_DIR",
+    "ETCDCTL_CACERT",
+    "ETCDCTL_CERT",
+    "ETCDCTL_KEY",
+    "ETCDCTL_USER",
+    "LAB_USER",
+    "LAB_PASSWORD",
+];
+
+/// The programs that the command line allows, and its settings for them.
 #[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = "Your own program")]
 pub(crate) struct ProgramArgs {
     /// Run the commands that the files have in [[program]]. They have your rights, so read them
     /// first.
     #[arg(long)]
     allow_programs: bool,
-    /// Your program, for a situation of `raft-lab list situations`. It gets $ENDPOINTS, and is
-    /// judged by its lines and its exit code.
+    /// A key that your program follows, and a value that it accepts. Repeat it for more values and
+    /// more keys. The lab stores the first values before the start, and later changes and deletes
+    /// these keys.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    put: Vec<(String, String)>,
+    /// A line for `sh` that tests what a copy really serves, and ends with 0. It gets the copy's
+    /// variables, $KEY and $VALUE for each key, and $LEADER.
+    #[arg(long, value_name = "LINE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    check: Option<String>,
+    /// Start a copy again one second after it has ended, as a service manager does.
+    #[arg(long, value_name = "WHEN", ignore_case = true)]
+    restart: Option<RestartWord>,
+    /// Exit codes that are allowed besides 0, such as 1,5.
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = exit_code)]
+    exit_codes: Vec<u8>,
+    /// A prefix of keys that a copy may write without its lock. It can be repeated.
+    #[arg(long, value_name = "PREFIX")]
+    unguarded: Vec<String>,
+    /// Like --users, but your program logs in with a password: $ETCDCTL_USER.
+    #[arg(long)]
+    pub(super) passwords: bool,
+    /// Your program, for a situation of `raft-lab list situations`. It gets $ENDPOINTS, also in an
+    /// argument, and is judged by its calls, its lines and its exit code.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
+}
+
+/// The values of `--restart`.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum RestartWord {
+    #[value(alias = "never")]
+    No,
+    #[value(alias = "OnFailure", alias = "on_failure")]
+    OnFailure,
+    Always,
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) =
+        text.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or("write KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+fn exit_code(text: &str) -> Result<u8, &'static str> {
+    text.trim().parse().or(Err("an exit code is 0 to 255; after signal N it is 128 + N"))
 }
 
 impl ProgramArgs {
@@ -35,34 +92,137 @@ impl ProgramArgs {
             "use the command after `--`: {shown} has no [[program]] that takes it; \
              `raft-lab list situations` names scenarios that do"
         );
+        if let Some(option) = self.options().first().filter(|_| scenario.programs.is_empty()) {
+            bail!("use {option}: {shown} has no [[program]]");
+        }
         let mut plans = BTreeMap::new();
         for (copy, program) in scenario.copies() {
-            let (line, folder) = match &program.command {
-                Some(line) if self.allow_programs => {
-                    (line.clone(), std::path::absolute(file)?.with_file_name(""))
-                }
-                Some(line) => bail!(
+            let mut lines = program.command.iter().chain(&program.check);
+            if let Some(line) = lines.next().filter(|_| !self.allow_programs) {
+                bail!(
                     "perform {shown}: it would run {line:?} with your rights; if you trust all its \
                      commands, add --allow-programs"
-                ),
+                );
+            }
+            let (line, folder) = match &program.command {
+                Some(line) => (line.clone(), std::path::absolute(file)?.with_file_name("")),
                 None if self.command.is_empty() => bail!(
                     "perform {shown}: it tests your program, so add `-- COMMAND`. {}",
                     crate::cli::printable(&scenario.about)
                 ),
-                None => {
-                    let words = shlex::try_join(self.command.iter().map(String::as_str));
-                    (format!("exec {}", words.context("quote the command")?), ".".into())
-                }
+                None => (shell_line(&self.command)?, PathBuf::from(".")),
             };
-            plans.insert(copy, ProgramPlan { name: program.name.clone(), line, folder });
+            // The options are for the command after `--`; without one, for all programs.
+            let none = Self::default();
+            let is_meant = !program.helper && self.command.is_empty() == program.command.is_some();
+            let options = if is_meant { self } else { &none };
+            let check = options.check.clone().or(program.check.clone());
+            let settings =
+                Some(CopySettings { has_check: check.is_some(), ..options.settings(program) });
+            plans.insert(
+                copy,
+                ProgramPlan { name: program.name.clone(), line, folder, check, settings },
+            );
         }
         Ok(plans)
     }
 
+    /// Adds the options to the settings in the file.
+    fn settings(&self, program: &Program) -> CopySettings {
+        let restart = self.restart.map_or(program.restart, |word| match word {
+            RestartWord::No => Restart::No,
+            RestartWord::OnFailure => Restart::OnFailure,
+            RestartWord::Always => Restart::Always,
+        });
+        let mut keys = if self.put.is_empty() { program.keys.clone() } else { BTreeMap::new() };
+        for (key, value) in &self.put {
+            keys.entry(key.clone()).or_default().push(value.clone());
+        }
+        CopySettings {
+            restarts_on_failure: restart != Restart::No,
+            restarts_on_success: restart == Restart::Always,
+            exit_codes: program
+                .exit_codes
+                .iter()
+                .chain(&self.exit_codes)
+                .map(|it| i32::from(*it))
+                .collect(),
+            keys,
+            unguarded: [&program.unguarded[..], &self.unguarded].concat(),
+            has_check: false,
+        }
+    }
+
+    /// Returns the options for a program as words of a command line.
+    fn options(&self) -> Vec<String> {
+        let restart = self.restart.and_then(|word| clap::ValueEnum::to_possible_value(&word));
+        let puts = self.put.iter().map(|(key, value)| ("--put", format!("{key}={value}")));
+        let all = puts
+            .chain(self.check.clone().map(|line| ("--check", line)))
+            .chain(restart.map(|word| ("--restart", word.get_name().to_owned())))
+            .chain(self.exit_codes.iter().map(|code| ("--exit-codes", code.to_string())))
+            .chain(self.unguarded.iter().map(|prefix| ("--unguarded", prefix.clone())));
+        let words = all.flat_map(|(option, value)| [option.to_owned(), value]);
+        words.chain(self.passwords.then(|| "--passwords".to_owned())).collect()
+    }
+
     /// Returns these arguments as they were given.
-    pub(super) fn words(&self) -> impl Iterator<Item = &str> {
-        let flags =
-            [self.allow_programs.then_some("--allow-programs"), self.command.first().map(|_| "--")];
-        flags.into_iter().flatten().chain(self.command.iter().map(String::as_str))
+    pub(super) fn words(&self) -> impl Iterator<Item = String> {
+        let allow = self.allow_programs.then(|| "--allow-programs".to_owned());
+        let before_command = self.command.first().map(|_| "--".to_owned());
+        allow.into_iter().chain(self.options()).chain(before_command).chain(self.command.clone())
+    }
+}
+
+/// Returns the line for `sh` that runs a command. The lab's variables in its words are replaced, so
+/// that `--endpoints '$ENDPOINTS'` needs no wrapper. A word with white space is a script, and stays.
+fn shell_line(command: &[String]) -> Result<String> {
+    let mut line = "exec".to_owned();
+    for word in command {
+        line.push(' ');
+        let mut rest = word.as_str();
+        while let Some((before, name, after)) =
+            next_variable(rest).filter(|_| !word.contains(char::is_whitespace))
+        {
+            line += &format!(
+                "{}\"${{{name}}}\"",
+                shlex::try_quote(before).context("quote the command")?
+            );
+            rest = after;
+        }
+        line += &shlex::try_quote(rest).context("quote the command")?;
+    }
+    Ok(line)
+}
+
+/// Splits a text at its first `$NAME` or `${NAME}` of the lab.
+fn next_variable(text: &str) -> Option<(&str, &str, &str)> {
+    text.match_indices('$').find_map(|(at, _)| {
+        let rest = &text[at + 1..];
+        let (name, after) = match rest.strip_prefix('{') {
+            Some(braced) => braced.split_once('}')?,
+            None => rest.split_at(
+                rest.find(|it: char| !it.is_ascii_alphanumeric() && it != '_')
+                    .unwrap_or(rest.len()),
+            ),
+        };
+        let is_member = matches!(name.as_bytes(), [b'M', b'1'..=b'9']);
+        (is_member || VARIABLES.contains(&name)).then_some((&text[..at], name, after))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_variables_of_the_lab_are_replaced_in_a_command() {
+        let words =
+            ["printf", "%s|", "--a=$ENDPOINTS", "$HOME;${M1}x$M12", "echo $COPY", "", "$(id)"];
+        let line = shell_line(&words.map(str::to_owned)).expect("a line");
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &line]).envs([("ENDPOINTS", "a b"), ("M1", "$M2"), ("COPY", "p1")]);
+        let printed = String::from_utf8(shell.output().expect("sh runs").stdout).expect("text");
+        assert_eq!(printed, "--a=a b|$HOME;$M2x$M12|echo $COPY||$(id)|");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -26,6 +27,15 @@ pub(super) fn script_path(text: &str) -> Result<PathBuf, String> {
     let path = std::path::absolute(text).map_err(|error| error.to_string())?;
     if !path.is_file() {
         return Err("there is no such file; for a solution in the drill's file, use --play".into());
+    }
+    let mut start = Vec::new();
+    // A file that cannot be read is reported when it is started.
+    File::open(&path).and_then(|file| file.take(256).read_to_end(&mut start)).ok();
+    let first_line = start.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    if first_line.starts_with(b"#!") && first_line.ends_with(b"\r") {
+        return Err(
+            "its lines end with CRLF, so its interpreter is not found; run `dos2unix` on it".into(),
+        );
     }
     rustix::fs::access(&path, rustix::fs::Access::EXEC_OK)
         .map_err(|_| "the file is not executable; run `chmod +x` on it")?;
@@ -111,6 +121,7 @@ fn command(lab: &Lab, script: &Path, run: &Path) -> Result<tokio::process::Comma
     let output = File::create(run.join(OUTPUT_FILE)).context("create the script's log")?;
     command
         .env(DIR_VARIABLE, &running.directory)
+        .envs(lab.addresses().iter().flat_map(|member| member.variables()))
         .env("CLUSTER", Vec::from_iter(peers).join(","))
         .envs(ids.map(|(no, id)| (format!("M{no}_ID"), id.to_string())))
         .envs(state.backups.last_good().map(|last| ("BACKUP", &last.file)))

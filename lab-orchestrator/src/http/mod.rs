@@ -25,6 +25,8 @@ mod course;
 mod guard;
 mod hosts;
 mod listener;
+mod play;
+mod player_thread;
 mod progress;
 mod responses;
 mod serve;

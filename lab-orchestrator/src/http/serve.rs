@@ -11,10 +11,11 @@ use tokio_util::sync::CancellationToken;
 use super::guard::Access;
 use super::hosts::{AllowedHosts, loopback_only};
 use super::listener::{ListenError, Listener};
+use super::player_thread::PlayerThread;
 use super::session::{Session, Token};
 use super::stall::StallWatch;
 use super::state::{AppState, Site};
-use super::{api, assets, course, responses, socket};
+use super::{api, assets, course, play, responses, socket};
 
 /// Maximum size of a request's body, in bytes.
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -40,8 +41,13 @@ impl Listening {
         let port = self.address().port();
         let session = Arc::new(Session::new(token, port));
         let access = Access { hosts: AllowedHosts::loopback(port), session: session.clone() };
-        let app =
-            Arc::new(AppState { session, site, stalls: StallWatch::new(), ended: ended.clone() });
+        let app = Arc::new(AppState {
+            session,
+            site,
+            stalls: StallWatch::new(),
+            player: PlayerThread::default(),
+            ended: ended.clone(),
+        });
         tokio::select! {
             () = self.0.serve(routes(app.clone()), access, &ended) => {}
             never = app.stalls.run() => match never {},
@@ -55,6 +61,7 @@ fn routes(app: Arc<AppState>) -> Router {
         .route("/api/session", get(responses::signed_in).post(api::sign_in))
         .route("/api/run", get(course::run).post(course::change_run))
         .route("/api/progress", get(course::progress).post(course::save_progress))
+        .route("/api/play", post(play::play))
         .route("/api/state", get(api::state))
         .route("/api/events", get(api::events))
         .route("/api/recording", get(api::recording))

@@ -7,6 +7,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::class::Class;
+use super::player_thread::PlayerThread;
 use super::progress::ProgressFile;
 use super::served::ServedRun;
 use super::session::Session;
@@ -109,6 +110,7 @@ pub(super) struct AppState {
     pub(super) session: Arc<Session>,
     pub(super) site: Site,
     pub(super) stalls: StallWatch,
+    pub(super) player: PlayerThread,
     /// Cancelled when the server ends.
     pub(super) ended: CancellationToken,
 }

@@ -195,7 +195,13 @@ impl ControlPlane {
         let words = shlex::try_join(words.iter().map(String::as_str))?;
         // It gets none of the user's variables, such as a proxy.
         let line = format!("exec env -i {words} --etcd-servers=https://$M1");
-        Ok(ProgramPlan { name: API_SERVER.to_owned(), line, folder: self.home.clone() })
+        Ok(ProgramPlan {
+            name: API_SERVER.to_owned(),
+            line,
+            folder: self.home.clone(),
+            check: None,
+            settings: None,
+        })
     }
 
     /// Returns kubectl with its variables. It finds no plugin and no configuration of the user.

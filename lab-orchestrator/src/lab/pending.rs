@@ -30,6 +30,8 @@ pub(super) enum Await {
     ControlReply(CommandId, MemberNo),
     /// A held message was released, dropped or duplicated.
     MessageHandled(u64),
+    /// The user's check of this copy has ended.
+    Checked(MemberNo),
 }
 
 /// The effect of an event on something awaited.
@@ -65,6 +67,9 @@ impl PendingCommands {
         if let Event::Program { copy, event: ProgramEvent::Process(process) } = event {
             return self
                 .complete_by_event(&Event::Process { member: *copy, process: process.clone() });
+        }
+        if let Event::Program { copy, event: ProgramEvent::Checked { .. } } = event {
+            return self.complete(Await::Checked(*copy), &Ok(()));
         }
         if !can_complete_commands(event) {
             return Vec::new();
@@ -204,6 +209,7 @@ fn result_of_event(awaits: Await, event: &Event) -> AwaitResult {
             | Await::ReadBack(_)
             | Await::ChangeAnswered(_)
             | Await::LineEnded(_)
+            | Await::Checked(_)
             | Await::StartedOver,
             _,
         ) => AwaitResult::NotYet,

@@ -9,22 +9,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lab_protocol::MemberNo;
+use lab_terminal::MemberAddresses;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::installation::Installation;
 use super::run_name::run_name;
-use super::turn::{Inputs, Loop, run_blocking};
+use super::turn::{Inputs, Loop, PROGRAM_EVENTS_CAPACITY, run_blocking};
 use super::users::PROBE;
 use crate::clients::MakeClients;
 use crate::clock::RunClock;
 use crate::engine::{Engine, EngineError, EngineName};
-use crate::fabric::{Encryption, Endpoint, Fabric, LINK_EVENTS_CAPACITY, MemberKeys};
+use crate::fabric::{Encryption, Endpoint, Fabric, LINK_EVENTS_CAPACITY, MemberKeys, ProgramTls};
 use crate::handle::{LabHandle, REQUESTS_CAPACITY};
 use crate::journal::{self, RING_BYTES};
 use crate::observer::{FOUND_CAPACITY, Finder, OBSERVATIONS_CAPACITY, Observer};
-use crate::security::{Certificates, IssueError, ROOT, Security, credentials};
+use crate::security::{Certificates, IssueError, NAMELESS, Password, ROOT, Security, credentials};
 use crate::supervisor::{
     DirectoryError, LabDirectory, LabRecord, MAX_MEMBERS, Output, PortError, ProgramPlan,
     Supervisor, reserve,
@@ -55,6 +56,8 @@ pub struct LabPlan {
     pub node_args: Vec<OsString>,
     /// The least protection of the cluster. The cluster in the directory keeps a higher one.
     pub security: Security,
+    /// Whether programs log in with a password. It needs [`Security::Users`].
+    pub passwords: bool,
     /// The source of the members' certificates and flags, in a new cluster with TLS.
     pub installation: Installation,
     /// Seed of all random choices.
@@ -83,6 +86,7 @@ impl LabPlan {
             node,
             node_args: Vec::new(),
             security: Security::Plain,
+            passwords: false,
             installation: Installation::Lab,
             seed,
             hold_back: BTreeSet::new(),
@@ -104,6 +108,7 @@ impl fmt::Debug for LabPlan {
             node,
             node_args,
             security,
+            passwords,
             installation,
             seed,
             hold_back,
@@ -120,6 +125,7 @@ impl fmt::Debug for LabPlan {
             .field("node", node)
             .field("node_args", node_args)
             .field("security", security)
+            .field("passwords", passwords)
             .field("installation", installation)
             .field("seed", seed)
             .field("hold_back", hold_back)
@@ -162,6 +168,7 @@ pub struct Lab {
     handle: LabHandle,
     directory: Arc<LabDirectory>,
     certificates: Option<Arc<Certificates>>,
+    addresses: Vec<MemberAddresses>,
     ended: CancellationToken,
     running: JoinSet<()>,
 }
@@ -218,8 +225,21 @@ impl Lab {
             .await
             .map_err(StartError::Fabric)?;
         fabric.set_round_trip(plan.round_trip);
-        for copy in plan.programs.keys().copied().chain(plan.installation.program()) {
-            fabric.listen_to(copy).await.map_err(StartError::Fabric)?;
+        let program_events = mpsc::channel(PROGRAM_EVENTS_CAPACITY);
+        let tls = match (&certificates, &plan.installation) {
+            (None, _) => ProgramTls::None,
+            (Some(certificates), Installation::Lab) => ProgramTls::Ended(certificates.clone()),
+            (Some(_), Installation::OwnCertificates | Installation::Kubeadm(..)) => {
+                ProgramTls::Opaque
+            }
+        };
+        let read =
+            plan.programs.keys().map(|copy| (*copy, Some((tls.clone(), program_events.0.clone()))));
+        for (copy, calls) in read.chain(plan.installation.program().map(|copy| (copy, None))) {
+            fabric.listen_to(copy, calls).await.map_err(StartError::Fabric)?;
+        }
+        if let Some(certificates) = certificates.as_ref().filter(|_| plan.passwords) {
+            certificates.issue_to_user(NAMELESS)?;
         }
         // Members without telemetry are polled, and their output is read.
         let (telemetry_ports, client_urls): (Vec<_>, Vec<_>) = match engine.has_control_socket() {
@@ -274,6 +294,7 @@ impl Lab {
             engine_version,
             addresses,
             certificates: certificates.clone(),
+            password: plan.passwords.then(Password::new),
             own_certificates: None,
             control_plane: None,
             dialler: Dialler::new(credentials(certificates.as_deref(), ROOT)),
@@ -288,13 +309,15 @@ impl Lab {
             programs: plan.programs,
         };
         let parts = run_blocking(move || plan.installation.install(&mut parts).map(|()| parts));
-        let lab = Loop::new(parts.await.map_err(StartError::Installation)?, writer, link_events);
+        let parts = parts.await.map_err(StartError::Installation)?;
+        let addresses = parts.member_addresses().collect();
+        let lab = Loop::new(parts, writer, link_events, program_events);
         let mut running = JoinSet::new();
         running.spawn(lab.run(run, plan.hold_back, inputs));
         // Wait for the first event, so that callers never see an empty state.
         journal.follow(0).ready().await.ok();
         let handle = LabHandle { requests, journal, outputs };
-        Ok(Self { handle, directory, certificates, ended, running })
+        Ok(Self { handle, directory, certificates, addresses, ended, running })
     }
 
     /// The handle through which commands are submitted and the journal is read.
@@ -305,6 +328,11 @@ impl Lab {
     /// Directory of the lab.
     pub fn directory(&self) -> &LabDirectory {
         &self.directory
+    }
+
+    /// The addresses of all members, also of those that are not added yet.
+    pub fn addresses(&self) -> &[MemberAddresses] {
+        &self.addresses
     }
 
     /// The lab's CA, if the cluster has TLS.

@@ -28,9 +28,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use lab_protocol::{
-    CommandId, CommandSource, Ended, Event, MemberNo, MemberPlan, Process, ProgramEvent,
+    CallEvent, CommandId, CommandSource, Ended, Event, MemberNo, MemberPlan, Process, ProgramEvent,
     TerminalOutput,
 };
+use lab_terminal::MemberAddresses;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -46,6 +47,7 @@ use self::kubelet::Kubelet;
 use self::links::LinkReports;
 use self::members::MemberChanges;
 use self::processes::Processes;
+pub(super) use self::programs::CAPACITY as PROGRAM_EVENTS_CAPACITY;
 use self::programs::Programs;
 use self::snapshots::Snapshots;
 use self::terminal::Terminal;
@@ -54,12 +56,12 @@ use super::pending::Await;
 use crate::clients::MakeClients;
 use crate::clock::{RunClock, wall_millis};
 use crate::engine::{Addresses, Engine};
-use crate::fabric::{Fabric, LinkEvent};
+use crate::fabric::{Fabric, LinkEvent, ProgramEvents};
 use crate::handle::Request;
 use crate::journal::JournalWriter;
 use crate::kubernetes::ControlPlane;
 use crate::observer::{Finder, FoundProcess, Observer};
-use crate::security::Certificates;
+use crate::security::{Certificates, Password};
 use crate::supervisor::{
     LabDirectory, LabRecord, Output, ProcessEvent, ProgramPlan, Reservation, Supervisor,
 };
@@ -82,6 +84,8 @@ pub(super) struct Parts {
     pub(super) addresses: Addresses,
     /// The lab's CA, if the cluster has TLS.
     pub(super) certificates: Option<Arc<Certificates>>,
+    /// The password of the programs, if they log in.
+    pub(super) password: Option<Password>,
     /// The folder with the first members' certificates, if a person manages them.
     pub(super) own_certificates: Option<PathBuf>,
     pub(super) control_plane: Option<ControlPlane>,
@@ -100,6 +104,16 @@ pub(super) struct Parts {
 }
 
 impl Parts {
+    /// The addresses of all members, also of those that are not added yet.
+    pub(super) fn member_addresses(&self) -> impl Iterator<Item = MemberAddresses> {
+        (1..).map(MemberNo).zip(&self.ports.members).map(|(member, ports)| MemberAddresses {
+            member,
+            client_url: self.addresses.client_url(*ports),
+            peer_url: self.addresses.peer_url(member),
+            listen_peer_url: self.addresses.listen_peer_url(*ports),
+        })
+    }
+
     /// Whether the members need certificates or manifests on the desk.
     fn is_installed_on_desk(&self) -> bool {
         self.own_certificates.is_some() || self.control_plane.is_some()
@@ -143,6 +157,8 @@ enum Input {
     Observed(Vec<Event>),
     Clients(ClientInput),
     Program(MemberNo, ProgramEvent),
+    /// A copy of a program must start again.
+    RestartDue,
     /// `None`: the supervisor's thread is gone.
     Process(Option<ProcessEvent>),
     /// A process answers at the port of a member that is down.
@@ -189,8 +205,9 @@ impl Loop {
         parts: Parts,
         journal: JournalWriter,
         link_events: mpsc::Receiver<LinkEvent>,
+        program_events: (ProgramEvents, mpsc::Receiver<(MemberNo, ProgramEvent)>),
     ) -> Self {
-        let journal = CommandJournal::new(journal);
+        let journal = CommandJournal::new(journal, parts.password.clone());
         Self {
             lab: Context { parts, journal, processes: Processes::default() },
             starting_over: false,
@@ -202,7 +219,7 @@ impl Loop {
             faults: Faults::default(),
             kubelet: Kubelet::default(),
             links: LinkReports::new(link_events),
-            programs: Programs::new(),
+            programs: Programs::new(program_events.0, program_events.1),
             snapshots: Snapshots::default(),
             terminal: Terminal::default(),
         }
@@ -241,8 +258,16 @@ impl Loop {
                         lab.processes.append_report(&mut lab.journal, event);
                     }
                 }
-                Input::Program(copy, event) => self.programs.append(lab, copy, event),
-                Input::Clients(input) => self.clients.handle(lab, input),
+                Input::Program(copy, event) => {
+                    self.handle_program_event(copy, event);
+                    self.drain_programs();
+                }
+                Input::RestartDue => self.programs.restart_due(lab),
+                Input::Clients(input) => {
+                    // A program's call comes before the change that it has made.
+                    self.drain_programs();
+                    self.clients.handle(&mut self.lab, input);
+                }
                 Input::Process(Some(event)) => self.handle_process_event(event).await,
                 // The supervisor's thread is gone, and with it every process.
                 Input::Process(None) => break,
@@ -274,7 +299,7 @@ impl Loop {
     async fn next_input(&mut self, inputs: &mut Inputs) -> Input {
         let mut observed = Vec::new();
         let (leaving_at, faults_at) = (self.changes.due_at(), self.faults.due_at());
-        let traffic_at = self.links.due_at();
+        let (traffic_at, restart_at) = (self.links.due_at(), self.programs.restart_at());
         tokio::select! {
             () = inputs.ended.cancelled() => Input::End,
             request = inputs.requests.recv() => Input::Request(request),
@@ -293,6 +318,7 @@ impl Loop {
             Some(reply) = self.faults.next_reply() => Input::ControlReply(reply),
             () = wait_until(faults_at) => Input::FaultsDue,
             () = wait_until(self.kubelet.due_at()) => Input::ManifestsDue,
+            () = wait_until(restart_at) => Input::RestartDue,
             () = wait_until(traffic_at) => Input::TrafficDue,
         }
     }
@@ -316,8 +342,35 @@ impl Loop {
         for (&copy, plan) in &self.lab.parts.programs {
             let event = ProgramEvent::Planned(plan.name.clone());
             self.lab.journal.append(Event::Program { copy, event });
+            if let Some(settings) = &plan.settings {
+                let event = ProgramEvent::Configured(Box::new(settings.clone()));
+                self.lab.journal.append(Event::Program { copy, event });
+            }
         }
         self.authentication.plan_users(&mut self.lab);
+    }
+
+    /// Appends an event of a program. A hit ends its fault.
+    fn handle_program_event(&mut self, copy: MemberNo, event: ProgramEvent) {
+        let hit = match &event {
+            ProgramEvent::Calls(call) => match **call {
+                CallEvent::Hit { fault, .. } => Some(fault),
+                _ => None,
+            },
+            _ => None,
+        };
+        self.programs.append(&mut self.lab, copy, event);
+        if let Some(fault) = hit {
+            self.faults.end_after_hit(&mut self.lab, copy, fault);
+        }
+    }
+
+    /// Appends the events of programs that wait in their channel.
+    fn drain_programs(&mut self) {
+        for _ in 0..PROGRAM_EVENTS_CAPACITY {
+            let Some((copy, event)) = self.programs.try_next() else { return };
+            self.handle_program_event(copy, event);
+        }
     }
 
     /// Appends a change of a process, and applies the lasting faults to a new process.

@@ -9,7 +9,7 @@ use etcd_api::etcdserverpb::{
 };
 use tonic::{Code, Status};
 
-use crate::security::{APP, ROOT};
+use crate::security::{APP, PROGRAM, Password, ROOT};
 use crate::workload::{Connection, EtcdError};
 
 /// Name in the certificate of the client that tests the authentication. It is no user.
@@ -25,9 +25,12 @@ pub(super) async fn has_authentication(probe: &Connection) -> Result<bool, Statu
     }
 }
 
-/// Creates [`ROOT`] and [`APP`] with their roles, and enables authentication. After a failure it
-/// can be repeated.
-pub(super) async fn enable_authentication(root: &Connection) -> Result<(), Status> {
+/// Creates [`ROOT`] and [`APP`] with their roles, and [`PROGRAM`] if it has a password. Then
+/// enables authentication. After a failure it can be repeated.
+pub(super) async fn enable_authentication(
+    root: &Connection,
+    password: Option<&Password>,
+) -> Result<(), Status> {
     let mut auth = root.auth();
     for name in [ROOT, APP] {
         allow_existing(auth.role_add(AuthRoleAddRequest { name: name.into() }).await)?;
@@ -35,6 +38,14 @@ pub(super) async fn enable_authentication(root: &Connection) -> Result<(), Statu
         let user = AuthUserAddRequest { name: name.into(), options, ..Default::default() };
         allow_existing(auth.user_add(user).await)?;
         auth.user_grant_role(AuthUserGrantRoleRequest { user: name.into(), role: name.into() })
+            .await?;
+    }
+    if let Some(password) = password {
+        let (name, password) = (PROGRAM.into(), password.reveal().into());
+        allow_existing(
+            auth.user_add(AuthUserAddRequest { name, password, ..Default::default() }).await,
+        )?;
+        auth.user_grant_role(AuthUserGrantRoleRequest { user: PROGRAM.into(), role: APP.into() })
             .await?;
     }
     // The range from the lowest key to the end `\0` has all keys.

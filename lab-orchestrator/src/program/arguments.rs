@@ -10,7 +10,6 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use lab_scenario::Span;
 
-#[cfg(feature = "all-commands")]
 use super::tools::Tool;
 use super::{help, unknown};
 use crate::cli::NodeChoice;
@@ -48,7 +47,6 @@ pub(super) enum Command {
     /// List scenarios, lessons, drills and recorded runs.
     #[command(aliases = ["ls", "scenarios"])]
     List(ListArgs),
-    #[cfg(feature = "all-commands")]
     #[command(flatten)]
     Tool(Tool),
 }
@@ -253,7 +251,14 @@ pub(super) fn read(commit: Option<&str>) -> Command {
     if let Some(command) = drill_to_play(&words).filter(|_| is_terminal) {
         return command;
     }
-    parse(words).unwrap_or_else(|mistake| match mistake {
+    let parsed = parse(words.clone());
+    if parsed
+        .as_ref()
+        .is_err_and(|mistake| !matches!(mistake, Mistake::Other(it) if !it.use_stderr()))
+    {
+        crate::headless::replace_old_junit(&words);
+    }
+    parsed.unwrap_or_else(|mistake| match mistake {
         Mistake::NoCommand(text) => {
             eprintln!("{text}");
             // The exit code that clap has for every other mistake.
@@ -308,7 +313,6 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Command, Mistake> 
         }
     })?;
     match CommandLine::from_arg_matches(&matches).map_err(Mistake::Other)?.command {
-        #[cfg(feature = "all-commands")]
         Command::Tool(tool) if words[1] == "drill" => Ok(Command::Tool(tool.preferring_drills())),
         command => Ok(command),
     }

@@ -12,7 +12,6 @@
 mod arguments;
 mod help;
 mod run;
-#[cfg(feature = "all-commands")]
 mod tools;
 mod unknown;
 

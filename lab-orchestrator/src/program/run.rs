@@ -45,7 +45,6 @@ pub fn main(commit: Option<&str>) -> ExitCode {
 
 fn run(command: Command) -> Result<ExitCode> {
     let workers = match &command {
-        #[cfg(feature = "all-commands")]
         Command::Tool(tool) => tool.workers().unwrap_or(WORKERS),
         _ => WORKERS,
     };
@@ -74,7 +73,6 @@ async fn perform(command: Command) -> Result<ExitCode> {
             up::replay(list::run_folder(run)?, page.into()).await?;
         }
         Command::List(args) => list::list(&args)?,
-        #[cfg(feature = "all-commands")]
         Command::Tool(tool) => return tool.perform(arguments::program).await,
     }
     Ok(ExitCode::SUCCESS)

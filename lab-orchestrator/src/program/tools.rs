@@ -22,12 +22,12 @@ pub(super) enum Tool {
     /// `raft-lab drill` is the same command, with one exception: at a terminal, `raft-lab drill NAME`
     /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.
     #[command(aliases = ["drill", "test"])]
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     /// Perform many scenarios, and print one line for each run.
     ///
     /// This is `raft-lab run` with a short output. On real etcd, a difference counts as valid where the
     /// scenario's file explains it (`on_etcd`, `not_on_etcd`).
-    Matrix(RunArgs),
+    Matrix(Box<RunArgs>),
     /// Check scenario files without performing them.
     #[command(alias = "validate")]
     CheckFile(CheckFileArgs),
@@ -106,9 +106,9 @@ impl Tool {
     /// Runs the command. `program` returns all commands, for the completion script.
     pub(super) async fn perform(self, program: fn() -> clap::Command) -> Result<ExitCode> {
         match self {
-            Self::Run(args) => return Ok(Box::pin(headless::run(args)).await?.into()),
+            Self::Run(args) => return Ok(Box::pin(headless::run(*args)).await?.into()),
             Self::Matrix(args) => {
-                return Ok(Box::pin(headless::run(RunArgs { is_matrix: true, ..args }))
+                return Ok(Box::pin(headless::run(RunArgs { is_matrix: true, ..*args }))
                     .await?
                     .into());
             }

@@ -25,14 +25,7 @@ pub(super) fn message(word: &str, program: &Command) -> String {
         Some(command_line) => format!("\nDid you mean this?\n\t{command_line}\n"),
         None => String::new(),
     };
-    let advice = match cfg!(feature = "all-commands") {
-        true => "Run 'raft-lab --help' for all commands.",
-        false => {
-            "`cargo lab` builds only the commands for the page. For all others, type \
-             `cargo raft-lab` in the place of `raft-lab`."
-        }
-    };
-    format!("raft-lab: unknown command \"{word}\"\n{hint}\n{advice}")
+    format!("raft-lab: unknown command \"{word}\"\n{hint}\nRun 'raft-lab --help' for all commands.")
 }
 
 fn suggestion<'a>(word: &str, program: &'a Command) -> Option<String> {

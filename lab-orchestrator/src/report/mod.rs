@@ -13,6 +13,7 @@
 //! The size of the page is bounded for any length of the run: charts have a maximum number of
 //! buckets, and lists show their first rows and the number of the others.
 
+mod calls;
 mod charts;
 mod figures;
 mod history;
@@ -23,7 +24,7 @@ mod svg;
 pub use figures::Figures;
 pub use history::{HISTORY_FILE, history_line, write_history};
 pub use html::{Page, Section, page};
-pub use programs::{PROGRAMS_FILE, program_output};
+pub use programs::{CALLS_FILE, PROGRAMS_FILE, program_output};
 pub(crate) use svg::escape;
 pub use svg::{Chart, Series, Style};
 

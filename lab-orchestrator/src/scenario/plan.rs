@@ -32,6 +32,10 @@ pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan
     if !cluster.strict_reconfig_check {
         node_args.push("--strict-reconfig-check=false".into());
     }
+    if cluster.passwords {
+        // The usual cost makes a login take longer than the timeouts of many programs.
+        node_args.push("--bcrypt-cost=4".into());
+    }
     node_args.extend(cluster.flags.iter().map(OsString::from));
     let is_raft_node = node.engine == EngineName::RaftNode;
     let program = match is_raft_node && (cluster.training || cluster.bug.is_some()) {
@@ -43,6 +47,7 @@ pub fn plan(node: &NodeChoice, scenario: &Scenario, seed: u64) -> Result<LabPlan
         engine: node.engine,
         node_args,
         security: Security::of(cluster),
+        passwords: cluster.passwords,
         installation: match (cluster.kubernetes, cluster.own_certificates) {
             (true, _) => Installation::Kubeadm(
                 KubernetesPrograms::find()?,

@@ -39,6 +39,6 @@ pub use output::{Lines, Output, OutputLine};
 pub(crate) use ports::BLOCKS_IN_USE;
 pub use ports::{MAX_MEMBERS, MemberPorts, PortError, Reservation, reserve};
 pub use process::ProcessEvent;
-pub use program::{ProgramPlan, run_program, set_users_environment};
+pub use program::{ProgramPlan, run_check, run_program, set_users_environment};
 pub use running_lab::{DIR_VARIABLE, FindError, RunningLab, RunningMember, find, quoted};
 pub use thread::{Order, Supervisor};

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use lab_protocol::{Ended, MemberNo, Process, ProgramEvent};
+use lab_protocol::{CopySettings, Ended, MemberNo, Process, ProgramEvent};
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::KEEPER_ARGUMENT;
 use super::output::{LINE_BYTES, without_control_codes};
@@ -18,6 +18,9 @@ use super::process::TERM_DEADLINE;
 
 /// Time for which output is awaited after the keeper's end. Only a killed keeper leaves a writer.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
+
+/// Time after which the user's check is killed.
+const CHECK_DEADLINE: Duration = Duration::from_secs(60);
 
 /// One copy of a program that the lab can start.
 #[derive(Clone, Debug)]
@@ -28,14 +31,18 @@ pub struct ProgramPlan {
     pub line: String,
     /// Its working directory.
     pub folder: PathBuf,
+    /// A line for `sh` that tests the copy.
+    pub check: Option<String>,
+    /// `None` for a program of the lab itself, whose calls are not read.
+    pub settings: Option<CopySettings>,
 }
 
 impl ProgramPlan {
-    /// Returns the command for [`run_program`].
-    pub fn command(&self) -> io::Result<Command> {
+    /// Returns the command that runs a line in the copy's folder, for [`run_program`].
+    pub fn command(&self, line: &str) -> io::Result<Command> {
         let mut command = Command::new(std::env::current_exe()?);
         // Ctrl-C must not end the keeper before the program.
-        command.args([KEEPER_ARGUMENT, &self.line]).current_dir(&self.folder).process_group(0);
+        command.args([KEEPER_ARGUMENT, line]).current_dir(&self.folder).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         set_users_environment(&mut command)?;
         Ok(command)
@@ -96,8 +103,9 @@ pub async fn run_program(
                 if line.is_empty() {
                     break;
                 }
-                report(ProgramEvent::Line(without_control_codes(line.trim_ascii_end()))).await;
-                line.clear();
+                for text in take_lines(&mut line) {
+                    report(ProgramEvent::Line(text)).await;
+                }
             }
             answer = answers.read_u8(), if !has_ended => match answer {
                 Ok(_) => report(ProgramEvent::Process(Process::Paused { pid })).await,
@@ -109,4 +117,63 @@ pub async fn run_program(
     let code = keeper.wait().await.ok().and_then(|status| status.code());
     let ended = code.map_or(Ended::Unseen, |code| Ended::Exit { code });
     report(ProgramEvent::Process(Process::Down { ended, asked, wiped: false })).await;
+}
+
+/// Takes the lines from bytes that end with a line feed, with the output, or at [`LINE_BYTES`]. A
+/// carriage return alone ends a line too. A line that is too long is split between words.
+fn take_lines(bytes: &mut Vec<u8>) -> Vec<String> {
+    let is_too_long = bytes.len() >= LINE_BYTES && !bytes.ends_with(b"\n");
+    let half = bytes.len() / 2;
+    let last_of = |signs: &[u8]| bytes[half..].iter().rposition(|byte| signs.contains(byte));
+    // A comma or a semicolon is more likely to stand between two pairs than between key and value.
+    let end = last_of(b"\r,;").or_else(|| last_of(b" \t")).filter(|_| is_too_long);
+    let taken = Vec::from_iter(bytes.drain(..end.map_or(bytes.len(), |end| half + end + 1)));
+    let lines = taken.trim_ascii_end().split(|byte| *byte == b'\r').map(without_control_codes);
+    let mut lines = Vec::from_iter(lines);
+    if lines.len() > 1 {
+        lines.retain(|line| !line.is_empty());
+    }
+    lines
+}
+
+/// Runs the user's check to its end. Returns its exit code and its last line.
+pub async fn run_check(copy: MemberNo, keeper: Child) -> (i32, String) {
+    let ((signals, signal_receiver), (sender, mut events)) = (mpsc::channel(1), mpsc::channel(1));
+    let follow = async {
+        let (mut code, mut last) = (-1, String::new());
+        let deadline = Instant::now() + CHECK_DEADLINE;
+        while let Some(event) =
+            timeout_at(deadline, events.recv()).await.ok().filter(|_| Instant::now() < deadline)
+        {
+            match event {
+                Some((_, ProgramEvent::Line(line))) if !line.trim().is_empty() => last = line,
+                Some((
+                    _,
+                    ProgramEvent::Process(Process::Down {
+                        ended: Ended::Exit { code: it }, ..
+                    }),
+                )) => code = it,
+                Some(_) => {}
+                None => return (code, last),
+            }
+        }
+        // Closing the channel of signals kills it.
+        drop((signals, events));
+        (124, format!("it still ran after {} s", CHECK_DEADLINE.as_secs()))
+    };
+    tokio::join!(run_program(copy, keeper, signal_receiver, sender), follow).1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_end_at_a_carriage_return_and_are_split_between_pairs() {
+        assert_eq!(take_lines(&mut b"10%\rleading\r\n".to_vec()), ["10%", "leading"]);
+        assert_eq!(take_lines(&mut b"\n".to_vec()), [""]);
+        let mut long = [&vec![b'x'; LINE_BYTES - 17][..], b", config/colour g"].concat();
+        assert_eq!(take_lines(&mut long).len(), 1);
+        assert_eq!(long, b" config/colour g");
+    }
 }

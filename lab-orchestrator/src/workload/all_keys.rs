@@ -9,6 +9,8 @@
 //! A change is *explained* if a client of the lab got an answer with its revision. All other
 //! changes come from other clients, or from writes of the lab's clients whose answer was lost.
 //!
+//! In a lab with a user's program no change counts as explained, and each one is reported at once.
+//!
 //! All members deliver the same changes, so only the first delivery of a revision counts. A stream
 //! that broke resumes after the newest revision that any member has delivered. Revisions that were
 //! compacted before they were delivered are missing in the reports. The reports show these gaps, so
@@ -47,16 +49,24 @@ struct Shared {
     clusters: Mutex<BTreeMap<ClusterId, ClusterChanges>>,
     /// Notified after each response of a watch.
     received: Notify,
+    /// Whether every change is reported at once.
+    reports_all: bool,
+    /// Locked while a watch reports, so that the reports of all watches keep their order.
+    reporting: tokio::sync::Mutex<()>,
 }
 
 impl AllKeys {
+    pub(super) fn new(reports_all: bool) -> Self {
+        Self(Arc::new(Shared { reports_all, ..Shared::default() }))
+    }
+
     fn clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterId, ClusterChanges>> {
         self.0.clusters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Handles an answer to a client of the lab.
     pub(super) fn add_answer(&self, cluster: ClusterId, call: &Call, outcome: &Outcome) {
-        if let Some(revision) = call.made_revision(outcome) {
+        if let Some(revision) = call.made_revision(outcome).filter(|_| !self.0.reports_all) {
             self.clusters().entry(cluster).or_default().add_answer(revision);
         }
     }
@@ -71,11 +81,14 @@ impl AllKeys {
         clusters.iter_mut().flat_map(report).collect()
     }
 
-    /// Returns reports of the clusters whose unexplained changes need too much memory.
-    fn large_reports(&self) -> Vec<Event> {
+    /// Returns reports of the clusters whose changes must not wait for a read-back.
+    fn due_reports(&self) -> Vec<Event> {
         let mut clusters = self.clusters();
-        let large = clusters.iter_mut().filter(|(_, changes)| changes.is_large());
-        large.flat_map(|(cluster, changes)| changes.report(*cluster, None)).collect()
+        let is_due = |changes: &ClusterChanges| {
+            changes.is_large() || self.0.reports_all && changes.has_news()
+        };
+        let due = clusters.iter_mut().filter(|(_, changes)| is_due(changes));
+        due.flat_map(|(cluster, changes)| changes.report(*cluster, None)).collect()
     }
 
     /// Returns the first revision of a cluster that no member has delivered yet.
@@ -156,7 +169,8 @@ impl AllKeys {
             if !self.receive(current, response) {
                 return;
             }
-            for report in self.large_reports() {
+            let _reporting = self.0.reporting.lock().await;
+            for report in self.due_reports() {
                 // Waits while the lab is slow. Fails only when the lab is ending.
                 events.send(report).await.ok();
             }

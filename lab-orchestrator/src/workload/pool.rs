@@ -92,7 +92,7 @@ impl ClientPool {
                 operation_count: operation_count.clone(),
                 ending: ending.clone(),
                 first_cluster: Arc::default(),
-                all_keys: AllKeys::default(),
+                all_keys: AllKeys::new(settings.reports_all_changes),
             },
             root_dialler: (settings.root != settings.app).then(|| Dialler::new(settings.root)),
             dialler: Dialler::new(settings.app),

@@ -318,7 +318,8 @@ impl LabState {
             .collect();
         let current = reports.iter().map(|(cluster, _)| *cluster).max_by_key(|cluster| {
             let of_cluster = || reports.iter().filter(|(reported, _)| reported == cluster);
-            (of_cluster().any(|(_, status)| status.role == Role::Leader), of_cluster().count())
+            let has_leader = of_cluster().any(|(_, status)| status.role == Role::Leader);
+            (has_leader, of_cluster().count(), *cluster == self.configuration.cluster)
         });
         let best = reports.into_iter().filter(|(cluster, _)| Some(*cluster) == current).max_by_key(
             |(_, status)| {
@@ -707,6 +708,9 @@ mod tests {
         assert_eq!(standings(&state)[2], Standing::Voter);
         report_status(&mut state, 1, (Role::Leader, 2), (&[1, 2, 3], &[]));
         assert_eq!(standings(&state), [Standing::Voter, Standing::Voter, Standing::Elsewhere]);
+        // With one member on each side and no leader, the cluster stays the same.
+        report_status(&mut state, 1, (Role::Follower, 2), (&[1, 2, 3], &[]));
+        assert_eq!(standings(&state)[2], Standing::Elsewhere);
         // It has the member id of a current member, but belongs to another cluster.
         let same_id =
             Event::Identified { member: MemberNo(3), id: MemberId(3), cluster: ClusterId(2) };

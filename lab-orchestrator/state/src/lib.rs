@@ -22,8 +22,10 @@ mod step;
 pub use class::{ClassRequest, ClassSummary, LessonPlace, QuestionVotes};
 pub use lab_state::{
     ActiveFault, Applied, Configuration, LabState, LinkState, MemberState, Standing, backups,
-    drill::DrillState, lesson::LessonState, programs::ProgramState, recovery, story, subjects,
-    tape, terminal, write_flow,
+    drill::DrillState,
+    lesson::LessonState,
+    programs::{NewestCalls, ProgramState},
+    recovery, story, subjects, tape, terminal, write_flow,
 };
 pub use past::{Landmark, LandmarkKind, MAX_PAST_BYTES, Past};
 pub use run_file::{MAX_RUN_BYTES, OpenedRun, RunFileError, RunHead, RunReader, write_run};

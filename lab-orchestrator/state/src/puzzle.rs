@@ -1,5 +1,5 @@
-//! A puzzle as its worker sends it to the page. Page and worker come from the same build, and
-//! nothing here is stored.
+//! A puzzle or a lesson by hand, as `lab-puzzle` sends it to the page. Both come from the same build,
+//! and nothing here is stored. For other lessons and for drills, the page makes the [`Board`] itself.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,16 +24,71 @@ pub struct PuzzleView {
     pub offers: Vec<NamedMove>,
     /// The cluster now.
     pub board: Board,
+    /// The cluster during the last move: one board for each round of messages.
+    pub frames: Vec<Board>,
     /// The finding of the violated check; empty until the puzzle is won.
     pub harm: String,
     /// Paragraphs for the winner.
     pub explanation: Vec<String>,
-    /// The cluster with the rule off and on, at the first move in which they differ.
-    pub twins: Vec<Board>,
-    /// Number of that move, from 1; 0 if it is a move of the setup.
-    pub twins_move: usize,
+    /// The same moves with the rule on; `None` until the puzzle is won, and without a rule.
+    pub twin: Option<Twin>,
     /// Why the file or a move was refused.
     pub problem: String,
+}
+
+/// The first move that ends differently with the rule on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Twin {
+    /// Number of that move, from 1; 0 if it is a move of the setup.
+    pub move_number: usize,
+    /// The effects that it has only with the rule off.
+    pub story_with_rule_off: Vec<Piece>,
+    /// The cluster during that move.
+    pub frames: Vec<Board>,
+    /// The cluster after that move, or at the refusal if a member sends one. Its story has the effects
+    /// that the move has only with the rule on.
+    pub board: Board,
+}
+
+/// A lesson that is played by hand. Each step offers one move, so all steps are known at the start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LessonView {
+    /// Title.
+    pub title: String,
+    /// The steps, in order; none if the file cannot be used.
+    pub steps: Vec<LessonStep>,
+    /// Name of the puzzle that switches the lesson's rule off; empty if there is none.
+    pub puzzle: String,
+    /// Why the file was refused.
+    pub problem: String,
+}
+
+/// One idea of a lesson, with its picture.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LessonStep {
+    /// The text.
+    pub say: String,
+    /// The cluster during the move that has led here: one board for each round of messages.
+    pub frames: Vec<Board>,
+    /// The cluster that the text describes.
+    pub board: Board,
+    /// The move that leads to the next step; `None` if the reader only goes on.
+    pub offer: Option<NamedMove>,
+    /// A question about the result of that move; empty if there is none.
+    pub ask: String,
+    /// The answers to choose from.
+    pub choices: Vec<Choice>,
+}
+
+/// An answer to a question.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Choice {
+    /// The text.
+    pub say: String,
+    /// The reason why it is wrong; empty for the right one.
+    #[serde(default)]
+    pub why_not: String,
 }
 
 /// A move.
@@ -54,8 +109,12 @@ pub struct Board {
     pub members: Vec<BoardMember>,
     /// One link for each pair of members.
     pub links: Vec<Piece>,
-    /// The oldest waiting message in each direction, or the one that refuses a request.
+    /// The oldest waiting message in each direction, and those on their way.
     pub messages: Vec<Piece>,
+    /// Outlines around groups of members. Each part joins two of them, and has the label.
+    pub groups: Vec<Vec<Piece>>,
+    /// Number of the entries that have left the beginning of each log's row.
+    pub hidden_entries: u32,
     /// The clients' requests and their results.
     pub clients: Vec<Piece>,
     /// The effects of the last move, in order.
@@ -86,8 +145,21 @@ pub struct Piece {
     pub text: String,
     /// More words, such as the result of a request.
     pub detail: String,
+    /// A line below a message.
+    pub note: String,
     /// Its classes in the style sheet, such as `leader` or `cut`.
     pub look: String,
     /// The term that gives it its colour.
     pub term: u64,
+    /// Its name and its fields in figure 2 of the Raft paper.
+    pub fields: Vec<String>,
+}
+
+impl Piece {
+    /// Returns the outline of a group with this label: one part between each member and the next.
+    pub fn outline(&self, positions: &[u8]) -> Vec<Self> {
+        let next = positions.iter().skip(usize::from(positions.len() > 1));
+        let parts = positions.iter().zip(next);
+        parts.map(|(from, to)| Self { ends: [*from, *to], ..self.clone() }).collect()
+    }
 }

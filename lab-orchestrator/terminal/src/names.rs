@@ -19,6 +19,20 @@ pub struct MemberAddresses {
     pub listen_peer_url: String,
 }
 
+impl MemberAddresses {
+    /// Returns `$M1`, `$M1_CLIENT`, `$M1_PEER` and `$M1_LISTEN` with their values.
+    pub fn variables(&self) -> [(String, String); 4] {
+        let Self { member, client_url, peer_url, listen_peer_url } = self;
+        let all = [
+            ("", without_scheme(client_url)),
+            ("_CLIENT", client_url),
+            ("_PEER", peer_url),
+            ("_LISTEN", listen_peer_url),
+        ];
+        all.map(|(ending, value)| (format!("M{}{ending}", member.0), value.to_owned()))
+    }
+}
+
 /// The lab's variables with their values, and the endpoints of its members.
 ///
 /// | variable | value |
@@ -59,15 +73,11 @@ impl Variables {
         token: &str,
     ) -> Self {
         let (mut values, mut cluster) = (BTreeMap::new(), Vec::new());
-        for MemberAddresses { member, client_url, peer_url, listen_peer_url } in members {
-            if member.0 <= founders {
-                cluster.push(format!("{member}={peer_url}"));
+        for addresses in members {
+            if addresses.member.0 <= founders {
+                cluster.push(format!("{}={}", addresses.member, addresses.peer_url));
             }
-            let name = format!("M{}", member.0);
-            values.insert(name.clone(), without_scheme(&client_url).to_owned());
-            values.insert(format!("{name}_CLIENT"), client_url);
-            values.insert(format!("{name}_PEER"), peer_url);
-            values.insert(format!("{name}_LISTEN"), listen_peer_url);
+            values.extend(addresses.variables());
         }
         values.insert("CLUSTER".to_owned(), cluster.join(","));
         values.insert("TOKEN".to_owned(), token.to_owned());

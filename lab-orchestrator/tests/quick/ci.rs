@@ -6,6 +6,8 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::command::raft_lab;
+
 const SCENARIO: &str = r#"
 title = "t"
 about = "a"
@@ -127,5 +129,16 @@ fn files_beyond_a_limit_are_refused_with_the_limit() {
         let (code, _, messages) =
             Folder::with("s.toml", &SCENARIO.replace(old, &new)).run("run s.toml");
         assert!(code == 3 && messages.contains(cause), "{cause}: {messages:.300}");
+    }
+}
+
+#[test]
+fn a_wrong_command_line_replaces_an_old_junit_file() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (old, is_replaced) in [("<testsuites errors=\"0\"/>", true), ("notes", false)] {
+        fs::write(folder.path().join("old.xml"), old).expect("written");
+        let (code, _) = raft_lab(folder.path(), "run two-disks --solution gone.sh --junit old.xml");
+        let now = fs::read_to_string(folder.path().join("old.xml")).expect("it is there");
+        assert_eq!((code, now.contains("errors=\"1\"")), (2, is_replaced), "{now}");
     }
 }

@@ -46,6 +46,12 @@ async fn a_shell_injects_faults_and_waits_for_their_effect() {
     .await;
     expect(block(1), 0, "");
     expect(block(2), 0, "cut off");
+    expect(
+        "raft-lab do 'undo faults' 'wait until all agree within 60s' 'type raft-ctl put a b'",
+        0,
+        "OK",
+    );
+    expect("raft-lab do 'finish drill'", 2, "no drill is played");
     expect("raft-lab do 'crsh m1'", 2, "`crash`");
     expect("raft-lab do 'restart m9'", 2, "m9");
     // Elections from before the command do not count.
@@ -89,6 +95,19 @@ async fn a_script_that_fails_or_hangs_loses_and_leaves_no_process() {
     eventually("the end of its child", async || !is_running(pid)).await;
     let (code, text) = solve(folder, drill("1s"), "sleep 600");
     assert!(code == 1 && text.contains("was killed"), "{text}");
+    let (code, text) = solve(folder, drill("60s"), "test -n \"$M4_PEER\"");
+    assert_eq!(code, 0, "a script has the address of a member that is not added yet: {text}");
+    let (code, text) = solve(folder, drill("60s"), "#!/bin/sh\r\ntrue\r\n");
+    assert!(code == 2 && text.contains("CRLF"), "{text}");
+    let unprepared = std::fs::read_to_string(folder.join("d.toml")).expect("written");
+    let unprepared = unprepared.replace("wait_until = 'leader'", "do = ['type cat missing']");
+    std::fs::write(folder.join("d.toml"), unprepared).expect("written");
+    let (code, text) = solve(folder, "d.toml", "touch \"$0.ran\"");
+    assert!(
+        code == 2 && text.contains("no script has run") && text.contains("\"score\": null"),
+        "{text}"
+    );
+    assert!(!folder.join("it's.sh.ran").exists() && !text.contains("solution.log"), "{text}");
     let (code, text) = solve(folder, "leader-failure", "");
     assert!(code == 3 && text.contains("no drill"), "{text}");
 }

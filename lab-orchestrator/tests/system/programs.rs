@@ -12,10 +12,15 @@ use crate::processes::{is_running, is_stopped};
 
 const RUN: &str = "run own.toml --allow-programs";
 
+/// Makes a scenario whose program need not connect.
 fn scenario(command: &str, actions: &[&str]) -> TempDir {
+    scenario_with(&format!("command = {command:?}\nhelper = true"), actions)
+}
+
+fn scenario_with(program: &str, actions: &[&str]) -> TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let text = format!(
-        "title = 't'\nabout = 'a'\n[cluster]\nmembers = 1\n[[program]]\ncommand = {command:?}\n\
+        "title = 't'\nabout = 'a'\n[cluster]\nmembers = 1\n[[program]]\n{program}\n\
          [[step]]\nsay = 's'\ndo = {actions:?}"
     );
     fs::write(folder.path().join("own.toml"), text).expect("written");
@@ -49,11 +54,16 @@ fn mistakes_about_programs_are_found_before_a_run() {
     for (action, code, words) in [
         ("type python3 app.py", 1, "there is no `python3` here"),
         ("partition p1 | rest", 3, "`p1` is a program"),
+        ("lose answer of m1", 3, "`m1` is no program"),
+        ("crash m1 for 1s", 0, "1 steps"),
         ("crash p2", 3, "nothing is named `p2`"),
         ("wait until m1 printed \"x\"", 3, "`m1` is no program"),
     ] {
         expect(&scenario("true", &[action]), "check-file --strict own.toml", code, words);
     }
+    let unjudged = scenario_with("", &["crash m1 for 1s"]);
+    expect(&unjudged, "check-file --strict own.toml", 1, "tests the work of this program");
+    expect(&unjudged, "run own.toml -- sleep 99", 2, "p1 never connected");
 }
 
 #[test]
@@ -108,4 +118,91 @@ fn a_daemon_is_paused_with_its_program_and_ends_with_the_lab() {
         let daemon = Pid::from_raw(daemon.cast_signed()).expect("an id");
         wait_for("the end of the daemon", || !is_running(daemon));
     }
+}
+
+#[test]
+fn after_ctrl_c_a_program_cleans_up_and_its_output_is_saved() {
+    let command = "trap 'echo cleaned; exit 1' TERM; touch ready; sleep 600 & wait";
+    let folder = scenario(command, &["wait 10m"]);
+    let mut lab =
+        Process::start(Command::new(program("raft-lab")).args(RUN.split(' ')).current_dir(&folder));
+    wait_for("the program", || folder.path().join("ready").exists());
+    lab.signal(Signal::INT);
+    wait_for("the end of the lab", || !lab.is_running());
+    assert!(read_of_run(&folder, "programs.log").contains("p1  cleaned"));
+}
+
+/// Reads a file of the only run.
+fn read_of_run(folder: &TempDir, name: &str) -> String {
+    let run =
+        fs::read_dir(folder.path().join("runs")).expect("runs").flatten().next().expect("a run");
+    String::from_utf8_lossy(&fs::read(run.path().join(name)).expect(name)).into_owned()
+}
+
+/// `raft-ctl` speaks gRPC. It ends when its stream does, so it needs its restart.
+#[test]
+fn grpc_with_a_password_is_read_and_stays_on_its_links() {
+    let program = r#"
+        command = 'echo "$ETCDCTL_USER" | tee user; raft-ctl --endpoints $M1 put login "$ETCDCTL_USER"; raft-ctl --endpoints $M1 member list | grep -q $M1 && exec raft-ctl --endpoints $M1 watch --prefix k/ --rev 1'
+        check = 'test "$(raft-ctl --endpoints $M1 get "$KEY" --print-value-only)" = "$VALUE"'
+        rules = ["watches"]"#;
+    let actions = [
+        "wait until app in sync within 60s",
+        "end watch of app",
+        "wait until app hit within 60s",
+        "change key of app",
+        "delete key of app",
+        "wait until app in sync within 60s",
+        "check app",
+    ];
+    let folder = scenario_with(program, &actions);
+    let options = "--passwords --restart on-failure --put k/a=<1> --put k/a=2 --put k/b=3";
+    for line in [&format!("{RUN} {options}"), "check last"] {
+        expect(&folder, line, 0, "a watch stream ends");
+    }
+    let calls = read_of_run(&folder, "calls.log");
+    for words in
+        ["Authenticate", "Watch k/* from revision 1", "k/a=2", "k/b deleted", "program:***"]
+    {
+        assert!(calls.contains(words), "{words} in {calls}");
+    }
+    assert!(!calls.contains("get k/a"), "the check's read is not the program's: {calls}");
+    assert!(read_of_run(&folder, "report.html").contains("k/a=&lt;1&gt;"));
+    let user = fs::read_to_string(folder.path().join("user")).expect("written");
+    let password = user.trim().strip_prefix("program:").expect("a password");
+    assert!(!read_of_run(&folder, lab_protocol::recording::JOURNAL_FILE).contains(password));
+}
+
+#[test]
+fn a_held_write_arrives_after_its_program_has_ended() {
+    let program = "command = 'until [ -e go ]; do sleep 0.1; done; raft-ctl --endpoints $M1 put k late'\n\
+                   check = 'touch go'";
+    let actions = [
+        "hold write of app",
+        "check app",
+        "wait until app hit within 60s",
+        "isolate app",
+        "crash app",
+        "heal app<>all",
+        "type raft-ctl get k",
+        "wait until not said \"late\"",
+        "lift app",
+        "wait until app wrote within 60s",
+    ];
+    expect(&scenario_with(program, &actions), RUN, 0, "a write is held");
+}
+
+#[test]
+fn the_users_check_decides() {
+    let folder = scenario_with(
+        "command = 'sleep 600'\nhelper = true\ncheck = 'echo stale; exit 4'",
+        &["check app"],
+    );
+    expect(&folder, RUN, 1, "your check ended with 4 for COPY=p1: `stale`");
+    expect(
+        &scenario_with("check = 'true'", &["check app"]),
+        "run own.toml -- true",
+        3,
+        "--allow-programs",
+    );
 }

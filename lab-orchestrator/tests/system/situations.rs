@@ -6,7 +6,7 @@ use testkit::{program, repository, target_folder};
 
 use crate::command::raft_lab;
 
-fn run(arguments: &str) -> (i32, String) {
+pub(crate) fn run(arguments: &str) -> (i32, String) {
     let line = format!("run --runs {} {arguments}", target_folder().join("runs").display());
     raft_lab(&repository().join("book/examples"), &line)
 }
@@ -45,8 +45,10 @@ situations! {
     silent_watch: "watcher", "`green` at the end, but p1 printed `config/colour=white`";
     compacted_watch: "watcher", "`green` at the end, but p1 printed `config/colour=white`";
     dead_endpoint: "watcher", "the last line of p1 is `watch: ";
-    no_leader: "watcher", "for `app printed \"green\"`";
-    revision_goes_back: "watcher", "`yellow` at the end, but p1 printed `config/colour=green`";
+    no_leader: "watcher", "no watch or read has brought this to p1";
+    token_expires: "watcher", "invalid auth token";
+    waiting_candidate: "candidate", " printed `leading` at";
+    revision_goes_back: "watcher", "`white` at the end, but p1 printed `config/colour=green`";
     lost_lease: "election", "two lead at";
     paused_lock_holder: "lock", "`wrote the result`";
     unknown_outcome: "orders", "`paid` at the end, but p1 printed `orders/";
@@ -62,9 +64,9 @@ fn the_examples_pass_with_python_tools() {
     let python = std::env::var_os("RAFTLAB_PYTHON_TOOLS").expect("`cargo lab-test` sets it");
     let state = tempfile::tempdir().expect("a folder");
     for line in [
-        "ruff check --no-cache",
-        "ruff format --no-cache --check",
-        "mypy --strict --cache-dir /dev/null .",
+        "ruff check --no-cache . ../../lab-orchestrator/tests/programs",
+        "ruff format --no-cache --check . ../../lab-orchestrator/tests/programs",
+        "mypy --strict --cache-dir /dev/null . ../../lab-orchestrator/tests/programs",
         "pytest -p no:cacheprovider",
     ] {
         let mut command = Command::new(&python);

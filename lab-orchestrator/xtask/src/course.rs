@@ -1,7 +1,7 @@
 //! Joins the outline of the course, `lab-ui/course.toml`, with the titles of its scenario files.
 //!
-//! The result is `course.txt`: one line for each track, entry, merged lesson and puzzle, with tabs
-//! between the fields. `lab-ui/src/model/course.rs` reads it.
+//! The result is `course.txt`: one line for each track, entry, merged lesson, chapter, puzzle, topic
+//! and rule, with tabs between the fields. `lab-ui/src/model/course.rs` reads it.
 
 use std::fs;
 use std::path::Path;
@@ -18,26 +18,46 @@ pub(crate) fn file() -> Result<(String, String)> {
     let mut text = String::new();
     for track in outline["track"].as_array().context("find [[track]] in course.toml")? {
         text += &line(&["track", &words(&track["title"]), &words(&track["about"])]);
-        for entry in track["entries"].as_array().into_iter().flatten() {
+        for entry in list(&track["entries"]) {
             let name = words(&entry["name"]);
             let path = files.iter().find(|path| path.file_stem() == Some(name.as_ref()));
-            let scenario = read_toml(path.with_context(|| {
+            let path = path.with_context(|| {
                 format!("find `{name}` of course.toml in scenarios/lessons or scenarios/drills")
-            })?)?;
-            let kind = if scenario.get("drill").is_some() { "drill" } else { "lesson" };
+            })?;
+            let by_hand = places::ui().join(format!("track/{name}.toml"));
+            let file = read_toml(if by_hand.is_file() { &by_hand } else { path })?;
+            let kind = match file.get("drill") {
+                Some(_) => "drill",
+                None if by_hand.is_file() => "by-hand",
+                None => "lesson",
+            };
             let (level, minutes) = (entry["level"].to_string(), entry["minutes"].to_string());
-            text += &line(&[kind, &name, &words(&scenario["title"]), &level, &minutes]);
-            for merged in entry["merged"].as_array().into_iter().flatten() {
+            text += &line(&[kind, &name, &words(&file["title"]), &level, &minutes]);
+            for merged in list(&entry["merged"]) {
                 text += &line(&["merged", &words(merged)]);
             }
         }
     }
-    for path in places::puzzles()? {
-        let (name, puzzle) =
-            (path.file_stem().unwrap_or_default().to_string_lossy(), read_toml(&path)?);
-        text += &line(&["puzzle", &name, &words(&puzzle["title"]), &puzzle["level"].to_string()]);
+    for chapter in list(&outline["chapter"]) {
+        text += &line(&["chapter", &words(&chapter["title"]), &words(&chapter["about"])]);
+        for name in list(&chapter["puzzles"]).map(words) {
+            let puzzle = read_toml(&places::root().join(format!("scenarios/puzzles/{name}.toml")))?;
+            text +=
+                &line(&["puzzle", &name, &words(&puzzle["title"]), &puzzle["level"].to_string()]);
+        }
+    }
+    for topic in list(&outline["topic"]) {
+        text += &line(&["topic", &words(&topic["title"]), &words(&topic["about"])]);
+        for rule in list(&topic["rules"]) {
+            text += &line(&["rule", &words(&rule["puzzle"]), &words(&rule["say"])]);
+        }
     }
     Ok(("course.txt".to_owned(), text))
+}
+
+/// Returns the elements of a list; none if it is missing.
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
 }
 
 fn read_toml(path: &Path) -> Result<Value> {
@@ -61,7 +81,10 @@ mod tests {
     #[test]
     fn every_lesson_drill_and_puzzle_is_in_the_course_once() {
         let (_, text) = file().expect("the course");
-        let entries = text.lines().filter(|line| !line.starts_with("track"));
+        let is_entry = |line: &&str| {
+            ["track", "chapter", "topic", "rule"].iter().all(|kind| !line.starts_with(kind))
+        };
+        let entries = text.lines().filter(is_entry);
         let mut names: Vec<_> = entries.filter_map(|line| line.split('\t').nth(1)).collect();
         let files = [places::lessons(), places::drills(), places::puzzles()]
             .map(|files| files.expect("files"));
@@ -70,6 +93,10 @@ mod tests {
         names.sort_unstable();
         stems.sort_unstable();
         assert_eq!(names, stems);
+        for rule in text.lines().filter_map(|line| line.strip_prefix("rule\t")) {
+            let (puzzle, _) = rule.split_once('\t').expect("two fields");
+            assert!(puzzle.is_empty() || stems.contains(&puzzle), "{rule}");
+        }
         assert!(!text.contains("\tnull"), "each entry has `level` and `minutes`");
     }
 }

@@ -42,14 +42,11 @@ fn build() -> Result<()> {
     build_programs()
 }
 
-/// Cargo's arguments that leave out the commands of `raft-lab` that the page does not need.
-pub(crate) const ONLY_FOR_THE_PAGE: &str = "--no-default-features --features raft-ctl/program";
-
-/// Builds everything without optimisation. `features` has cargo's arguments that choose them.
-fn build_quickly(features: &str) -> Result<()> {
+/// Builds everything without optimisation.
+fn build_quickly() -> Result<()> {
     say("build raft-node, raft-ctl and raft-lab, and the page beside them");
     let programs = PlainCommand::cargo(&format!(
-        "build --profile quick {QUICK_PACKAGES} {features} {PROGRAMS} --bin book-builder"
+        "build --profile quick {QUICK_PACKAGES} {PROGRAMS} --bin book-builder"
     ));
     std::thread::scope(|scope| {
         let page = scope.spawn(|| page::build_with(page::Profile::Quick));
@@ -70,9 +67,11 @@ pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
         build()?;
         places::release("raft-lab").display().to_string()
     } else {
-        build_quickly(ONLY_FOR_THE_PAGE)?;
+        build_quickly()?;
         say("this build is not optimised; if the lab is slow, use `cargo lab --release`");
-        build_puzzles_in_the_background()?;
+        if arguments.iter().any(|argument| argument.starts_with("--class")) {
+            build_puzzles_in_the_background()?;
+        }
         quick("raft-lab")
     };
     say("everything is built; the lab starts and prints the address of the page");
@@ -81,11 +80,11 @@ pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
     match become_program(&lab)? {}
 }
 
-/// The worker of the puzzles would double the wait for the first page. The build stays in this
-/// process group, so Ctrl-C ends it together with the lab.
+/// The lab plays puzzles only for its owner. The viewers of a class need their worker, whose build
+/// would double the wait. The build stays in this process group, so Ctrl-C ends it with the lab.
 fn build_puzzles_in_the_background() -> Result<()> {
     let log = places::target().join("puzzles.log");
-    say(&format!("the puzzles are built in the background; see {}", log.display()));
+    say(&format!("the puzzles of the class are built in the background; see {}", log.display()));
     let output =
         std::fs::File::create(&log).with_context(|| format!("create {}", log.display()))?;
     let xtask = std::env::current_exe().context("find xtask")?.display().to_string();
@@ -98,9 +97,9 @@ fn build_puzzles_in_the_background() -> Result<()> {
         .context("start the build of the puzzles")
 }
 
-/// Builds `raft-lab` with all commands, without optimisation, and becomes it.
+/// Builds `raft-lab` without optimisation, and becomes it.
 pub(crate) fn run_any_command(arguments: &[String]) -> Result<()> {
-    build_quickly("")?;
+    build_quickly()?;
     let here = std::env::current_dir().context("find the working directory")?;
     let lab = PlainCommand::new(quick("raft-lab"), arguments.iter().cloned()).in_folder(&here);
     match become_program(&lab)? {}

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  lab-ui ── cargo, profile `page` ──► lab-ui.wasm ── wasm-bindgen, `slim` ────┐
-//!  lab-ui/{index.html,boot.js,style/,fonts/,course.toml,messages/} ────────────┤
+//!  lab-ui/{index.html,boot.js,style/,fonts/,course.toml,track/,messages/} ─────┤
 //!                                                          lab-orchestrator/page, each with .br
 //! ```
 //!
@@ -25,9 +25,9 @@ use crate::{course, messages, places};
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
 /// The maximum size of wasm and JavaScript together, in compressed bytes.
-pub(crate) const BUDGET_BYTES: usize = 400_000;
+pub(crate) const BUDGET_BYTES: usize = 420_000;
 
-/// The program that plays the puzzles, and its largest size in compressed bytes.
+/// The program that plays the puzzles and the first track, and its largest size in compressed bytes.
 const PUZZLE_WORKER: &str = "puzzle-worker";
 const PUZZLE_WORKER_BYTES: u64 = 1_500_000;
 
@@ -35,9 +35,9 @@ const PUZZLE_WORKER_BYTES: u64 = 1_500_000;
 const STATIC: [&str; 3] = ["index.html", "boot.js", "preview.png"];
 
 /// The files in `lab-ui/style` that make `style.css`. Later rules win.
-const STYLES: [&str; 10] = [
-    "base", "panels", "picture", "terminal", "drill", "words", "lesson", "course", "puzzle",
-    "layout",
+const STYLES: [&str; 13] = [
+    "base", "panels", "picture", "terminal", "drill", "words", "lesson", "course", "board",
+    "puzzle", "track", "layout", "guided",
 ];
 
 /// The way in which the page is compiled.
@@ -272,7 +272,7 @@ fn style_sheet() -> Result<String> {
     STYLES.iter().map(read).collect()
 }
 
-/// Copies the static files, the fonts and the puzzles, and adds their names to `names`.
+/// Copies the static files, the fonts, the first track and the puzzles, and adds their names to `names`.
 fn copy_static(ui: &Path, folder: &Path, names: &mut Vec<PathBuf>) -> Result<()> {
     for name in STATIC {
         let source = ui.join(name);
@@ -281,9 +281,11 @@ fn copy_static(ui: &Path, folder: &Path, names: &mut Vec<PathBuf>) -> Result<()>
         write_changed(&folder.join(name), &bytes)?;
         names.push(PathBuf::from(name));
     }
-    for (name, source) in
-        [("fonts", ui.join("fonts")), ("puzzles", places::root().join("scenarios/puzzles"))]
-    {
+    for (name, source) in [
+        ("fonts", ui.join("fonts")),
+        ("track", ui.join("track")),
+        ("puzzles", places::root().join("scenarios/puzzles")),
+    ] {
         let mut files = Vec::new();
         copy_all(&source, &folder.join(name), &mut files)?;
         names.extend(files.into_iter().map(|file| Path::new(name).join(file)));

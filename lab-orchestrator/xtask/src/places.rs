@@ -61,6 +61,11 @@ pub(crate) fn lessons() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("lessons"))
 }
 
+/// The lessons that are played by hand, and the scene of the start page.
+pub(crate) fn track() -> anyhow::Result<Vec<PathBuf>> {
+    files(&ui().join("track"))
+}
+
 /// The puzzles, in the order in which they are played.
 pub(crate) fn puzzles() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("puzzles"))

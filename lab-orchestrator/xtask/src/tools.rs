@@ -10,8 +10,12 @@ use crate::command::{PlainCommand, install, install_unless, is_installed, is_roo
 
 /// A tool's programs, its Debian packages, and the filterset of its tests.
 const TOOLS: [(&[&str], &str, &str); 10] = [
-    (&["python3"], "python3", "test(situations::)"),
-    (&["patroni", "psql"], "patroni postgresql python3-etcd", "test(=long::patroni)"),
+    (&["python3"], "python3", "test(/situations::|^long::unchanged::/)"),
+    (
+        &["patroni", "psql"],
+        "patroni postgresql python3-etcd",
+        "test(/^long::(unchanged::)?patroni/)",
+    ),
     (&["age"], "age", "test(/with_age::|with_seaweedfs::/)"),
     (&["strace"], "strace", "test(/^strace::|disk_faults_work_on_etcd/)"),
     (&["openssl"], "openssl", "test(openssl::)"),
@@ -55,6 +59,10 @@ pub(crate) fn missing() -> Vec<(String, &'static str)> {
     if !["kubeadm", "kube-apiserver", "kubectl"].into_iter().all(is_installed) {
         let what = "install Kubernetes (conda-forge: kubernetes-server kubernetes-client)";
         missing.push((what.to_owned(), "test(/^long::kubeadm::/)"));
+    }
+    if !["traefik", "coredns"].into_iter().all(is_installed) {
+        let what = "install traefik and CoreDNS (conda-forge: traefik coredns)";
+        missing.push((what.to_owned(), "test(/^long::unchanged::(traefik|coredns)/)"));
     }
     let chromiums = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
     let is_named = std::env::var_os("RAFTLAB_CHROMIUM").is_some();

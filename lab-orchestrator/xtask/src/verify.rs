@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::command::{PlainCommand, say};
 use crate::page::{self, WASM};
-use crate::{deny, lab, nextest};
+use crate::{deny, nextest};
 
 /// Packages that must build for wasm: the page, the simulated lab, and packages that these use.
 const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-state -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
@@ -31,8 +31,7 @@ fn lints() -> Result<()> {
     } else {
         TARGETS.iter().try_for_each(|all| clippy(&format!("{all} -- -D warnings")).run())?;
     }
-    // `cargo lab` builds `raft-lab` with fewer commands.
-    clippy(&format!("{} --bin raft-lab -- -D warnings", lab::ONLY_FOR_THE_PAGE)).run()
+    Ok(())
 }
 
 /// The warnings and errors in cargo's JSON output, as the compiler prints them.

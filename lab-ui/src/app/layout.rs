@@ -30,6 +30,8 @@ impl App {
             chosen
                 .filter(|state| !parts::shows(state, PicturePart::Timeline))
                 .map(|_| "no-timeline"),
+            chosen.filter(|state| !parts::are_of_members(state)).map(|_| "small-ring"),
+            summary.board.is_some().then_some("with-board"),
             "lab",
             self.drawer.then_some("drawer"),
             self.embed.then_some("embed"),

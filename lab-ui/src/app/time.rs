@@ -78,15 +78,14 @@ impl App {
     /// Holds a lesson at its next decisive moment, and ends the tape at the shown moment.
     pub(super) fn follow_tour(&self) {
         let mut store = self.store.borrow_mut();
-        let position = store.position_to_keep(|run| reload::number(run, "moment"));
+        store.follow_teacher(page_millis());
+        let position = store.follow_lesson_from(|run| reload::number(run, "moment"), page_millis());
         if let (Some(micros), Some(state)) = (position, &store.state) {
             reload::set_number(&state.run, "moment", micros);
         }
-        store.follow_teacher(page_millis());
         if let (Some(place), Some(feed)) = (store.new_place_of_teacher(), &self.feed) {
             feed.send(&ClientFrame::Class(lab_state::ClassRequest::Lead(place)));
         }
-        store.follow_lesson(page_millis());
         if let Some(moment) = store.moment.as_ref().filter(|_| store.is_touring()) {
             let mut canvas_view = self.canvas_view.borrow_mut();
             // The tape does not move while the user drags the time on it.

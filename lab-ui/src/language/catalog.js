@@ -32,7 +32,8 @@ const EDGES = /^((?:[^\p{L}`]|\bm\d+\b)*)(.*?)((?:[^\p{L}`]|\bm\d+\b){0,40})$/su
 
 // Code, names with a digit or a sign in them, abbreviations and units are the same in all languages.
 // So are the values after a condition, as in "`up = 2`; up: 3".
-const NEUTRAL = /`[^`]*`(?:; [\w ,]+: [\d.]+(?: m?s)?(?=;|\.?$))*|\/s\b|\b(?:ms|min|kB|etcd|Raftlab|Raft|[A-Z]{2,})\b/g;
+// And so is a key with its value, as in "x = new".
+const NEUTRAL = /^\S+ = \S+$|`[^`]*`(?:; [\w ,]+: [\d.]+(?: m?s)?(?=;|\.?$))*|\/s\b|\b(?:ms|min|kB|etcd|Raftlab|Raft|RequestVote|AppendEntries|[A-Z]{2,})\b/g;
 const NAME = /[\d_/$=@\\]|\w\.\w|^--|^raft-|^[a-f]{4}\W*$/;
 
 // Returns the number of letters in the English words of a text.

@@ -7,10 +7,7 @@ use lab_state::{
     tape::{BUCKET_MICROS, Bucket, Outcomes},
 };
 
-use super::{
-    requests::{self, SingleReply, SingleRequest},
-    wording,
-};
+use super::wording;
 
 /// Number of the tape's buckets in a second.
 const SECOND: u64 = 1_000_000 / BUCKET_MICROS;
@@ -48,16 +45,11 @@ pub struct RequestGroup {
     pub short: String,
 }
 
-/// Returns a lesson's single requests. Without any, returns the recent writes by fate or, if no
-/// client has written lately, the reads.
+/// Returns the recent writes by fate or, if no client has written lately, the reads.
 ///
 /// The newest bucket is not complete, so it counts only if the picture `is_still`. Otherwise the
 /// rate would rise and fall ten times a second.
 pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<RequestGroup> {
-    let singles = requests::newest(state);
-    if !singles.is_empty() {
-        return singles.into_iter().map(describe_single).collect();
-    }
     let tape = &state.tape;
     // The page's clock is ahead of the events that are still on their way to it.
     let now_micros = if is_still { now_micros } else { state.at_micros };
@@ -99,22 +91,6 @@ pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<Reques
     groups
 }
 
-fn describe_single(request: SingleRequest) -> RequestGroup {
-    let SingleRequest { member, asked, reply, .. } = request;
-    let (fate, answer) = match &reply {
-        SingleReply::Waiting => (Fate::Waiting, "waits"),
-        SingleReply::Done(answer) => (Fate::Ok, answer.as_str()),
-        SingleReply::Refused => (Fate::Failed, "refused"),
-        SingleReply::Timeout => (Fate::Unknown, "timed out"),
-        SingleReply::Error => (Fate::Unknown, "error"),
-    };
-    // The page translates a text that begins with `put` as one command.
-    let answer = crate::language::translated(answer);
-    let short = format!("{asked}: {answer}");
-    let long = member.map_or(short.clone(), |member| format!("{asked} ({member}): {answer}"));
-    RequestGroup { fate, count: 1, long, short }
-}
-
 fn describe(fate: Fate, count: u64, are_writes: bool) -> RequestGroup {
     let long = match (fate, are_writes, count) {
         (Fate::Ok, true, 1) => "1 write ok in the last second".to_owned(),
@@ -149,9 +125,7 @@ pub fn connection(state: &LabState, no: MemberNo) -> Option<LinkCondition> {
         !spec.is_idle() && (is_chosen || spec.members.contains(&no))
     });
     let mut operations = state.tape.single_operations.iter();
-    let is_used = has_workload
-        || operations.any(|it| it.member == no && it.returned.is_none())
-        || requests::newest(state).pop().is_some_and(|request| request.member == Some(no));
+    let is_used = has_workload || operations.any(|it| it.member == no && it.returned.is_none());
     disturbed.copied().or((runs && is_used).then_some(LinkCondition::Open))
 }
 

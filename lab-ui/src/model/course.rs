@@ -7,6 +7,10 @@ pub struct Course {
     pub tracks: Vec<Track>,
     /// The puzzles, in order.
     pub puzzles: Vec<Entry>,
+    /// The same puzzles, by chapter.
+    pub chapters: Vec<Track>,
+    /// The rules of Raft, by topic. Each entry has a rule as its title, and names its puzzle.
+    pub topics: Vec<Track>,
     /// Lessons that were merged into another one, each with the name of that one.
     merged: Vec<(String, String)>,
 }
@@ -23,7 +27,7 @@ pub struct Track {
 }
 
 /// A lesson, a drill or a puzzle.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
     /// Name of its scenario file.
     pub name: String,
@@ -33,6 +37,8 @@ pub struct Entry {
     pub is_drill: bool,
     /// Whether it is a puzzle.
     pub is_puzzle: bool,
+    /// Whether it is a lesson that can be played by hand.
+    pub is_by_hand: bool,
     /// Difficulty, from 1 to 4.
     pub level: u32,
     /// Usual time that a learner needs.
@@ -55,47 +61,68 @@ pub struct Progress(Vec<(String, Achieved)>);
 impl Entry {
     /// Returns the address that starts it.
     pub fn link(&self) -> String {
-        [if self.is_puzzle { "#puzzle=" } else { "#scenario=" }, &self.name].concat()
+        match self {
+            Self { is_puzzle: true, name, .. } => ["#puzzle=", name].concat(),
+            Self { is_by_hand: true, name, .. } => ["#lesson=", name].concat(),
+            _ => self.run_link(),
+        }
+    }
+
+    /// Returns the address that runs it in a lab whose time passes.
+    pub fn run_link(&self) -> String {
+        ["#scenario=", &self.name].concat()
     }
 }
 
 impl Course {
     /// Reads the file that `xtask` writes. Other lines are ignored.
     pub fn parse(text: &str) -> Self {
-        let mut tracks: Vec<Track> = Vec::new();
-        let (mut merged, mut puzzles) = (Vec::new(), Vec::new());
+        let mut course = Self::default();
         for line in text.lines() {
-            match (&line.split('\t').collect::<Vec<_>>()[..], tracks.last_mut()) {
-                (&["track", title, about], _) => {
-                    tracks.push(Track {
-                        title: title.into(),
-                        about: about.into(),
-                        entries: vec![],
-                    });
-                }
-                (&["puzzle", name, title, level], _) => puzzles.push(Entry {
-                    name: name.into(),
-                    title: title.into(),
-                    is_drill: false,
-                    is_puzzle: true,
-                    level: level.parse().unwrap_or(1),
-                    minutes: 0,
-                }),
-                (&["merged", old], Some(track)) => {
-                    merged.extend(track.entries.last().map(|new| (old.into(), new.name.clone())))
-                }
-                (&[kind, name, title, level, minutes], Some(track)) => track.entries.push(Entry {
-                    name: name.into(),
-                    title: title.into(),
-                    is_drill: kind == "drill",
-                    is_puzzle: false,
-                    level: level.parse().unwrap_or(1),
-                    minutes: minutes.parse().unwrap_or(0),
-                }),
-                _ => {}
-            }
+            course.add_line(&line.split('\t').collect::<Vec<_>>());
         }
-        Self { tracks, puzzles, merged }
+        course
+    }
+
+    fn add_line(&mut self, fields: &[&str]) -> Option<()> {
+        let entry = |name: &str, title: &str, level: &str| Entry {
+            name: name.into(),
+            title: title.into(),
+            level: level.parse().unwrap_or(1),
+            ..Entry::default()
+        };
+        match *fields {
+            ["merged", old] => {
+                let new = self.tracks.last()?.entries.last()?;
+                self.merged.push((old.into(), new.name.clone()));
+            }
+            ["rule", puzzle, rule] => {
+                let rule = Entry { is_puzzle: true, ..entry(puzzle, rule, "") };
+                self.topics.last_mut()?.entries.push(rule);
+            }
+            [kind, title, about] => {
+                let list = match kind {
+                    "track" => &mut self.tracks,
+                    "chapter" => &mut self.chapters,
+                    "topic" => &mut self.topics,
+                    _ => return None,
+                };
+                list.push(Track { title: title.into(), about: about.into(), entries: Vec::new() });
+            }
+            ["puzzle", name, title, level] => {
+                let puzzle = Entry { is_puzzle: true, ..entry(name, title, level) };
+                self.chapters.last_mut()?.entries.push(puzzle.clone());
+                self.puzzles.push(puzzle);
+            }
+            [kind, name, title, level, minutes] => self.tracks.last_mut()?.entries.push(Entry {
+                is_drill: kind == "drill",
+                is_by_hand: kind == "by-hand",
+                minutes: minutes.parse().unwrap_or(0),
+                ..entry(name, title, level)
+            }),
+            _ => {}
+        }
+        Some(())
     }
 
     /// Counts the result of a merged lesson for the lesson that has replaced it.
@@ -116,6 +143,14 @@ impl Course {
     pub fn after(&self, name: &str) -> Option<&Entry> {
         let name = self.merged.iter().find(|(old, _)| old == name).map_or(name, |(_, new)| new);
         self.entries().skip_while(|entry| entry.name != name).nth(1)
+    }
+
+    /// Returns the address that follows a lesson by hand, with the words for its link.
+    pub fn after_lesson(&self, name: &str) -> (String, &'static str) {
+        match self.after(name).filter(|next| next.is_by_hand) {
+            Some(next) => (next.link(), "Next lesson"),
+            None => ("#rules".into(), "All rules on one page"),
+        }
     }
 
     /// Returns the first entry that is not finished. Tracks before the first one that the user has
@@ -154,6 +189,17 @@ mod tests {
         let progress = course.carry_over(Progress::parse("old\t2\t3"));
         assert_eq!(progress.of("a"), Some(Achieved { score: 2, of: 3 }));
         assert_eq!(course.after("old").map(|entry| &*entry.name), Some("b"));
+    }
+
+    #[test]
+    fn the_lessons_by_hand_end_with_the_rules() {
+        let course = Course::parse(
+            "track\tT\tA\nby-hand\ta\tA\t1\t2\nby-hand\tb\tB\t1\t2\nlesson\tc\tC\t1\t2\n\
+             topic\tVotes\tA\nrule\tp\tVote once.",
+        );
+        assert_eq!(["a", "b"].map(|name| course.after_lesson(name).0), ["#lesson=b", "#rules"]);
+        assert_eq!(course.after("a").map(Entry::run_link).as_deref(), Some("#scenario=b"));
+        assert_eq!(course.topics[0].entries[0].link(), "#puzzle=p");
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub struct Flight {
     pub start_micros: u64,
     /// Position on the link at `start_micros`, in percent. Above 0 only after the message was held.
     start_percent: u8,
+    /// Its real arrival, microseconds of the run. The page can draw it for longer.
+    pub arrival_micros: u64,
     /// How it ends on the page.
     pub landing: Landing,
 }
@@ -219,6 +221,7 @@ impl Flights {
             entries,
             start_micros,
             start_percent: 0,
+            arrival_micros: if let Delivery::Lands { at_micros } = fate { at_micros } else { 0 },
             landing,
         });
     }

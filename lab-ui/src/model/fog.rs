@@ -49,7 +49,8 @@ impl Summary {
             ring_label: HIDDEN_TEXT.to_owned(),
             tape_label: HIDDEN_TEXT.to_owned(),
             newest_entry: String::new(),
-            log_labels: Vec::new(),
+            board: None,
+            gauges: Vec::new(),
             recovery: Rc::new(only_files(&self.recovery)),
             ..self
         }

@@ -1,4 +1,4 @@
-//! The rows under a lesson's ring: a name, a bar and a sentence for each thing that it is about.
+//! The rows beside the members of a lesson: a name, a bar and a sentence for each thing that it is about.
 
 use lab_protocol::{LessonDetail, MemberNo, PicturePart, Process};
 use lab_state::{
@@ -7,7 +7,7 @@ use lab_state::{
     subjects::KeyChange,
     terminal::{LineResult, TerminalLine},
 };
-use node_protocol::Status;
+use node_protocol::{Role, Status};
 
 use super::{logs, parts, wording};
 
@@ -34,6 +34,8 @@ pub struct Gauge {
     pub compacted: f32,
     /// The state is a harm.
     pub is_bad: bool,
+    /// The text is a key's value, so the row has no bar.
+    pub is_value: bool,
 }
 
 impl Gauge {
@@ -60,7 +62,7 @@ impl Gauge {
     }
 }
 
-/// Returns the rows of the lesson in the order of its file, or those of the followed `key`.
+/// Returns the rows of the lesson in the order of its file, the logs of a drill, or the rows of the followed `key`.
 pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
     let each = |gauge: &dyn Fn(&MemberState, &Status) -> Gauge| -> Vec<Gauge> {
         let row = |(no, member): (MemberNo, &MemberState)| {
@@ -73,6 +75,9 @@ pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
     };
     if !key.is_empty() {
         return each(&|member, status| value(state, key, member, status));
+    }
+    if state.drill.is_some() {
+        return each(&|_, status| log(state, status));
     }
     let mut rows = Vec::new();
     for detail in &state.lesson_details {
@@ -87,6 +92,7 @@ pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
             PicturePart::Backups => backups(state),
             PicturePart::Zones => parts::zones(state).map(|it| zone(state, it)).collect(),
             PicturePart::Traffic => traffic(state),
+            PicturePart::Values => values(state),
             PicturePart::Entries
             | PicturePart::Keys
             | PicturePart::Requests
@@ -98,7 +104,7 @@ pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
 }
 
 /// Returns the name of a member that a typed `member add` has added, until the member starts.
-fn only_added(state: &LabState) -> Option<&str> {
+pub(super) fn only_added(state: &LabState) -> Option<&str> {
     let is_done =
         |it: &&TerminalLine| matches!(&it.result, Some(LineResult::Said(said)) if said.code == 0);
     let (_, rest) = state
@@ -120,18 +126,37 @@ fn revision_of(status: &Status) -> u64 {
     status.revision.0.unsigned_abs()
 }
 
+/// Whether a member leads in the newest term. The reports of its followers can be newer than its own.
+fn leads(state: &LabState, status: &Status) -> bool {
+    state.leader().is_some()
+        && status.role == Role::Leader
+        && status.term.0 == highest(state, |it| it.term.0)
+}
+
 /// Adds the number of committed entries that a member has not applied.
 fn with_lag(state: &LabState, status: &Status, text: String) -> String {
-    match highest(state, |it| it.commit.0).saturating_sub(status.applied.0) {
+    let committed =
+        if leads(state, status) { status.commit.0 } else { highest(state, |it| it.commit.0) };
+    match committed.saturating_sub(status.applied.0) {
         // A healthy follower learns of a commit a moment after the leader.
         0..3 => text,
-        lag => format!("{text}; {lag} entries behind"),
+        lag => format!("{text}; {lag} committed entries not applied"),
     }
 }
 
 fn log(state: &LabState, status: &Status) -> Gauge {
     let (first, last, newest) = (status.first.0, status.last.0, highest(state, |it| it.last.0));
-    let text = match last.saturating_sub(status.commit.0) {
+    // Each entry of its term has come from the leader.
+    let all = state.members.values().filter_map(logs::status);
+    let of_its_term = all.filter(|it| logs::term_at(it, it.last.0) == status.term.0);
+    let (last, commit) = match leads(state, status) {
+        true => (
+            of_its_term.fold(last, |last, it| last.max(it.last.0)),
+            highest(state, |it| it.commit.0),
+        ),
+        false => (last, status.commit.0),
+    };
+    let text = match last.saturating_sub(commit) {
         _ if first > last && last > 0 => format!("snapshot of the log up to {last}"),
         _ if first > last => "its log is empty".into(),
         0..3 => with_lag(state, status, format!("log from {first} to {last}")),
@@ -227,7 +252,7 @@ fn zone(state: &LabState, (name, members): (&str, &[MemberNo])) -> Gauge {
     let up = known.filter(|member| matches!(member.process, Process::Up { .. })).count() as u64;
     let (names, all) = (join_names(members.iter().copied()), members.len() as u64);
     Gauge::new(format!("{names}: {up} of {all} up"), up, all)
-        .named(&format!("Zone {name}"))
+        .named(&parts::zone_label(name))
         .bad_if(up == 0)
 }
 
@@ -242,6 +267,23 @@ fn traffic(state: &LabState) -> Vec<Gauge> {
         Gauge::new(format!("has sent {count} messages"), count, most.0).named(&no.to_string())
     };
     vec![row(most), row(fewest)]
+}
+
+/// Returns a row with the newest value of each followed key that exists. After a change that the
+/// journal does not describe, such as a typed one, the values are not known.
+fn values(state: &LabState) -> Vec<Gauge> {
+    let changes = &state.subjects.changes;
+    if changes.last().is_some_and(|it| it.revision.unsigned_abs() < highest(state, revision_of)) {
+        return Vec::new();
+    }
+    let mut keys = Vec::from_iter(changes.iter().map(|change| &change.key));
+    keys.sort_unstable();
+    keys.dedup();
+    let row = |key: &String| {
+        let value = changes.iter().rfind(|change| change.key == *key)?.value.as_ref()?;
+        Some(Gauge { is_value: true, ..Gauge::empty(&format!("{key} = {value}")).named("Key") })
+    };
+    keys.into_iter().filter_map(row).collect()
 }
 
 /// Describes the newest known change of a key that a member has applied.

@@ -3,14 +3,8 @@
 //! A member describes each entry that it appends, such as `put x=1`. It does not report its keys.
 //! They are the result of the puts up to its applied index, as far as all these entries are known.
 
-use lab_protocol::PicturePart;
 use lab_state::{LabState, MemberState, subjects::WORKLOAD_PREFIX};
 use node_protocol::{Index, Status};
-
-use super::parts;
-
-/// Number of entries of each log that a screen reader gets.
-const DESCRIBED_ENTRIES: u64 = 8;
 
 /// The content of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,9 +36,9 @@ impl<'a> Content<'a> {
         match self {
             Self::Put(text) => text,
             Self::Other(text) => text.split(' ').next().unwrap_or(text),
-            Self::Empty => "empty",
-            Self::Name => "URL",
-            Self::Members => "config",
+            Self::Empty => "new term",
+            Self::Name => "address",
+            Self::Members => "members",
         }
     }
 }
@@ -71,17 +65,17 @@ pub fn content<'a>(state: &'a LabState, member: &MemberState, index: u64) -> Opt
     Some(Content::parse(&brief.text))
 }
 
-/// Returns the first index to show, if `count` entries fit. Entries before the first single put are
-/// left out, because they only set the cluster up.
-pub fn first_shown(state: &LabState, count: u64) -> u64 {
+/// Returns the index of the first single put, and the first index to show if `count` entries fit. The
+/// entries before that put only set the cluster up.
+pub fn first_indexes(state: &LabState, count: u64) -> (u64, u64) {
     let statuses = state.members.values().filter_map(status);
     let newest = statuses.map(|status| status.last.0).max().unwrap_or(0);
     let briefs = state.members.values().flat_map(|member| &member.briefs);
     let puts = briefs.filter(|brief| {
         brief.text.strip_prefix("put ").is_some_and(|key| !key.starts_with(WORKLOAD_PREFIX))
     });
-    let first_put = puts.map(|brief| brief.index.0).min();
-    first_put.unwrap_or(newest + 1).max((newest + 1).saturating_sub(count))
+    let first_put = puts.map(|brief| brief.index.0).min().unwrap_or(newest + 1);
+    (first_put, first_put.max((newest + 1).saturating_sub(count)))
 }
 
 /// Returns the known keys of a member with their values, such as `x=1`, the newest first. The
@@ -104,27 +98,6 @@ pub fn keys<'a>(state: &'a LabState, member: &MemberState) -> Vec<&'a str> {
     }
     puts.retain(|put| put.contains('='));
     puts
-}
-
-/// Describes the entries and keys that the lesson shows, for screen readers.
-pub fn descriptions(state: &LabState) -> Vec<String> {
-    let mut texts = Vec::new();
-    for (no, member) in &state.members {
-        if let Some(status) = status(member).filter(|_| parts::shows(state, PicturePart::Entries)) {
-            for index in first_shown(state, DESCRIBED_ENTRIES).max(status.first.0)..=status.last.0 {
-                let term = term_at(status, index);
-                let label = content(state, member, index).map_or("?", Content::label);
-                texts.push(match index <= status.commit.0 {
-                    true => format!("{no}, entry {index} of term {term}: {label}, committed"),
-                    false => format!("{no}, entry {index} of term {term}: {label}, not committed"),
-                });
-            }
-        }
-        if parts::shows(state, PicturePart::Keys) {
-            texts.extend(keys(state, member).iter().map(|put| format!("{no} has the key {put}")));
-        }
-    }
-    texts
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! The code uses no clock and no browser: the caller passes in the frames that arrived and the
 //! time. A recording uses the same code as the past of a live lab.
 
+pub mod board;
 pub mod branches;
 pub mod clients;
 pub mod clock;
@@ -17,9 +18,9 @@ pub mod gauges;
 pub mod headline;
 pub mod identity;
 pub mod lens;
-pub mod living;
 pub mod logs;
 pub mod moment;
+pub mod moves;
 pub mod parts;
 pub mod playback;
 pub mod quorum;

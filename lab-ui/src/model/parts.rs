@@ -14,6 +14,23 @@ pub fn shows(state: &LabState, part: PicturePart) -> bool {
     state.lesson_details.contains(&LessonDetail::Shows(part))
 }
 
+/// Returns whether the members are the subject of the lesson, and not its clients or another thing.
+pub fn are_of_members(state: &LabState) -> bool {
+    use PicturePart::{Entries, Keys, Logs, Quorum, Timeline, Traffic, Zones};
+    [Entries, Keys, Logs, Quorum, Timeline, Traffic, Zones]
+        .into_iter()
+        .any(|part| shows(state, part))
+}
+
+/// Returns the label of a zone.
+pub fn zone_label(name: &str) -> String {
+    match name {
+        "large_rack" => "large rack".into(),
+        "small_rack" => "small rack".into(),
+        _ => format!("Zone {name}"),
+    }
+}
+
 /// Returns the names and the members of the zones, if the lesson shows them.
 pub fn zones(state: &LabState) -> impl Iterator<Item = (&str, &[MemberNo])> {
     state.lesson_details.iter().filter_map(|detail| match detail {

@@ -59,8 +59,9 @@ impl Quorum {
             false => format!("{} of {voter_count} up, {group_size} connected", up.len()),
         };
         let more = if group_size < voter_count { "more " } else { "" };
-        let margin = match group_size.checked_sub(needed) {
+        let margin = match tolerated_failures(state, &working, needed) {
             None => "no majority, no writes".to_owned(),
+            Some(0) if group_size > needed => "one failure can end the majority".to_owned(),
             Some(0) => "no more may fail".to_owned(),
             Some(1) => format!("one {more}may fail"),
             Some(spare) => format!("{spare} {more}may fail"),
@@ -125,6 +126,26 @@ fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
     up.iter().map(|&leader| connected(leader)).max().unwrap_or(0)
 }
 
+/// Returns the number of failures that leave a majority, whichever voters they hit; `None` if there is
+/// no majority now. With cut links, one voter can be the only one that reaches enough others.
+fn tolerated_failures(state: &LabState, up: &BTreeSet<MemberNo>, needed: usize) -> Option<usize> {
+    // A set of voters has one bit for each, in the order of `up`. A lab has at most nine.
+    let reached_by = |&leader: &MemberNo| -> u32 {
+        up.iter()
+            .zip(0..)
+            .map(|(&no, bit)| u32::from(are_connected(state, leader, no)) << bit)
+            .sum()
+    };
+    let reached = Vec::from_iter(up.iter().map(reached_by));
+    let has_majority = |alive: u32| {
+        let mut leaders = reached.iter().zip(0..).filter(|(_, bit)| alive & (1 << bit) != 0);
+        leaders.any(|(others, _)| (others & alive).count_ones() as usize >= needed)
+    };
+    let without_majority = (0..1_u32 << up.len()).filter(|alive| !has_majority(*alive));
+    let most_alive = without_majority.map(u32::count_ones).max()? as usize;
+    (up.len() - most_alive).checked_sub(1)
+}
+
 #[cfg(test)]
 mod tests {
     use lab_protocol::{Event, Numbered};
@@ -161,6 +182,23 @@ mod tests {
             state.apply(&Numbered { seq, at_micros: 0, event }, true);
         }
         Quorum::of(&state)
+    }
+
+    #[test]
+    fn with_one_cut_link_the_third_member_must_not_fail() {
+        let up = |n| Event::Process { member: MemberNo(n), process: Process::Up { pid: 1 } };
+        let link = Link { from: MemberNo(2), to: MemberNo(3) };
+        let cut = Event::LinkChanged { link, condition: LinkCondition::Cut };
+        let mut state = LabState::default();
+        for (seq, event) in
+            (1..).zip([run_started("", (1..=3).map(plan)), up(1), up(2), up(3), cut])
+        {
+            state.apply(&Numbered { seq, at_micros: 0, event }, true);
+        }
+        assert_eq!(
+            Quorum::of(&state).words,
+            "3 of 3 up, 2 needed: one failure can end the majority"
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use lab_protocol::{Call, Compare, CompareTarget, MemberNo, Outcome, PicturePart, TxnOp};
 use lab_state::{
     LabState,
+    puzzle::Piece,
     tape::SingleOperation,
     terminal::{LineResult, TerminalLine},
 };
@@ -11,31 +12,36 @@ use lab_state::{
 use super::parts;
 
 /// Number of requests in the picture.
-const SHOWN: usize = 2;
+const SHOWN: usize = 8;
+
+/// Number of those that one client's card has.
+const SHOWN_OF_CLIENT: usize = 3;
 
 /// While a workload runs, a request is shown for this time after its answer.
 const BESIDE_WORKLOAD_MICROS: u64 = 1_000_000;
 
 /// A `put` or a `get`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SingleRequest {
+struct SingleRequest {
     /// The member that it was sent to, if there is exactly one.
-    pub member: Option<MemberNo>,
-    /// The request, such as `put x=1`.
-    pub asked: String,
+    member: Option<MemberNo>,
+    /// The request, such as `writes x=1`.
+    asked: String,
     /// The answer so far.
-    pub reply: SingleReply,
+    reply: SingleReply,
     at_micros: u64,
     answered_micros: u64,
 }
 
 /// The answer to a [`SingleRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SingleReply {
+enum SingleReply {
     /// The request still runs.
     Waiting,
     /// `OK`, or the result of a read.
     Done(String),
+    /// The result of a serializable read, which can be out of date.
+    Unconfirmed(String),
     /// The condition of the write was false.
     Refused,
     /// The client has stopped waiting.
@@ -44,8 +50,39 @@ pub enum SingleReply {
     Error,
 }
 
+/// Describes the newest requests, client by client. A client is named by the member that it uses.
+pub fn pieces(state: &LabState) -> Vec<Piece> {
+    let all = newest(state);
+    let mut pieces = Vec::new();
+    for member in state.members.keys().copied().map(Some).chain([None]) {
+        let own = Vec::from_iter(all.iter().filter(|request| request.member == member));
+        let place =
+            member.map_or("A client".to_owned(), |member| format!("The client at {member}"));
+        for SingleRequest { asked, reply, .. } in &own[own.len().saturating_sub(SHOWN_OF_CLIENT)..]
+        {
+            let (look, detail) = match reply {
+                SingleReply::Waiting => ("muted", "no answer yet"),
+                SingleReply::Done(answer) => ("holds", answer.as_str()),
+                SingleReply::Unconfirmed(answer) => ("unknown", answer.as_str()),
+                SingleReply::Refused => ("fault", "refused"),
+                SingleReply::Timeout => ("unknown", "timed out"),
+                SingleReply::Error => ("unknown", "error"),
+            };
+            let (look, detail) = (look.into(), detail.into());
+            pieces.push(Piece {
+                place: place.clone(),
+                text: asked.clone(),
+                detail,
+                look,
+                ..Piece::default()
+            });
+        }
+    }
+    pieces
+}
+
 /// Returns the newest requests, the newest last, if the lesson shows them.
-pub fn newest(state: &LabState) -> Vec<SingleRequest> {
+fn newest(state: &LabState) -> Vec<SingleRequest> {
     let mut all: Vec<SingleRequest> = Vec::new();
     if !parts::shows(state, PicturePart::Requests) {
         return all;
@@ -71,12 +108,12 @@ fn pair(key: &str, value: &str) -> String {
     if value.len() <= 4 { format!("{key}={value}") } else { key.into() }
 }
 
-fn read(key: &str, value: Option<&str>) -> SingleReply {
-    SingleReply::Done(match value {
-        Some(value) if value.len() <= 4 => pair(key, value),
+fn read(key: &str, value: Option<&str>) -> String {
+    match value {
+        Some(value) if value.len() <= 4 => format!("{key} = {value}"),
         Some(_) => "found".into(),
         None => "no such key".into(),
-    })
+    }
 }
 
 fn failed(error: &str) -> SingleReply {
@@ -86,15 +123,16 @@ fn failed(error: &str) -> SingleReply {
 
 fn of_operation(single: &SingleOperation) -> Option<SingleRequest> {
     let asked = match &single.call {
-        Call::Put { key, value } => format!("put {}", pair(key, value)),
-        Call::Get { key, .. } => format!("get {key}"),
+        Call::Put { key, value } => format!("writes {}", pair(key, value)),
+        Call::Get { key, serializable: true } => format!("reads {key} (serializable)"),
+        Call::Get { key, .. } => format!("reads {key}"),
         Call::Txn { compare, then, .. } => {
             let [TxnOp::Put { key, value, .. }] = &then[..] else { return None };
             let written = pair(key, value);
             match &compare[..] {
-                [] => format!("put {written}"),
+                [] => format!("writes {written}"),
                 [Compare { key, target: CompareTarget::Value(value), .. }] => {
-                    format!("put {written} if {key}={value}")
+                    format!("writes {written} if {key}={value}")
                 }
                 _ => return None,
             }
@@ -103,8 +141,9 @@ fn of_operation(single: &SingleOperation) -> Option<SingleRequest> {
     };
     let reply = match (single.returned.as_ref().map(|(_, outcome)| outcome), &single.call) {
         (None, _) => SingleReply::Waiting,
-        (Some(Outcome::Ok(answer)), Call::Get { key, .. }) => {
-            read(key, answer.value.as_ref().map(|(value, _)| value.as_str()))
+        (Some(Outcome::Ok(answer)), Call::Get { key, serializable }) => {
+            let result = read(key, answer.value.as_ref().map(|(value, _)| value.as_str()));
+            if *serializable { SingleReply::Unconfirmed(result) } else { SingleReply::Done(result) }
         }
         (Some(Outcome::Txn(answer)), _) if !answer.succeeded => SingleReply::Refused,
         (Some(Outcome::Ok(_) | Outcome::Txn(_)), _) => SingleReply::Done("OK".into()),
@@ -131,11 +170,14 @@ fn of_line(line: &TerminalLine) -> Option<SingleRequest> {
     };
     let mut out = said.map_or("", |said| &said.out).lines().filter(|line| !line.is_empty());
     let (asked, done) = match command {
-        ["get", key] => (format!("get {key}"), read(key, out.next_back())),
+        ["get", key] => (format!("reads {key}"), SingleReply::Done(read(key, out.next_back()))),
         ["get", "--prefix", key, "--keys-only"] => {
-            (format!("get {key}*"), SingleReply::Done(format!("keys: {}", out.count())))
+            (format!("lists {key}"), SingleReply::Done(format!("keys: {}", out.count())))
         }
-        ["put", key, value] => (format!("put {key}={value}"), SingleReply::Done("OK".into())),
+        ["del", key] => (format!("deletes {key}"), SingleReply::Done("OK".into())),
+        ["put", key, value] => {
+            (format!("writes {}", pair(key, value)), SingleReply::Done("OK".into()))
+        }
         _ => return None,
     };
     let reply = match said {

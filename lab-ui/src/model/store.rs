@@ -3,12 +3,21 @@
 mod tour;
 
 use lab_protocol::MemberNo;
-use lab_state::{Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame};
+use lab_state::{
+    Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame, puzzle::Board,
+};
 
 pub use self::tour::{Tour, TourSummary};
 use super::branches::{BranchList, KeptBranches};
 use super::gauges::{self, Gauge};
-use super::{Clock, Flights, Moment, lens::Lens, moment::apply, playback::Playback, step};
+use super::{
+    Clock, Flights, Moment,
+    board::{self, BoardView},
+    lens::Lens,
+    moment::apply,
+    playback::Playback,
+    step,
+};
 
 /// Connection to the lab.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -349,9 +358,20 @@ impl Store {
         self.shown_state().map(|state| gauges::of(state, &self.followed_key)).unwrap_or_default()
     }
 
-    /// Returns whether the page shows chosen parts in place of the log lanes.
-    pub fn has_chosen_parts(&self) -> bool {
-        !self.followed_key.is_empty() || self.shown_state().is_some_and(super::parts::are_chosen)
+    /// Returns the picture of a lesson or drill.
+    pub fn board(&self) -> Option<Board> {
+        let state = self.shown_state().filter(|state| board::is_used(state))?;
+        let is_paused = self.moment.is_some() || self.pace.is_some_and(|pace| pace.paused);
+        let view = BoardView {
+            state,
+            flights: self.shown_flights(),
+            now_micros: self.moment.as_ref().map_or(state.at_micros, |moment| moment.at_micros),
+            is_still: is_paused
+                && !self.tour.is_playing()
+                && self.playback.as_ref().is_none_or(|_| self.pace.is_some_and(|pace| pace.paused)),
+            held: None,
+        };
+        Some(BoardView { held: TourSummary::of(self).held.as_ref(), ..view }.board())
     }
 
     /// Returns the messages that the page shows.
@@ -371,7 +391,10 @@ impl Store {
     pub fn show_moment(&mut self, at_micros: u64, tape_until: u64) {
         self.version += 1;
         self.tour.pause();
-        self.moment = Moment::of(&self.past, at_micros, self.flights.without_messages());
+        let mut flights = self.flights.without_messages();
+        // The style sheet hides the moving messages of a board, and its still ones are needed.
+        flights.reduced_motion &= !self.state.as_ref().is_some_and(board::is_used);
+        self.moment = Moment::of(&self.past, at_micros, flights);
         if let (Some(playback), Some(moment)) = (&mut self.playback, &self.moment) {
             playback.seek(&self.past, moment.at_micros);
             self.newest_step.clear();

@@ -7,14 +7,23 @@ use lab_protocol::{
     TelemetryState, WorkloadSpec,
 };
 use lab_state::{
-    LabState, LessonState, MemberState, Pace, Standing, story::StoryLine, terminal::TerminalLine,
+    LabState, LessonState, MemberState, Pace, Standing, puzzle::Board, story::StoryLine,
+    terminal::TerminalLine,
 };
 use node_protocol::{Role, Status};
 
 use super::{
-    Connection, Store, branches::BranchList, drill::DrillSummary, headline::Headline,
-    quorum::Quorum, recovery::RecoverySummary, step::StepSummary, twins::Comparison, typing,
-    wording,
+    Connection, Store, board,
+    branches::BranchList,
+    drill::DrillSummary,
+    gauges::Gauge,
+    headline::Headline,
+    moves::{self, Offer},
+    quorum::Quorum,
+    recovery::RecoverySummary,
+    step::StepSummary,
+    twins::Comparison,
+    typing, wording,
 };
 
 /// Content of all panels.
@@ -114,8 +123,12 @@ pub struct Summary {
     pub lesson: Option<Rc<LessonState>>,
     /// The optional parts of that lesson.
     pub lesson_details: Rc<Vec<LessonDetail>>,
-    /// The entries and keys in a lesson's picture, for screen readers.
-    pub log_labels: Vec<String>,
+    /// The picture of a lesson or drill; `None` if the run has the canvas of the free lab.
+    pub board: Option<Board>,
+    /// The moves in that picture.
+    pub offers: Vec<Offer>,
+    /// The rows of that picture, or those of the followed key.
+    pub gauges: Vec<Gauge>,
     /// The current drill.
     pub drill: Option<Rc<DrillSummary>>,
 }
@@ -265,12 +278,9 @@ impl Summary {
             ring_label: wording::ring_label(state),
             tape_label: tape_label(state),
             lesson_details: reuse_if_equal(&earlier.lesson_details, live.lesson_details.clone()),
-            log_labels: store
-                .gauges()
-                .iter()
-                .map(|it| format!("{}: {}", it.name, it.text))
-                .chain(super::logs::descriptions(state))
-                .collect(),
+            board: store.board(),
+            offers: if board::is_used(state) { moves::offers(state) } else { Vec::new() },
+            gauges: store.gauges(),
             has_faults: state.current_members().any(is_broken)
                 || state.links.values().any(|link| !state.is_link_usual(link.condition))
                 || !state.client_links.is_empty()

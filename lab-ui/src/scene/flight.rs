@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Fault, Link, LinkCondition, PicturePart};
+use lab_protocol::{Fault, Link, LinkCondition};
 use node_protocol::FrameKind;
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
     picture::{Align, Dash, Face, FontSize, Look, Pen, Shape, TextContent},
     ring_view::{self, RingView},
 };
-use crate::model::{Flight, logs, parts};
+use crate::model::Flight;
 
 pub(super) const COUNT_FACE: Face = Face::Mono(500, FontSize(22));
 const REASON_FACE: Face = Face::Sans(600, FontSize(24));
@@ -223,17 +223,6 @@ pub(super) fn draw_messages(view: &RingView<'_>, picture: &mut Picture) {
             }
         }
     }
-    if parts::shows(view.state, PicturePart::Entries) {
-        for (flight, part) in moving() {
-            // The text keeps its distance from the members, which would cover it.
-            let at = position(flight, 0.1 + part * 0.8);
-            let Some((text, at)) = carried(view, flight).zip(at) else { continue };
-            let baseline = Point::new(at.x, at.y + 3.5);
-            let area = COUNT_FACE.area(&text, baseline, Align::Middle).grown(5.0);
-            picture.shape(area.shape(5.0), Look::filled(colour_of(view, flight)));
-            picture.text(baseline, text, COUNT_FACE, Colour::Surface, Align::Middle);
-        }
-    }
     for flight in &view.flights.visible {
         if flight.loss_reason_at(view.shown_micros).is_none() {
             continue;
@@ -338,19 +327,6 @@ fn colour_of(view: &RingView<'_>, flight: &Flight) -> Colour {
     }
 }
 
-/// Returns the last entry of a message and the number of the others, if the lesson shows entries.
-fn carried(view: &RingView<'_>, flight: &Flight) -> Option<String> {
-    let sender = view.state.members.get(&flight.link.from);
-    let has_entries = flight.kind == FrameKind::Append && flight.entries > 0;
-    let sender =
-        sender.filter(|_| has_entries && parts::shows(view.state, PicturePart::Entries))?;
-    // In a later term the sender can have other entries.
-    logs::status(sender).filter(|status| status.term.0 == flight.term)?;
-    let label =
-        logs::content(view.state, sender, flight.index + u64::from(flight.entries))?.label();
-    Some(if flight.entries > 1 { format!("{label} +{}", flight.entries - 1) } else { label.into() })
-}
-
 fn draw_message(view: &RingView<'_>, flight: &Flight, at: Point, picture: &mut Picture) {
     let colour = colour_of(view, flight);
     let edge = Pen::new(Colour::Paper, 1.5);
@@ -369,7 +345,6 @@ fn draw_message(view: &RingView<'_>, flight: &Flight, at: Point, picture: &mut P
             let look = Look::both(Colour::Surface, Pen::new(colour, 1.5));
             picture.shape(Shape::Diamond(at, 5.0 * scale), look);
         }
-        FrameKind::Append if carried(view, flight).is_some() => {}
         FrameKind::Append => {
             picture.shape(Shape::Diamond(at, 8.0 * scale), Look::both(colour, edge));
         }

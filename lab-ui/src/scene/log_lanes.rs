@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  Log      118  119  120  121 │ 122
-//!  m1 L     [7]  [7]  [8]  [8] │ ┆8┆      filled: committed; dashed: may still be lost
+//!  m1 L     [7]  [7]  [8]  [8] │ ┆8┆      filled: committed; dashed: only in memory
 //!  m2 F     [7]  [7]  [8]  [8] │          a thin border: not on the disk yet
 //!           ▔▔▔  ▔▔▔  ▔▔▔                 underlined: applied
 //! ```
@@ -269,7 +269,7 @@ struct CellEntries {
     scale: u64,
 }
 
-/// Draws a cell: its committed part is filled, and the rest has a dashed border.
+/// Draws a cell: its committed part is filled, and the rest has a border.
 fn draw_entries(
     corner: Point,
     (width, height): (f32, f32),
@@ -286,8 +286,8 @@ fn draw_entries(
     let durable = status.persisted.0 >= cell.to;
     if committed_part < 1.0 {
         let pen = match durable {
-            true => Pen::dashed(colour, 2.0, 4.0, 3.0),
-            false => Pen::dashed(colour, 1.0, 2.0, 2.0),
+            true => Pen::new(colour, 1.5),
+            false => Pen::dashed(colour, 1.5, 4.0, 3.0),
         };
         let inner = Point::new(corner.x + 1.0, corner.y + 1.0);
         let look = Look::both(Colour::Surface, pen).with_opacity(alpha);

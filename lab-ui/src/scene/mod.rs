@@ -14,11 +14,9 @@
 pub mod callout;
 pub mod clients;
 pub mod flight;
-mod gauges;
 pub mod geometry;
 pub mod hit;
 pub mod labels;
-pub mod lesson_lanes;
 pub mod log_lanes;
 pub mod palette;
 pub mod picture;
@@ -26,7 +24,6 @@ pub mod ring;
 pub mod ring_view;
 pub mod tape;
 pub mod twins;
-mod zones;
 
 pub use geometry::Point;
 pub use palette::{Colour, Theme};

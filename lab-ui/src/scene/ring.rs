@@ -14,7 +14,7 @@ use super::{
     picture::{Align, Face, FontSize, Look, Pen, Shape, TextContent},
     ring_view::RingView,
 };
-use crate::model::wording;
+use crate::model::{board::timer_part, wording};
 
 /// Typeface of a member's name, in its circle. The size is in half pixels.
 const NAME_FACE: Face = Face::Mono(700, FontSize(40));
@@ -32,7 +32,6 @@ const LEADER_FACE: Face = Face::Sans(400, FontSize(25));
 /// Draws the ring.
 pub fn draw(view: &RingView<'_>, labels: &mut Labels, picture: &mut Picture) {
     picture.clear();
-    super::zones::draw(view, picture);
     clients::draw_links(view, picture);
     clients::draw_bar(view, picture);
     let link_texts = flight::draw_links(view, labels, picture);
@@ -145,7 +144,7 @@ fn draw_running(
             let track = Pen::new(Colour::Line, 3.5);
             picture.shape(Shape::Circle(centre, radius + ARC_DISTANCE), Look::lined(track));
             let clock_speed = view.state.clock_speed(no);
-            let remaining = 1.0 - elapsed_part(member, status, view.now_micros, clock_speed);
+            let remaining = 1.0 - timer_part(member, status, view.now_micros, clock_speed);
             let arc = Shape::Arc(centre, radius + ARC_DISTANCE, 0.0, remaining);
             picture.shape(arc, Look::lined(Pen::new(term, 3.5)));
         }
@@ -174,24 +173,6 @@ fn draw_selection(centre: Point, half: f32, picture: &mut Picture) {
         picture.shape(Shape::Line(corner, horizontal_end), look);
         picture.shape(Shape::Line(corner, vertical_end), look);
     }
-}
-
-/// Returns the elapsed part of the election timeout, 0 to 1: the ticks that the member reported,
-/// and the time since then.
-fn elapsed_part(member: &MemberState, status: &Status, now_micros: u64, clock_speed: u32) -> f32 {
-    let tick = u64::from(status.tick_micros);
-    let timeout = u64::from(status.election_timeout_ticks) * tick;
-    if timeout == 0 {
-        return 0.0;
-    }
-    let reported = u64::from(status.election_elapsed_ticks) * tick;
-    let since = match member.telemetry {
-        TelemetryState::Live => {
-            now_micros.saturating_sub(member.status_at_micros) * u64::from(clock_speed) / 1_000
-        }
-        TelemetryState::Quiet | TelemetryState::Lost => 0,
-    };
-    ((reported + since) as f32 / timeout as f32).min(1.0)
 }
 
 fn draw_outline(picture: &mut Picture, circle: &MemberCircle, role: Role, look: Look) {

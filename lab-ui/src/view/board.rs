@@ -1,4 +1,4 @@
-//! A small cluster made of buttons, for the puzzles and the start page.
+//! A small cluster made of buttons, for the puzzles, the lessons, the drills and the start page.
 //!
 //! The style sheet computes all places from three classes: `n3` is the number of members, and `a0`
 //! and `b2` are the positions of a thing's two ends.
@@ -43,29 +43,80 @@ fn classes(kind: &str, Piece { ends: [a, b], look, term, .. }: &Piece) -> String
     format!("{kind} is-{look} a{a} b{b} t{}", term_hue(*term))
 }
 
-/// Renders members, links and messages. A place with offers is a button, and `open` has its menu.
-pub(super) fn render_ring(board: &Board, offers: &[NamedMove], open: &str) -> Html {
-    let spot = |kind: &str, piece: &Piece, beside: Html| {
-        let mut moves = Vec::new();
-        for offer in offers.iter().filter(|offer| offer.place == piece.place) {
-            moves.push(button("", &["move:", &offer.id].concat(), &offer.text));
-        }
-        let is_open = piece.place == open;
-        let words = vec![text("span", "", &piece.text), text("small", "", &piece.detail)];
-        let mut face = tag(if moves.is_empty() { "span" } else { "button" }, "face", words);
-        if !moves.is_empty() {
-            face = with(face, "data-do", &["open:", &piece.place].concat());
-        }
-        if is_open {
-            face = with(face, "aria-expanded", "true");
-        }
-        let name =
-            piece.place.split_once('>').map(|(from, to)| format!("A message from {from} to {to}"));
-        let face = with(face, "title", name.as_deref().unwrap_or(&piece.text));
-        let menu = if is_open { tag("div", "possible", moves) } else { Html::default() };
-        tag("div", &classes(kind, piece), vec![face, menu, beside])
+/// What a click on a member, a link or a message does.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Controls<'a> {
+    /// The moves in the menus of their places.
+    pub(super) offers: &'a [NamedMove],
+    /// The place whose menu is open.
+    pub(super) open: &'a str,
+    /// A move that one click on its place makes.
+    pub(super) pointed: Option<&'a NamedMove>,
+    /// Whether a menu also has the fields of its place.
+    pub(super) has_fields: bool,
+}
+
+/// Renders a member, a message or the middle of a link, with its menu.
+fn render_spot(kind: &str, piece: &Piece, beside: Html, controls: Controls<'_>) -> Html {
+    let mut menu = Vec::new();
+    for offer in controls.offers.iter().filter(|offer| offer.place == piece.place) {
+        menu.push(button("", &["move:", &offer.id].concat(), &offer.text));
+    }
+    if controls.has_fields && !piece.fields.is_empty() {
+        menu.push(with(text("pre", "", &piece.fields.join("\n")), "translate", "no"));
+    }
+    let pointed = controls.pointed.filter(|one| one.place == piece.place);
+    let action = match pointed {
+        Some(one) => ["move:", &one.id].concat(),
+        None if menu.is_empty() => String::new(),
+        None => ["open:", &piece.place].concat(),
     };
+    let words = vec![text("span", "", &piece.text), text("small", "", &piece.detail)];
+    let mut face = tag(if action.is_empty() { "span" } else { "button" }, "face", words);
+    if !action.is_empty() {
+        face = with(face, "data-do", &action);
+    }
+    let is_open = piece.place == controls.open && !menu.is_empty();
+    if is_open {
+        face = with(face, "aria-expanded", "true");
+    }
+    let name = match (pointed, piece.place.split_once('>')) {
+        (Some(one), _) => one.text.clone(),
+        (None, Some((from, to))) => format!("A message from {from} to {to}"),
+        (None, None) => piece.text.clone(),
+    };
+    let invitation = match pointed {
+        Some(one) if one.id.starts_with("timeout") => "Click: timer",
+        Some(_) => "Click",
+        None => "",
+    };
+    let parts = vec![
+        with(face, "title", &name),
+        if is_open { tag("div", "possible", menu) } else { Html::default() },
+        beside,
+        text("em", "", &piece.note),
+        with(text("u", "", invitation), "data-do", &action),
+    ];
+    tag("div", &classes(kind, piece), parts)
+}
+
+/// Renders the outline of a group. All fills cover all edges, so its parts look like one shape.
+fn render_group(parts: &[Piece]) -> Html {
+    let mut bands = Vec::new();
+    for layer in ["band edge", "band"] {
+        for part in parts {
+            bands.push(tag("i", &classes(layer, part), Vec::new()));
+        }
+    }
+    bands.extend(parts.last().map(|last| text("b", &classes("spot caption", last), &last.text)));
+    tag("section", "group", bands)
+}
+
+/// Renders members, links and messages.
+pub(super) fn render_ring(board: &Board, controls: Controls<'_>) -> Html {
+    let spot = |kind: &str, piece: &Piece, beside: Html| render_spot(kind, piece, beside, controls);
     let mut parts = Vec::new();
+    parts.push(tag("div", "", board.groups.iter().map(|group| render_group(group)).collect()));
     for link in &board.links {
         parts.push(with(
             tag("i", &classes("wire", link), Vec::new()),
@@ -92,7 +143,15 @@ pub(super) fn render_ring(board: &Board, offers: &[NamedMove], open: &str) -> Ht
 
 /// Renders each member's log as a row.
 pub(super) fn render_logs(board: &Board) -> Html {
-    let mut rows = Vec::new();
+    let length = board.members.iter().map(|member| member.log.len()).max().unwrap_or(0);
+    if length == 0 {
+        return Html::default();
+    }
+    let numbers = (board.hidden_entries as usize + 1..)
+        .take(length)
+        .map(|number| text("span", "slot", &number.to_string()));
+    let head = [text("b", "", "Log")].into_iter().chain(numbers).collect();
+    let mut rows = vec![tag("li", "places", head)];
     for member in &board.members {
         let mut cells = vec![text("b", "", &member.piece.text)];
         for entry in &member.log {

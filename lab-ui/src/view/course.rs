@@ -30,11 +30,6 @@ pub fn CoursePage(props: &CourseProps) -> Html {
     let drills =
         || course.tracks.last().into_iter().flat_map(|it| &it.entries).filter(|it| it.is_drill);
     let drill = drills().find(|it| progress.of(&it.name).is_none()).or(drills().next());
-    let puzzles = Track {
-        title: "Break Raft".into(),
-        about: "Puzzles with one rule off. Can you lose a write?".into(),
-        entries: course.puzzles.clone(),
-    };
     let members = match has_no_server() {
         true => {
             "The members run their real code in this browser, with simulated time, network and disks."
@@ -64,9 +59,14 @@ pub fn CoursePage(props: &CourseProps) -> Html {
                     <p role="alert">{"The course could not be loaded. Reload the page."}</p>
                 }
                 <div class="tracks">
-                    {for course.tracks.iter().chain([&puzzles]).map(|track| render_track(track, progress))}
+                    {for course.tracks.iter().map(|track| render_track(track, progress))}
+                </div>
+                <h2 class="part">{"Break Raft"}</h2>
+                <div class="tracks">
+                    {for course.chapters.iter().map(|chapter| render_track(chapter, progress))}
                 </div>
                 <p class="more">
+                    <a href="#rules">{"All rules on one page"}</a>
                     <a href="book/teaching.html">{"For teachers: plans, worksheets and votes in class"}</a>
                     if has_no_server() {
                         <a href="lessons.html" id="all-scenarios">{"All scenarios"}</a>
@@ -121,10 +121,10 @@ fn render_track(track: &Track, progress: &Progress) -> Html {
 }
 
 fn render_entry(entry: &Entry, result: Option<Achieved>) -> Html {
-    let Entry { name, title, is_drill, is_puzzle, level, minutes } = entry;
+    let Entry { name, title, is_drill, is_puzzle, level, minutes, .. } = entry;
     let facts = match result {
         Some(Achieved { score, .. }) if *is_drill || *is_puzzle => format!("won, {score} points"),
-        Some(Achieved { score, of }) => format!("done, {score} of {of} right"),
+        Some(_) => "done".to_owned(),
         None if *is_puzzle => format!("level {level}"),
         None => format!("level {level}, {minutes} min"),
     };

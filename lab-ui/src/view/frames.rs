@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     feed::page_millis,
-    model::{Store, TourSummary, clients},
+    model::{Store, clients},
     paint::Surface,
     scene::{
         Picture, Point, Theme,
@@ -23,7 +23,6 @@ use crate::{
         geometry::{ARC_DISTANCE, RingLayout},
         hit::{self, RingTarget},
         labels::Labels,
-        lesson_lanes,
         log_lanes::{self, LanesView},
         ring,
         ring_view::RingView,
@@ -248,10 +247,7 @@ impl Inner {
         if let (Some(stage), Some(log)) = (find("#stage"), find("#log-box")) {
             let (stage_height, is_lesson) =
                 (stage.client_height() as f32, find(".with-lesson").is_some());
-            let height = match store.shown_state().filter(|_| store.has_chosen_parts()) {
-                Some(state) => lesson_lanes::height(state, &store.gauges(), stage_height / zoom),
-                None => log_lanes::height(members, stage_height / zoom, is_lesson),
-            };
+            let height = log_lanes::height(members, stage_height / zoom, is_lesson);
             set_length(&log, "height", height);
         }
         // On a phone and between twins, the meter is above the canvas. A lesson can hide it.
@@ -338,18 +334,7 @@ impl Inner {
                 hovered: canvas_view.hovered_entry,
                 newest: &canvas_view.newest,
             };
-            if store.has_chosen_parts() {
-                let held = TourSummary::of(&store).held;
-                lesson_lanes::draw(
-                    state,
-                    &store.gauges(),
-                    view.size,
-                    held.as_ref(),
-                    &mut self.picture,
-                );
-            } else {
-                log_lanes::draw(&view, &mut self.labels, &mut self.picture);
-            }
+            log_lanes::draw(&view, &mut self.labels, &mut self.picture);
             self.log.paint(&self.picture, canvas_view.theme);
         }
         let is_tape_due = is_due(FRAMES_PER_TAPE) && self.tape.size().0 > 0.0;

@@ -1,72 +1,64 @@
-//! The start page: a living cluster, and three doors.
+//! The start page: a cluster whose leader can be crashed, and three doors.
 //!
-//! The cluster is the free lab of the server, or a simulated one that gets a write each second.
+//! The cluster is the scene `track/start.toml`. After the first click its steps follow by themselves.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
-use lab_protocol::{Call, Command, MemberNo, WorkloadSpec};
-use lab_state::puzzle::{Board, NamedMove};
+use lab_state::puzzle::LessonView;
 use yew::prelude::*;
 
-use super::board::{link, render_ring, tag, text, with};
+use super::board::{Controls, button, link, render_ring, tag, text, with};
 use super::course::{CourseProps, render_top};
-use super::elements::{after, clicked};
-use crate::feed::{Feed, has_no_server};
+use super::elements::after;
+use super::play::{self, Film, Input};
+use crate::feed::has_no_server;
 use crate::model::course::{Entry, Progress};
-use crate::model::{Store, living};
 
-const TICK_MILLIS: i32 = 100;
-const TICKS_PER_WRITE: u32 = 12;
-/// Time after which a crashed member starts again.
-const DOWN_MILLIS: u64 = 6_000;
+/// Time in which a reader takes in one step.
+const STEP_MILLIS: i32 = 2_000;
 
 /// The start page.
+#[derive(Default)]
 pub struct StartPage {
-    store: Rc<RefCell<Store>>,
-    feed: Feed,
-    ticks: u32,
-    board: Board,
+    scene: LessonView,
+    /// Position of the step that is shown, or to which the film leads.
+    at: usize,
+    film: Film,
 }
 
 impl Component for StartPage {
-    /// The action of a click, or `None` for a tick.
-    type Message = Option<String>;
+    type Message = Input;
     type Properties = CourseProps;
 
     fn create(context: &Context<Self>) -> Self {
-        let store = Rc::default();
-        context.link().send_message(None);
-        Self {
-            feed: Feed::start(Rc::clone(&store), Rc::new(|| ())),
-            store,
-            ticks: 0,
-            board: Board::default(),
-        }
+        play::request_lesson("start", context.link().callback(|input| input));
+        Self::default()
     }
 
-    fn update(&mut self, context: &Context<Self>, click: Option<String>) -> bool {
-        if let Some(action) = click {
-            if let Some(Ok(number)) = action.strip_prefix("open:m").map(str::parse) {
-                let command = Box::new(Command::Crash { member: MemberNo(number) });
-                self.feed.send_command(Command::For { millis: DOWN_MILLIS, command });
+    fn update(&mut self, context: &Context<Self>, input: Input) -> bool {
+        let action = match input {
+            Input::Answer(_, bytes) => {
+                self.scene = play::lesson_in(&bytes);
+                return true;
             }
-            return false;
-        }
-        after(TICK_MILLIS, context.link().callback(|()| None));
-        let store = self.store.borrow();
-        let Some(state) = &store.state else { return false };
-        if has_no_server() && state.workload.as_ref().is_some_and(|it| !it.is_idle()) {
-            self.feed.send_command(Command::SetWorkload { spec: WorkloadSpec::idle() });
-        } else if let Some(leader) = state.leader() {
-            if has_no_server() && self.ticks.is_multiple_of(TICKS_PER_WRITE) {
-                let value = (self.ticks / TICKS_PER_WRITE + 1).to_string();
-                self.feed
-                    .send_command(Command::invoke(leader, Call::Put { key: "x".into(), value }));
+            Input::Do(action) => action,
+        };
+        let act = context.link().callback(Input::Do);
+        let has_arrived = match action.split_once(':').unwrap_or_default() {
+            ("move", _) => {
+                self.at += 1;
+                self.film
+                    .start(self.scene.steps.get(self.at).map_or(0, |it| it.frames.len()), &act);
+                !self.film.is_playing()
             }
-            self.ticks += 1;
+            ("frame", ticket) => self.film.go_on(ticket, &act),
+            ("back", _) => {
+                self.at = 0;
+                false
+            }
+            _ => return false,
+        };
+        if has_arrived && self.at + 1 < self.scene.steps.len() {
+            after(STEP_MILLIS, act.reform(|()| "move:".into()));
         }
-        self.board = living::board(state);
         true
     }
 
@@ -80,6 +72,7 @@ impl Component for StartPage {
         let last =
             course.tracks.last().map_or(0, |it| it.entries.iter().filter(|it| it.is_drill).count());
         let (others, recoveries) = drills.split_at(drills.len() - last);
+        let first_lesson = lessons.first().map(|entry| entry.link()).unwrap_or_default();
         let first = course.first_open(progress).map(|entry| {
             let is_new = lessons.first().is_some_and(|first| first.name == entry.name);
             link(
@@ -88,6 +81,8 @@ impl Component for StartPage {
                 if is_new { "Start the first lesson" } else { "Continue" },
             )
         });
+        let track = course.tracks.first().into_iter().flat_map(|track| &track.entries);
+        let minutes: u32 = track.map(|entry| entry.minutes).sum();
         let words = vec![
             tag(
                 "h1",
@@ -100,7 +95,7 @@ impl Component for StartPage {
             text(
                 "p",
                 "lead",
-                "These servers keep the same data by the Raft algorithm, as in etcd and Kubernetes. They are running now. Click the leader.",
+                "These servers keep the same data by the Raft algorithm, as in etcd and Kubernetes. Click the leader.",
             ),
             tag(
                 "div",
@@ -110,14 +105,9 @@ impl Component for StartPage {
             text(
                 "p",
                 "sub",
-                match has_no_server() {
-                    true => {
-                        "The members run their real code in this browser, with simulated time, network and disks."
-                    }
-                    false => {
-                        "The members are real processes on this machine, each with its own disk."
-                    }
-                },
+                &format!(
+                    "{minutes} minutes for the first track. The members run their real code, with simulated time, network and disks."
+                ),
             ),
         ];
         let doors = vec![
@@ -151,35 +141,39 @@ impl Component for StartPage {
             link("", "book/scenarios.html", "Run failures in your CI"),
         ];
         let main = vec![
-            tag("div", "hero", vec![tag("div", "", words), self.render_cluster()]),
+            tag("div", "hero", vec![tag("div", "", words), self.render_cluster(&first_lesson)]),
             tag("nav", "doors", doors),
             tag("p", "more", more),
         ];
-        let onclick =
-            context.link().callback(|event: MouseEvent| Some(clicked(&event).unwrap_or_default()));
-        html! { <div class="start" {onclick}>{render_top(Html::default())}{tag("main", "", main)}</div> }
+        let page = tag("div", "", vec![render_top(Html::default()), tag("main", "", main)]);
+        play::render_page("start", &context.link().callback(Input::Do), page)
     }
 }
 
 impl StartPage {
-    fn render_cluster(&self) -> Html {
-        let mut offers = Vec::new();
-        for member in &self.board.members {
-            offers.push(NamedMove { place: member.piece.place.clone(), ..NamedMove::default() });
+    fn render_cluster(&self, first_lesson: &str) -> Html {
+        let Some(step) = self.scene.steps.get(self.at) else {
+            let problem = &self.scene.problem;
+            let state = if problem.is_empty() { "The members start…" } else { problem };
+            let ring = render_ring(&Default::default(), Controls::default());
+            return tag("div", "living", vec![ring, with(text("p", "", state), "role", "status")]);
+        };
+        let pointed = step.offer.as_ref().filter(|_| self.at == 0);
+        let board = self.film.board(&step.frames, &step.board);
+        let ring = render_ring(board, Controls { pointed, ..Controls::default() });
+        let told = &self.scene.steps[self.at - usize::from(self.film.is_playing())];
+        let mut parts = vec![
+            tag("div", self.film.class(), vec![ring]),
+            with(text("p", "", &told.say), "role", "status"),
+        ];
+        if told.offer.is_none() {
+            let ways = vec![
+                link("button strong", first_lesson, "See how it works"),
+                button("button", "back:", "Again"),
+            ];
+            parts.push(tag("div", "beside", ways));
         }
-        let (look, state) = self
-            .board
-            .story
-            .first()
-            .map_or(("", "The members start…"), |it| (&it.look, &it.text));
-        tag(
-            "div",
-            "living",
-            vec![
-                render_ring(&self.board, &offers, ""),
-                with(text("p", look, state), "role", "status"),
-            ],
-        )
+        tag("div", "living", parts)
     }
 }
 
@@ -196,11 +190,15 @@ fn render_door(title: &str, about: &str, entries: &[&Entry], progress: &Progress
         "value",
         &done.to_string(),
     );
+    let progress_words = match done {
+        0 => String::new(),
+        _ => format!("{done} of {} done", entries.len()),
+    };
     let parts = vec![
         text("h2", "", title),
         text("span", "muted", about),
         with(bar, "aria-hidden", "true"),
-        text("span", "sub", &format!("{done} of {} done", entries.len())),
+        text("span", "sub", &progress_words),
         text("b", "", &next),
     ];
     with(tag("a", "card", parts), "href", &address)

@@ -70,8 +70,8 @@ const LOG: &[Sign] = &[
         &[("term0 full", BOX), ("paper", "M12.5 10h7l-5 9")],
         "A committed entry. The number is its term. Hold the picture to see single entries.",
     ),
-    (&[("term0 dashed", BOX)], "Not known to be committed: it may still be lost."),
-    (&[("term0 dotted", BOX)], "Not on the disk yet."),
+    (&[("term0", BOX)], "Not known to be committed: it may still be lost."),
+    (&[("term0 dashed", BOX)], "Not on the disk yet."),
     (
         &[("faint thin", "M5 13l8-8M5 21L21 5M11 23L27 7m-8 16 8-8")],
         "Compacted: dropped from the log.",

@@ -1,7 +1,7 @@
 //! The card of a lesson. It shows one thing at a time:
 //!
 //! ```text
-//!  question, question … ─► the run, held at each moment ─► answer, answer … ─► why ─► transfer ─► end
+//!  question, question … ─► the run, held at each moment ─► answer, answer … ─► why ─► task ─► transfer ─► end
 //! ```
 
 mod answers;
@@ -16,7 +16,7 @@ use yew::prelude::*;
 
 use self::{answers::Answers, questions::Questions};
 use super::{Action, elements::focus, marks::explained};
-use crate::model::{TourSummary, course::Entry, wording};
+use crate::model::{TourSummary, course::Entry};
 
 /// Properties of [`Lesson`].
 #[derive(Clone, PartialEq, Properties)]
@@ -76,7 +76,6 @@ fn Watch(props: &LessonProps) -> Html {
     let body = html! {
         <div role="status">
             if let Some(held) = &tour.held {
-                <p class="lesson-held">{format!("The picture is held at {}.", wording::moment(held.at_micros))}</p>
                 {for held.text.lines().map(|line| html! { <p class="lesson-text" id="moment">{explained(line)}</p> })}
             } else if tour.step == THE_END {
                 <p class="lesson-text">{"The lab undoes all faults and checks the run."}</p>

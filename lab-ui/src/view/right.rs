@@ -74,10 +74,10 @@ pub fn Right(props: &RightProps) -> Html {
     }
 }
 
-/// Renders a card for each copy of a program, with its newest lines.
+/// Renders a card for each copy of a program, with its newest calls and lines.
 fn render_programs(summary: &Summary) -> Html {
     let card = |(program, cut_from): &(ProgramState, Vec<String>)| {
-        let ProgramState { copy, name, process, lines } = program;
+        let ProgramState { copy, name, process, lines, calls } = program;
         let runs = matches!(process, lab_protocol::Process::Up { .. });
         html! {
             <div class="card program">
@@ -86,11 +86,30 @@ fn render_programs(summary: &Summary) -> Html {
                 if !cut_from.is_empty() {
                     <p class="fault">{format!("Links with a fault: {}", cut_from.join(", "))}</p>
                 }
+                {render_calls(calls)}
                 <pre translate="no">{Vec::from(lines.clone()).join("\n")}</pre>
             </div>
         }
     };
     summary.programs.iter().map(card).collect()
+}
+
+/// Renders the newest lease, watch and write of a copy.
+fn render_calls(calls: &lab_state::NewestCalls) -> Html {
+    let lab_state::NewestCalls { count, lease, watch, write } = calls;
+    let row = |name: &str, value: Option<String>| {
+        value.map(|value| html! { <div><dt>{name}</dt><dd translate="no">{value}</dd></div> })
+    };
+    let from = watch.as_ref().map(|(_, revision)| *revision).filter(|revision| *revision > 0);
+    html! {
+        <dl class="facts">
+            {row("Calls", (*count > 0).then(|| count.to_string()))}
+            {row("Lease", lease.map(|lease| format!("{lease:x}")))}
+            {row("Watches", watch.as_ref().map(|(keys, _)| keys.clone()))}
+            {row("From revision", from.map(|revision| revision.to_string()))}
+            {row("Last write", write.clone())}
+        </dl>
+    }
 }
 
 /// Renders the members' processes. A drill with fog shows nothing else about the members.

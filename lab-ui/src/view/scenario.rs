@@ -73,7 +73,7 @@ pub fn render_again(name: &str, class: &'static str, text: &'static str) -> Html
 
 /// Renders the link to the next entry of the course.
 pub fn render_next(next: &Entry, text: &'static str) -> Html {
-    html! { <a class="button strong" id="next" href={next.link()} title={next.title.clone()}>{text}</a> }
+    html! { <a class="button strong" id="next" href={next.run_link()} title={next.title.clone()}>{text}</a> }
 }
 
 /// Renders a text. Its parts between backticks become code that one click selects.

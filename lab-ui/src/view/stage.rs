@@ -8,8 +8,13 @@ use lab_state::Standing;
 use yew::prelude::*;
 
 use super::{
-    Action, callout, frames::PointerCallbacks, legend::Legend, recovery::Recovery,
-    terminal::Terminal, twins,
+    Action, callout,
+    frames::PointerCallbacks,
+    legend::Legend,
+    picture::{Picture, render_gauges},
+    recovery::Recovery,
+    terminal::Terminal,
+    twins,
 };
 use crate::model::{
     Connection, Summary,
@@ -112,7 +117,10 @@ pub fn Stage(props: &StageProps) -> Html {
                 <canvas id="ring" role="img" aria-label={summary.ring_label.clone()}
                     onclick={pointer_callbacks.click.clone()} onpointermove={pointer_callbacks.over_ring.clone()}
                     onpointerleave={pointer_callbacks.off_ring.clone()}></canvas>
-                <div role="group" aria-label="Members; select with the arrow keys">{for buttons}</div>
+                if summary.board.is_some() {
+                    <Picture summary={summary.clone()} can_move={disabled_reason.is_none()} on_action={on_action.clone()} />
+                }
+                <div role="group" aria-label="Members; select with the arrow keys">{for buttons.filter(|_| summary.board.is_none())}</div>
                 <span class="seen-by-readers" id="ring-clients" role="img" aria-label="Clients" translate="no"></span>
                 <>{for key_moment.iter().map(callout::render)}</>
                 <Legend />
@@ -128,9 +136,9 @@ pub fn Stage(props: &StageProps) -> Html {
             <div class="log" id="log-box">
                 <canvas id="log" role="img" aria-label={format!("Logs of the members. Newest entry: {}", summary.newest_entry)}
                     onpointermove={log_callbacks.over_log} onpointerleave={log_callbacks.off_log}></canvas>
-                <div class="seen-by-readers" id="log-content">
-                    {for summary.log_labels.iter().map(|label| html! { <p>{label.clone()}</p> })}
-                </div>
+                if summary.board.is_none() {
+                    {render_gauges(&summary.gauges)}
+                }
             </div>
             if *terminal {
                 <Terminal lines={summary.terminal.clone()} variables={summary.variables.clone()}

@@ -1,8 +1,17 @@
-//! The page for a browser without a session.
+//! The pages for a lab that cannot be shown: it still starts, or it refuses this browser.
 
 use yew::prelude::*;
 
+use super::board::{tag, text, with};
+use super::course::render_top;
 use super::marks::Logo;
+
+/// Renders the page for the time in which the server starts a lesson or drill.
+pub fn render_starting() -> Html {
+    let words =
+        with(text("h1", "question", "The lab starts a new cluster."), "aria-live", "polite");
+    tag("div", "start", vec![render_top(Html::default()), tag("main", "", vec![words])])
+}
 
 /// Properties of [`NoSession`].
 #[derive(Clone, PartialEq, Properties)]

@@ -215,13 +215,31 @@ fn the_editor_of_partitions_begins_with_the_leader_alone() {
 fn a_program_is_shown_with_its_links_and_its_lines_as_text() {
     let html = render::<Right>(|| {
         let (process, lines) = (lab_protocol::Process::Paused { pid: 1 }, ["<b>".into()].into());
-        let program =
-            lab_state::ProgramState { copy: MemberNo(101), name: "app".into(), process, lines };
+        let calls = lab_state::NewestCalls {
+            count: 3,
+            lease: Some(255),
+            watch: Some(("a/*".into(), 7)),
+            write: Some("<i>=1".into()),
+        };
+        let program = lab_state::ProgramState {
+            copy: MemberNo(101),
+            name: "app".into(),
+            process,
+            lines,
+            calls,
+        };
         let programs = vec![(program, vec!["m2".into()])];
         let summary = Rc::new(crate::model::Summary { programs, ..Default::default() });
         RightProps { summary, selected: None, disabled_reason: None, on_action: Callback::noop() }
     });
-    for words in ["Program p1 is paused.", "Links with a fault: m2", "&lt;b&gt;"] {
+    for words in [
+        "Program p1 is paused.",
+        "Links with a fault: m2",
+        "&lt;b&gt;",
+        ">ff<",
+        "a/*",
+        "&lt;i&gt;=1",
+    ] {
         assert!(html.contains(words), "{words} in {html}");
     }
 }

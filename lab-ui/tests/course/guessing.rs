@@ -11,8 +11,17 @@ use lab_sim::Player;
 
 use crate::{perform, scenarios, skipped};
 
-/// The highest share of wins, by the number of choices.
-const LIMITS: [(usize, f64); 2] = [(2, 0.65), (3, 0.45)];
+/// Chooses a group of questions.
+type Belongs = fn(&Asked) -> bool;
+
+/// Groups of questions, with the highest share of wins in each.
+const LIMITS: [(&str, Belongs, f64); 4] = [
+    ("questions in all", |_| true, 0.45),
+    ("questions with two choices", |asked| asked.choices.len() == 2, 0.65),
+    ("questions with three choices", |asked| asked.choices.len() == 3, 0.45),
+    // A learner knows which question is the last.
+    ("transfer questions", |asked| asked.choices.len() == 3 && asked.is_transfer, 0.45),
+];
 
 /// Groups of words that can give a choice away.
 const WORD_GROUPS: [(&str, &str); 5] = [
@@ -107,13 +116,9 @@ fn no_blind_strategy_wins_much_more_than_chance() {
     let questions = questions();
     let strategies = strategies(&questions);
     let mut winners = Vec::new();
-    // The transfer questions also count alone, because a learner knows which question is the last.
-    for ((count, limit), only_transfer) in
-        [(LIMITS[0], false), (LIMITS[1], false), (LIMITS[1], true)]
-    {
-        let counts = |it: &&Asked| it.choices.len() == count && (it.is_transfer || !only_transfer);
-        let asked: Vec<_> = questions.iter().filter(counts).collect();
-        assert!(asked.len() >= 25, "{} questions have {count} choices", asked.len());
+    for (group, belongs, limit) in LIMITS {
+        let asked: Vec<_> = questions.iter().filter(|asked| belongs(asked)).collect();
+        assert!(asked.len() >= 25, "{} {group}", asked.len());
         let mut best = 0.0_f64;
         for (name, strategy) in &strategies {
             for (is_reversed, verb) in [(false, "prefer"), (true, "avoid")] {
@@ -125,7 +130,7 @@ fn no_blind_strategy_wins_much_more_than_chance() {
                 }
             }
         }
-        println!("{} questions with {count} choices: at best {:.1} %", asked.len(), best * 100.0);
+        println!("{} {group}: at best {:.1} %", asked.len(), best * 100.0);
     }
     assert!(winners.is_empty(), "{}", winners.join("\n"));
 }

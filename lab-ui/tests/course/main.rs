@@ -48,3 +48,8 @@ fn perform(scenario: &Scenario, player: Player, seed: u64) -> (ScenarioLab, Vec<
         }
     }
 }
+
+/// Number of runs of each lesson: `RAFTLAB_SEEDS`, or one.
+fn seeds() -> u64 {
+    std::env::var("RAFTLAB_SEEDS").map_or(1, |it| it.parse().expect("a number"))
+}

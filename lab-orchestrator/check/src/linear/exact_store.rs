@@ -163,6 +163,7 @@ impl<'a> ExactStore<'a> {
             CompareTarget::ModRevision(target) => {
                 compare.result.holds(&field(|row| row.mod_revision), target)
             }
+            CompareTarget::Lease(target) => compare.result.holds(&field(|row| row.lease), target),
         }
     }
 }

@@ -236,12 +236,14 @@ impl<'a> Rows<'a> {
                 CompareTarget::Value(_) => false,
                 CompareTarget::Version(target)
                 | CompareTarget::CreateRevision(target)
+                | CompareTarget::Lease(target)
                 | CompareTarget::ModRevision(target) => result.holds(&0, target),
             });
         };
         match &compare.target {
             CompareTarget::Value(target) => Some(result.holds(value, target.as_str())),
             CompareTarget::ModRevision(target) => Some(result.holds(&revision, target)),
+            CompareTarget::Lease(_) => None,
             CompareTarget::CreateRevision(target) => {
                 create_and_version.map(|(created, _)| result.holds(&created, target))
             }

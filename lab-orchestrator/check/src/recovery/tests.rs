@@ -145,6 +145,20 @@ fn identity_changed_requires_new_members_in_one_new_cluster() {
 }
 
 #[test]
+fn a_watch_that_had_a_lost_change_must_be_cancelled() {
+    let change = |script: Script, watch, mod_revision| {
+        let row = Row { mod_revision, ..Row::default() };
+        let events = vec![WatchEvent { kind: WatchEventKind::Put, row, prev: None }];
+        let response =
+            Box::new(WatchResponse { revision: 9, content: WatchContent::Events(events) });
+        script.then(Event::WatchHeard { watch: WatchId(watch), response })
+    };
+    let before = change(change(two_members(), 1, 5), 2, 6).down(1).restored(1, (11, 8), 5);
+    check(&mut WatchesResume::new(1), change(before.clone(), 1, 30), Valid, "1 events");
+    check(&mut WatchesResume::new(1), change(before, 2, 30), Invalid, "revision 6");
+}
+
+#[test]
 fn a_watch_without_events_after_a_restore_is_invalid() {
     check(&mut WatchesResume::new(1), two_members(), Unknown, "nothing was restored");
     let respond = |script: Script, content| {

@@ -108,6 +108,11 @@ pub(super) fn effects(state: &LabState, command: &Command) -> Option<Result<Vec<
 /// Returns the effect that begins a fault, for `millis` if this is set.
 fn inject(state: &LabState, fault: Fault, millis: Option<u64>) -> Result<Vec<Effect>, String> {
     match fault.place() {
+        FaultPlace::Process(copy) if matches!(fault, Fault::Call { .. }) => {
+            if !copy.is_program() {
+                return Err(format!("{copy} is no program"));
+            }
+        }
         FaultPlace::Process(member) | FaultPlace::Disk(member) | FaultPlace::Clock(member) => {
             let known = member_state(state, member)?;
             if known.standing == Standing::Removed {

@@ -16,7 +16,13 @@ pub fn row(row: KeyValue) -> Row {
     Row { key: text(&key), value: text(&value), create_revision, mod_revision, version, lease }
 }
 
-/// Converts bytes to text: all keys and values of the lab are text.
+/// Converts bytes to text: all keys and values of the lab are text. A byte that is not UTF-8 becomes
+/// the replacement character and its number, so that binary values stay different.
 pub fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().map(|byte| format!("\u{fffd}{byte:02x}")));
+    }
+    text
 }

@@ -61,6 +61,7 @@ fn comparison(compare: &Compare) -> WireCompare {
         CompareTarget::ModRevision(revision) => {
             (WireTarget::Mod, TargetUnion::ModRevision(*revision))
         }
+        CompareTarget::Lease(lease) => (WireTarget::Lease, TargetUnion::Lease(*lease)),
     };
     WireCompare {
         result: result.into(),

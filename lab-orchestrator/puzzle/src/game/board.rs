@@ -1,18 +1,54 @@
 //! Describes the members, links and messages as they are now.
 
+use std::collections::BTreeSet;
+
 use lab_protocol::{Fault, Link, LinkCondition, MemberNo, Message};
-use lab_scenario::MoveKind;
+use lab_scenario::{MoveKind, Puzzle};
 use lab_state::puzzle::{Board, BoardMember, Piece};
 use node_core::consensus::{Driver, driver::conf_change};
 use node_core::kv::brief;
 use node_core::packet::Packet;
 use node_protocol::{FrameKind, Index, MemberId, Role};
 use raft::eraftpb::Entry;
+use serde::Deserialize;
 
 use super::Game;
 
 /// The term in which m1 leads before the setup.
 const FIRST_TERM: u64 = 2;
+
+/// A part of the picture. A lesson draws it only after it has named it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Sign {
+    /// Leader, follower and candidate.
+    Roles,
+    Logs,
+    /// Terms and votes, and the fields of figure 2.
+    Terms,
+    /// The entry that a message names before its own one.
+    PreviousEntry,
+    /// The last entry that a candidate names in its request.
+    LastEntry,
+    /// Each member's list of the voters.
+    Voters,
+    /// That a link holds its messages. In a lesson they simply wait for the reader.
+    HeldLinks,
+    Revisions,
+}
+
+impl Sign {
+    pub(super) fn of_puzzle(puzzle: &Puzzle) -> BTreeSet<Self> {
+        let mut texts = [&puzzle.goal, &puzzle.harm].into_iter().chain(&puzzle.hints);
+        let revisions = texts.any(|text| text.contains("revision")).then_some(Self::Revisions);
+        let has_removal = puzzle.moves.iter().any(|it| it.kind == MoveKind::Remove);
+        [Self::Roles, Self::Logs, Self::Terms, Self::HeldLinks]
+            .into_iter()
+            .chain(revisions)
+            .chain(has_removal.then_some(Self::Voters))
+            .collect()
+    }
+}
 
 impl Game {
     /// The cluster now, with the effects of the last move.
@@ -27,12 +63,11 @@ impl Game {
                 board.links.extend((from < to).then(|| self.describe_link(from, to)));
                 let mut waiting = self.waiting(from, to);
                 if let Some(oldest) = waiting.next() {
-                    let piece = Self::message_piece(oldest.link, self.describe_message(oldest));
                     let detail = match waiting.count() {
                         0 => String::new(),
-                        more => format!("+{more}"),
+                        more => format!("{more} more behind it"),
                     };
-                    board.messages.push(Piece { detail, term: oldest.term.0, ..piece });
+                    board.messages.push(Piece { detail, ..self.describe_message(oldest) });
                 }
             }
         }
@@ -67,7 +102,7 @@ impl Game {
         voters
     }
 
-    fn describe_member(&self, member: MemberNo) -> BoardMember {
+    pub(super) fn describe_member(&self, member: MemberNo) -> BoardMember {
         let piece = Piece {
             place: member.to_string(),
             text: member.to_string(),
@@ -76,37 +111,46 @@ impl Game {
         };
         let Some(driver) = self.driver(member) else {
             let log = self.stored_logs.get(&member).cloned().unwrap_or_default();
-            return BoardMember {
-                piece,
-                notes: vec!["does not run".into()],
-                keys: String::new(),
-                log,
+            let voters = self.voters(self.newest_leader.1);
+            let note = match self.destroyed.contains(&member) {
+                true => "its data is lost",
+                false if !voters.is_empty() && !voters.contains(&member) => "was removed",
+                false => "does not run",
             };
+            return BoardMember { piece, notes: vec![note.into()], keys: String::new(), log };
         };
         let (state, term) = (driver.state(), driver.state().term.0);
-        let (look, role) = match state.role {
+        let (look, with_term) = match state.role {
+            _ if !self.signs.contains(&Sign::Roles) => ("plain", String::new()),
             Role::Leader => ("leader", format!("leader, term {term}")),
             Role::Candidate | Role::PreCandidate => {
                 ("candidate", format!("candidate, term {term}"))
             }
             Role::Follower | Role::Learner => ("follower", format!("follower, term {term}")),
         };
+        let role = match self.signs.contains(&Sign::Terms) {
+            true => Some(with_term),
+            false => self.signs.contains(&Sign::Roles).then(|| look.to_owned()),
+        };
         let vote = state.vote.and_then(|id| self.lab.state().member_of(id));
         let voters: Vec<_> = self.voters(member).iter().map(MemberNo::to_string).collect();
         let notes = [
-            Some(role),
+            role,
             vote.filter(|vote| *vote != member && term > FIRST_TERM)
                 .map(|vote| format!("voted for {vote}")),
-            (voters.len() < self.members.len()
-                || self.puzzle.moves.iter().any(|it| it.kind == MoveKind::Remove))
-            .then(|| format!("its voters: {}", voters.join(" "))),
+            self.signs.contains(&Sign::Voters).then(|| format!("its voters: {}", voters.join(" "))),
             self.has_fault(Fault::StuckSync { member }).then(|| "its disk hangs".into()),
             self.frozen.contains(&member).then(|| "its clock is stopped".into()),
         ];
         let rows = self.lab.local_keys(member).map(|keys| keys.rows).unwrap_or_default();
         let keys: Vec<_> = rows.iter().map(|(key, value, _)| format!("{key} = {value}")).collect();
         BoardMember {
-            piece: Piece { look: look.into(), term, ..piece },
+            piece: Piece {
+                look: look.into(),
+                term,
+                fields: self.fields_of_member(member),
+                ..piece
+            },
             notes: notes.into_iter().flatten().collect(),
             keys: keys.join(", "),
             log: self.describe_log(driver),
@@ -123,12 +167,16 @@ impl Game {
             Piece {
                 text: self.describe_entry(entry),
                 detail: detail.into(),
-                look: look.into(),
+                look: match self.signs.contains(&Sign::Terms) {
+                    true => look.into(),
+                    false => format!("{look} is-plain"),
+                },
                 term: entry.term,
                 ..Piece::default()
             }
         };
-        driver.log().entries_after(Index(self.first_index.0 - 1)).map(describe).collect()
+        let entries = driver.log().entries_after(Index(self.first_index.0 - 1));
+        entries.filter(|_| self.signs.contains(&Sign::Logs)).map(describe).collect()
     }
 
     pub(super) fn describe_entry(&self, entry: &Entry) -> String {
@@ -143,9 +191,13 @@ impl Game {
 
     fn describe_link(&self, a: MemberNo, b: MemberNo) -> Piece {
         let (look, text) = match self.condition(a, b) {
-            LinkCondition::Open => ("open", format!("The link {a}–{b} works")),
             LinkCondition::Cut => ("cut", format!("The link {a}–{b} is cut")),
-            LinkCondition::Held => ("held", format!("The link {a}–{b} holds its messages")),
+            LinkCondition::Held if self.signs.contains(&Sign::HeldLinks) => {
+                ("held", format!("The link {a}–{b} holds its messages"))
+            }
+            LinkCondition::Open | LinkCondition::Held => {
+                ("open", format!("The link {a}–{b} works"))
+            }
             _ => ("slow", format!("The link {a}–{b} is slow")),
         };
         Piece {
@@ -157,26 +209,79 @@ impl Game {
         }
     }
 
-    fn describe_message(&self, message: &Message) -> String {
-        match (message.kind, message.reject, self.lab.held_packet(message.number)) {
+    /// Describes a message that waits, or that was sent a moment ago.
+    pub(super) fn describe_message(&self, message: &Message) -> Piece {
+        let packet = self.lab.held_packet(message.number);
+        let entry = match packet {
+            Some(Packet::Raft(raft)) => raft.entries.first(),
+            _ => self
+                .driver(message.link.from)
+                .filter(|_| message.entries > 0)
+                .and_then(|sender| sender.log().entry(Index(message.index.0 + 1))),
+        };
+        let has_logs = self.signs.contains(&Sign::Logs);
+        let text = match (message.kind, message.reject, packet, entry) {
             (FrameKind::Vote | FrameKind::PreVote, ..) => "vote for me".into(),
-            (FrameKind::AppendResponse, false, _) => "I have it".into(),
-            (FrameKind::AppendResponse, true, _) => "does not fit".into(),
-            (_, _, Some(Packet::Forward(it))) => {
+            (FrameKind::Heartbeat, ..) => "I am the leader".into(),
+            (FrameKind::AppendResponse, false, ..) => "I have it".into(),
+            (FrameKind::AppendResponse, true, ..) => "does not fit".into(),
+            (_, _, Some(Packet::Forward(it)), _) => {
                 format!("please: {}", describe_command(&it.command))
             }
-            (FrameKind::Append, _, Some(Packet::Raft(append))) => {
-                let entries: Vec<_> =
-                    append.entries.iter().map(|it| self.describe_entry(it)).collect();
-                if entries.is_empty() {
-                    "it is committed".into()
-                } else {
-                    format!("store: {}", entries.join(", "))
-                }
+            (FrameKind::Forward, ..) => "please write".into(),
+            (FrameKind::Append, _, _, Some(entry)) if entry.data.is_empty() && !has_logs => {
+                "I am the leader".into()
             }
-            (_, false, _) => "my vote".into(),
-            (_, true, _) => "no vote".into(),
+            (FrameKind::Append, _, _, None) if !self.reports_commit(message) => {
+                "do you have it?".into()
+            }
+            (FrameKind::Append, _, _, None) if !has_logs => "it is final".into(),
+            (FrameKind::Append, _, _, Some(entry)) => {
+                format!("store: {}", self.describe_entry(entry))
+            }
+            (FrameKind::Append, ..) => "it is committed".into(),
+            (_, false, ..) => "my vote".into(),
+            (_, true, ..) => "no vote".into(),
+        };
+        Piece {
+            // An entry keeps the colour of its own term.
+            term: entry.map_or(message.term.0, |entry| entry.term),
+            fields: self.fields_of_message(message),
+            note: self.describe_named_entry(message).unwrap_or_default(),
+            ..Self::message_piece(message.link, text)
         }
+    }
+
+    /// Whether a message without entries names a committed entry, or brings a new commit index.
+    /// A leader also sends one to a follower that has not confirmed an entry.
+    fn reports_commit(&self, message: &Message) -> bool {
+        let commit_of = |member| self.driver(member).map(Driver::commit);
+        let sent = match self.lab.held_packet(message.number) {
+            Some(Packet::Raft(raft)) => Some(Index(raft.commit)),
+            _ => commit_of(message.link.from),
+        };
+        sent >= Some(message.index)
+            || commit_of(message.link.to).is_some_and(|known| sent > Some(known))
+    }
+
+    /// Names the entry that the receiver of a message compares with its own log.
+    fn describe_named_entry(&self, message: &Message) -> Option<String> {
+        let term = self.driver(message.link.from)?.log().term_at(message.index)?.0;
+        let number = self.number_of(message.index.0);
+        match message.kind {
+            FrameKind::Append if self.signs.contains(&Sign::PreviousEntry) => {
+                Some(format!("after entry {number} of term {term}"))
+            }
+            FrameKind::Vote if self.signs.contains(&Sign::LastEntry) => {
+                Some(format!("my last entry: {number} of term {term}"))
+            }
+            _ => None,
+        }
+    }
+
+    /// The number of an entry on the board, which does not count the entries before `x=0`.
+    pub(super) fn number_of(&self, index: u64) -> u64 {
+        (index + 1).saturating_sub(self.first_index.0)
     }
 }
 

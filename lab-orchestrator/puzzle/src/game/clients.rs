@@ -5,7 +5,7 @@ use lab_protocol::{
 };
 use lab_state::puzzle::Piece;
 
-use super::Game;
+use super::{Game, Sign};
 
 const KEY: &str = "x";
 const LOCK: &str = "lock";
@@ -80,6 +80,7 @@ impl Game {
     /// Gives a client its answer. Returns a line for the story if its request has ended.
     pub(super) fn record_answer(&mut self, op: OpId, outcome: &Outcome) -> Option<String> {
         let position = self.clients.iter().position(|client| client.op == Some(op))?;
+        let has_revisions = self.signs.contains(&Sign::Revisions);
         let (look, result) = match (&self.clients[position].call, outcome) {
             (Call::LeaseGrant { .. }, Outcome::Ok(granted)) => {
                 self.take_lock(position, granted.number);
@@ -87,9 +88,15 @@ impl Game {
             }
             (Call::Get { .. }, Outcome::Ok(answer)) => {
                 let (value, revision) = answer.value.clone().unwrap_or_default();
-                ("holds", format!("x = {value}, written at revision {revision}"))
+                match has_revisions {
+                    true => ("holds", format!("x = {value}, written at revision {revision}")),
+                    false => ("holds", format!("x = {value}")),
+                }
             }
-            (_, Outcome::Ok(answer)) => ("holds", format!("OK, at revision {}", answer.revision)),
+            (_, Outcome::Ok(answer)) if has_revisions => {
+                ("holds", format!("OK, at revision {}", answer.revision))
+            }
+            (_, Outcome::Ok(_)) => ("holds", "OK".into()),
             (_, Outcome::Txn(answer)) if answer.succeeded => {
                 self.ask_for_other_leases(position);
                 ("holds", "has the lock for 10 minutes".into())

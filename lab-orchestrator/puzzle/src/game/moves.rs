@@ -7,7 +7,7 @@ use lab_state::puzzle::NamedMove;
 use super::Game;
 
 /// Returns the first and the last member of a move; m1 for a move without members.
-fn ends(one: &Move) -> [MemberNo; 2] {
+pub(super) fn ends(one: &Move) -> [MemberNo; 2] {
     [one.members.first(), one.members.last()].map(|it| it.copied().unwrap_or(MemberNo(1)))
 }
 
@@ -40,7 +40,8 @@ impl Game {
                 driver.is_some_and(|it| !it.is_leader() && it.last() == it.persisted())
             }
             Kind::Write | Kind::Read | Kind::Lock | Kind::Crash | Kind::Power => driver.is_some(),
-            Kind::Restart => driver.is_none(),
+            Kind::Destroy => !self.destroyed.contains(&member),
+            Kind::Restart => driver.is_none() && !self.destroyed.contains(&member),
             Kind::Isolate => !self.peers(member).into_iter().all(is_cut),
             Kind::Rejoin => self.peers(member).into_iter().any(is_cut),
             Kind::Stick => driver.is_some() && !is_stuck,
@@ -69,6 +70,14 @@ impl Game {
             Kind::Lock => self.lock(member),
             Kind::Crash => self.submit(&Command::Crash { member }),
             Kind::Power => self.submit(&Command::LosePower { member }),
+            Kind::Destroy => {
+                if self.driver(member).is_some() {
+                    self.submit(&Command::Crash { member });
+                }
+                self.submit(&Command::Wipe { member });
+                self.stored_logs.remove(&member);
+                self.destroyed.insert(member);
+            }
             Kind::Restart => {
                 self.set_fault(Fault::StuckSync { member }, false);
                 self.submit(&Command::Restart { member });
@@ -114,6 +123,7 @@ impl Game {
             Kind::Lock => format!("Ask {a} for the lock"),
             Kind::Crash => format!("Crash {a}"),
             Kind::Power => format!("Cut the power of {a}"),
+            Kind::Destroy => format!("Destroy {a} and its disk"),
             Kind::Restart => format!("Restart {a}"),
             Kind::Isolate => format!("Cut all links of {a}"),
             Kind::Rejoin => format!("Heal all links of {a}"),

@@ -4,7 +4,7 @@ use lab_protocol::{Event, Fault, Link, LinkCondition, MemberNo, Message, Numbere
 use lab_state::puzzle::Piece;
 use node_protocol::{FrameKind, Index, Role, TraceEvent};
 
-use super::Game;
+use super::{Game, Sign};
 
 /// One effect of a move.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ impl Game {
                 link: Link { from, to },
                 ..
             }) => {
-                vec![format!("{from} refuses an entry of {to}: their logs differ before it.")]
+                vec![format!("{from} refuses a message of {to}: their logs differ.")]
             }
             Event::Message(Message {
                 kind: FrameKind::Forward, link: Link { from, to }, ..
@@ -89,8 +89,12 @@ impl Game {
         if let Some((_, value, revision)) = rows.iter().find(|row| row.0 == "x")
             && std::mem::replace(&mut self.revision_of_x, *revision) != *revision
         {
-            let text =
-                format!("The leader {member} has x = {value}, written at revision {revision}.");
+            let text = match self.signs.contains(&Sign::Revisions) {
+                true => {
+                    format!("The leader {member} has x = {value}, written at revision {revision}.")
+                }
+                false => format!("The leader {member} has x = {value}."),
+            };
             self.story.push(Line { text, at_micros: self.lab.now_micros(), refusal: None });
         }
     }
@@ -123,7 +127,10 @@ impl Game {
             }
             TraceEvent::VoteCast { candidate, granted, why, pre: false, .. } => {
                 let candidate = self.lab.state().member_of(*candidate)?;
-                match (granted, why.contains("voted"), why.contains("log")) {
+                // The member names its earlier vote first, also if only its log is in the way.
+                let has_voted = why.contains("voted");
+                let may_vote_again = self.bug.as_deref() == Some("vote-twice");
+                match (granted, has_voted && !may_vote_again, has_voted || why.contains("log")) {
                     (true, ..) => format!("{member} votes for {candidate}."),
                     (_, true, _) => {
                         format!("{member} refuses {candidate}: it has voted in this term.")

@@ -4,7 +4,9 @@
 
 use super::super::{Span, Target, TimeUnitLengths};
 use super::{LinkTarget, parse_count, parse_link, parse_named_target};
-use lab_protocol::{Damage, Fault, HeldOrder, Mangling, MemberFile, MemberNo, MessageKinds};
+use lab_protocol::{
+    CallFault, Damage, Fault, HeldOrder, Mangling, MemberFile, MemberNo, MessageKinds,
+};
 
 /// A target, and the name that it gets.
 pub type NamedTarget = (Target, Option<String>);
@@ -48,6 +50,7 @@ pub enum MemberFault {
     DriftingClock { permille: u32 },
     FrozenClock,
     FewFiles { files: u32 },
+    Call(CallFault),
 }
 
 impl MemberFault {
@@ -67,6 +70,7 @@ impl MemberFault {
             Self::DriftingClock { permille } => Fault::DriftingClock { member, permille },
             Self::FrozenClock => Fault::FrozenClock { member },
             Self::FewFiles { files } => Fault::FewFiles { member, files },
+            Self::Call(fault) => Fault::Call { copy: member, fault },
         }
     }
 
@@ -100,7 +104,8 @@ pub enum Shape {
 pub(super) const FIRST_WORDS: &str = "hold, refuse, half-open, throttle, drop, duplicate, reorder, \
     flap, reset, halves, ring, chain, bridge, star, mute, deafen, release, discard, double, starve, \
     keep restarting, slow disk, stick disk, fail disk, fill disk, lock disk, drift clock, freeze \
-    clock, jump clock, tick, timers, campaign, lift, limit files, flip bit, truncate, lose power";
+    clock, jump clock, tick, timers, campaign, lift, limit files, flip bit, truncate, lose power, \
+    lose request of, lose answer of, hold write of, end watch of, end keep-alive of";
 
 /// Parses a fault by its first word. Returns `None` if the sentence is not a fault.
 pub(super) fn parse_verb(first: &str, rest: &str) -> Option<Result<FaultVerb, String>> {
@@ -197,7 +202,9 @@ pub(super) fn parse_verb(first: &str, rest: &str) -> Option<Result<FaultVerb, St
             Some(target) => {
                 parse_named_target(target).map(|target| FaultVerb::LosePower { target })
             }
-            None => Err("write `lose power m2`".into()),
+            None => {
+                Err("write `lose power m2`, `lose request of app` or `lose answer of app`".into())
+            }
         },
         ("crash", _) if rest.contains(" at ") => {
             let (target, failpoint) = rest.split_once(" at ").expect("it is there");

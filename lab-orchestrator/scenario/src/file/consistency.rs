@@ -90,6 +90,12 @@ fn check_programs(scenario: &Scenario, found: &mut Complaints) {
         if program.command.as_ref().is_some_and(|line| line.trim().is_empty()) {
             found.add("command", "write a command, or leave it out and give it after `--`");
         }
+        if program.check.as_ref().is_some_and(|line| line.trim().is_empty()) {
+            found.add("check", "write a command, or leave it out and give it with --check");
+        }
+        for (key, _) in program.keys.iter().filter(|(key, all)| key.is_empty() || all.is_empty()) {
+            found.add(key, "write a key and its values: `keys = { colour = [\"red\", \"blue\"] }`");
+        }
         if program.sees.as_ref().is_some_and(String::is_empty) {
             found.add("sees", "write the prefix of the keys, such as `config/`");
         }
@@ -186,8 +192,12 @@ fn check_steps(steps: &[Step], names: &mut Names, found: &mut Complaints) {
             found.check(condition, names.check_condition(condition));
         }
         if let Some(mix) = &step.mix {
-            let waits =
-                |action: &&Action| matches!(action.verb(), Verb::Wait(_) | Verb::WaitUntil { .. });
+            let waits = |action: &&Action| {
+                matches!(
+                    action.verb(),
+                    Verb::Wait(_) | Verb::WaitUntil { .. } | Verb::WaitAtMost { .. }
+                )
+            };
             for action in mix.of.iter().filter(waits) {
                 found.add(action.text(), "a mix waits by itself; set the time with `every`");
             }

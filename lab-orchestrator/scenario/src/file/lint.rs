@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Action, Choice, Condition, Expectation, FaultVerb, Learn, Scenario, Span, Step, Target,
-    Template, TemplatePart, Verb, When, usual_spelling,
+    Action, Choice, Condition, Expectation, FaultVerb, Learn, MemberFault, Program, Scenario, Span,
+    Step, Target, Template, TemplatePart, Verb, When, usual_spelling,
 };
-use lab_protocol::{Shares, WorkloadSpec};
+use lab_protocol::{CallFault, Shares, WorkloadSpec};
 
 /// A warning: its kind, the words in the file that it is about, and the reason.
 pub(super) struct Lint {
@@ -66,6 +66,12 @@ fn damage(verb: &Verb) -> Option<(&'static str, String, Option<&String>)> {
             | FaultVerb::HalfOpen { .. }
             | FaultVerb::Mangle { .. }
             | FaultVerb::Shape(_) => Some(("links", String::new(), None)),
+            // These end by themselves.
+            FaultVerb::Member { fault: MemberFault::Call(fault), .. }
+                if *fault != CallFault::HoldWrite =>
+            {
+                None
+            }
             FaultVerb::Member { target, fault } if !fault.only_slows() => {
                 damage_to("fault", &target.0, target.1.as_ref())
             }
@@ -203,7 +209,34 @@ fn cannot_fail(scenario: &Scenario) -> Vec<Lint> {
             "with `at_least = 0` a run without operations is valid",
         ));
     }
+    let is_unjudged = |program: &&Program| {
+        let Program { rules, one_leader, sees, check, helper, .. } = program;
+        rules.is_empty() && one_leader.is_none() && sees.is_none() && check.is_none() && !helper
+    };
+    if !tests_programs(scenario) {
+        found.extend(scenario.programs.iter().filter(is_unjudged).map(|_| {
+            let why =
+                "no rule, step or expectation tests the work of this program; give it `rules`";
+            lint("[[program]]".into(), why)
+        }));
+    }
     found
+}
+
+/// Whether a wait, an expectation or a check of a step is about a program.
+fn tests_programs(scenario: &Scenario) -> bool {
+    let expected = scenario.expectations.iter().filter_map(Expectation::timed_condition);
+    let waits = scenario.steps.iter().filter_map(|step| step.wait_until.as_ref());
+    let conditions =
+        expected.map(|(_, condition)| condition).chain(waits).map(Condition::to_string);
+    let actions = all_actions(scenario).filter_map(|action| match action.verb() {
+        Verb::WaitUntil { condition, .. } => Some(condition.to_string()),
+        Verb::Check { target, .. } => Some(target.to_string()),
+        _ => None,
+    });
+    let texts: Vec<_> = conditions.chain(actions).collect();
+    let mut names = scenario.copies().flat_map(|(copy, it)| [copy.to_string(), it.name.clone()]);
+    names.any(|name| texts.iter().any(|text| crate::has_words(text, &name)))
 }
 
 /// Returns a warning for each check of operations that the scenario never performs.
@@ -269,7 +302,10 @@ fn max_puts(scenario: &Scenario) -> Option<u64> {
         for action in actions(std::slice::from_ref(step)) {
             match action.verb() {
                 Verb::Workload { puts: 0, .. } => {}
-                Verb::Workload { .. } | Verb::Write(_) | Verb::Type { .. } => return None,
+                Verb::Workload { .. }
+                | Verb::Write(_)
+                | Verb::ChangeKey { .. }
+                | Verb::Type { .. } => return None,
                 Verb::Put { times, .. } => {
                     // A target can be all members, and members can be added, up to nine.
                     puts += u64::from(*times) * 9 * u64::from(step.repeat.unwrap_or(1));

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Action, Condition, FaultVerb, LinkTarget, MemberVerb, Scenario, Shape, Target, Verb, nearest,
+    Action, Condition, FaultVerb, LinkTarget, MemberFault, MemberVerb, Scenario, Shape, Target,
+    Verb, nearest,
 };
 use lab_protocol::MemberNo;
 
@@ -34,7 +35,7 @@ impl Names {
         programs.extend(scenario.api_server().map(|_| crate::API_SERVER.to_owned()));
         for (copy, program) in scenario.copies() {
             programs.extend([copy.to_string(), program.name.clone()]);
-            programs.extend(program.one_leader.as_ref().map(|_| program.leader_name()));
+            programs.extend(program.has_leader().then(|| program.leader_name()));
         }
         Self {
             members: cluster.members,
@@ -135,8 +136,20 @@ impl Names {
             false => Ok(()),
             true => Err(format!(
                 "this is for members, and `{target}` is a program; for a program write \
-                 `isolate {target}` or `cut {target}<>m1`, and wait for `printed`, `up` or `down`"
+                 `isolate {target}` or `cut {target}<>m1`, and wait for `in sync`, `lead`, \
+                 `wrote`, `printed`, `up` or `down`"
             )),
+        }
+    }
+
+    /// Checks a target that must be a program.
+    fn check_program(&self, target: &Target) -> Result<(), String> {
+        self.check_fixed(target)?;
+        match self.has_programs(target) {
+            true => Ok(()),
+            false => {
+                Err(format!("`{target}` is no program; write `p1`, or the name of a [[program]]"))
+            }
         }
     }
 
@@ -177,6 +190,9 @@ impl Names {
                  write `training = true` in [cluster]"
                     .into())
             }
+            FaultVerb::Member { target: (target, name), fault: MemberFault::Call(_) } => self
+                .check_program(target)
+                .and(self.check_target_and_add_name(target, name.as_ref())),
             FaultVerb::Member { target, .. }
             | FaultVerb::JumpClock { target, .. }
             | FaultVerb::LosePower { target }
@@ -251,11 +267,17 @@ impl Names {
                 Ok(())
             }
             Verb::Name { target, name } => self.check_target_and_add_name(target, Some(name)),
-            Verb::WaitUntil { condition, .. } => self.check_condition(condition),
+            Verb::WaitUntil { condition, .. } | Verb::WaitAtMost { condition, .. } => {
+                self.check_condition(condition)
+            }
+            Verb::ChangeKey { target, .. } | Verb::Check { target, .. } => {
+                self.check_program(target)
+            }
             Verb::Wait(_)
             | Verb::UndoFaults
             | Verb::StartOver
             | Verb::ReadBack
+            | Verb::FinishDrill
             | Verb::Workload { .. }
             | Verb::Backups(_)
             | Verb::Damage { .. } => Ok(()),
@@ -265,27 +287,27 @@ impl Names {
     /// Checks that a condition names fixed members, not changing ones such as `leader`.
     pub(super) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
         match condition {
-            Condition::Lead(target)
-            | Condition::Resigned(target)
-            | Condition::Lost(target)
+            Condition::Lost(target)
             | Condition::Voter(target)
             | Condition::Learner(target)
             | Condition::Removed(target)
-            | Condition::InSync(target)
             | Condition::Campaigning(target)
             | Condition::Probed(target)
             | Condition::Replicating(target)
             | Condition::FedASnapshot(target) => {
                 self.check_fixed(target).and(self.refuse_programs(target))
             }
-            Condition::Printed(target, _) if !self.has_programs(target) => {
-                self.check_fixed(target)?;
-                Err(format!("`{target}` is no program; write `p1`, or the name of a [[program]]"))
-            }
+            Condition::Printed(target, _)
+            | Condition::Wrote(target)
+            | Condition::Served(target)
+            | Condition::Hit(target)
+            | Condition::Expired(target) => self.check_program(target),
             Condition::Up(target)
             | Condition::Down(target)
             | Condition::Paused(target)
-            | Condition::Printed(target, _) => self.check_fixed(target),
+            | Condition::Lead(target)
+            | Condition::Resigned(target)
+            | Condition::InSync(target) => self.check_fixed(target),
             Condition::Compare(comparison) => {
                 comparison.quantity.targets().into_iter().try_for_each(|target| match target {
                     Target::Clients => Ok(()),

@@ -34,6 +34,16 @@ impl SimulatedLab {
         self.world.held_packet(number)
     }
 
+    /// Processes one event inside the lab, unless it is after this time. Returns whether it has.
+    pub fn run_one(&mut self, end_micros: u64) -> bool {
+        let is_due = self.next_at_micros().is_some_and(|next| next <= end_micros);
+        if is_due {
+            self.run_next(end_micros);
+            self.collect_events();
+        }
+        is_due
+    }
+
     /// Lets the members try their missing connections now.
     pub fn connect_now(&mut self) {
         self.world.connect_now();

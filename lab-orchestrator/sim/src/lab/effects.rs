@@ -141,6 +141,7 @@ impl SimulatedLab {
             Effect::DamageMember(member, file, damage) => {
                 self.damage_member(member, file, damage)?
             }
+            Effect::Check(..) => return Err(not_simulated("a program")),
             #[cfg(feature = "training")]
             Effect::CrashAt(member, failpoint) => {
                 self.world.crash_at(index_of(member), &failpoint)?;

@@ -40,6 +40,7 @@ impl SimulatedLab {
             }
             Fault::FrozenClock { member } => self.world.set_clock_speed(index_of(member), 0),
             Fault::FewFiles { .. } => return Err(not_simulated("a limit of open files")),
+            Fault::Call { .. } => return Err(not_simulated("a program")),
             Fault::FullDisk { member } => self.world.disk(index_of(member)).set_full(true),
             Fault::ReadOnlyDisk { member } => self.world.disk(index_of(member)).set_read_only(true),
         }

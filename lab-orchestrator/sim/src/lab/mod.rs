@@ -390,15 +390,20 @@ impl SimulatedLab {
 
     /// Lets the time pass until `end_micros`.
     pub fn run_until(&mut self, end_micros: u64) {
-        loop {
-            match self.world.run_next(end_micros) {
-                Ok(true) => self.process_results(),
-                Ok(false) => break,
-                // A member could not start again; the journal has the reason.
-                Err(why) => self.append(Event::Note { text: why }),
-            }
-        }
+        while self.run_next(end_micros) {}
         self.collect_events();
+    }
+
+    /// Processes the next event up to this time. Without one, it moves the clock there and returns
+    /// false.
+    fn run_next(&mut self, end_micros: u64) -> bool {
+        match self.world.run_next(end_micros) {
+            Ok(true) => self.process_results(),
+            Ok(false) => return false,
+            // A member could not start again; the journal has the reason.
+            Err(why) => self.append(Event::Note { text: why }),
+        }
+        true
     }
 
     /// Adds the world's new events to the state.

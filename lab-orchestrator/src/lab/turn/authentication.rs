@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::context::Context;
 use crate::lab::users::{PROBE, enable_authentication, has_authentication};
-use crate::security::{Certificates, Security};
+use crate::security::{Certificates, Password, Security};
 use crate::workload::Dialler;
 
 /// Time limit of one attempt.
@@ -75,7 +75,7 @@ impl AuthenticationTest {
         let Some((cluster, leader, must_enable)) = due else { return };
         self.tested = Some(cluster);
         let root = must_enable.then(|| lab.parts.dialler.clone());
-        self.running.spawn(attempt(certificates.clone(), root, leader));
+        self.running.spawn(attempt(certificates.clone(), root, lab.parts.password.clone(), leader));
     }
 
     /// Handles the result of an attempt.
@@ -107,6 +107,7 @@ fn report(lab: &mut Context, now: Authentication) {
 async fn attempt(
     certificates: Arc<Certificates>,
     root: Option<Dialler>,
+    password: Option<Password>,
     leader: Uri,
 ) -> Result<bool, String> {
     let probe = Dialler::new(certificates.of_user(PROBE).credentials());
@@ -115,9 +116,10 @@ async fn attempt(
         let refusal = |status: tonic::Status| status.message().to_owned();
         let is_on = has_authentication(&dial(&probe).await?).await.map_err(refusal)?;
         match &root {
-            Some(root) if !is_on => {
-                enable_authentication(&dial(root).await?).await.map(|()| true).map_err(refusal)
-            }
+            Some(root) if !is_on => enable_authentication(&dial(root).await?, password.as_ref())
+                .await
+                .map(|()| true)
+                .map_err(refusal),
             Some(_) | None => Ok(is_on),
         }
     };

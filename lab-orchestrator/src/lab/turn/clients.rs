@@ -46,8 +46,16 @@ impl LabClients {
                 [APP, ROOT].map(|user| credentials(parts.certificates.as_deref(), user));
             let requests_progress = EngineKind::etcd_version(&parts.engine_version)
                 .is_none_or(answers_progress_requests);
-            let settings =
-                ClientSettings { members, app, root, seed: parts.seed, requests_progress, events };
+            let reports_all_changes = parts.programs.values().any(|plan| plan.settings.is_some());
+            let settings = ClientSettings {
+                members,
+                app,
+                root,
+                seed: parts.seed,
+                requests_progress,
+                reports_all_changes,
+                events,
+            };
             ClientsAndReports { clients: make(settings), reports }
         });
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lab_core::{Change, Effect, decide};
-use lab_protocol::{Command, CommandId, Event};
+use lab_protocol::{Command, CommandId, Event, THE_END};
 
 use super::Loop;
 use super::faults::damage_member;
@@ -23,7 +23,12 @@ impl Loop {
     /// Handles a request. A command is finished here if it has nothing to wait for.
     pub(super) async fn handle_request(&mut self, request: Request) {
         match request {
-            Request::Append { event } => self.lab.journal.append(event),
+            Request::Append { event } => {
+                if matches!(&event, Event::Step { text, .. } if text == THE_END) {
+                    self.programs.stop_restarting();
+                }
+                self.lab.journal.append(event);
+            }
             Request::Command { by, command, reply } => {
                 let id = self.lab.journal.begin_command(by, &command);
                 // Make room in the channel, so that a change of a link can be reported.
@@ -137,6 +142,9 @@ impl Loop {
             }
             Effect::ChangeMembers { ask, change } => {
                 self.changes.begin(&self.lab, id, ask, change).map(Some)
+            }
+            Effect::Check(copy, variables) => {
+                self.programs.check(&self.lab.parts, copy, *variables).map(Some)
             }
             Effect::Type(line) => self.run_line(id, &line).await,
             Effect::DamageSnapshot(name) => {

@@ -84,7 +84,7 @@ impl Loop {
                 }
             }
         }
-        self.programs.end().await;
+        self.programs.end(&mut self.lab).await;
         self.clients.report_end_of_workload(&mut self.lab);
         self.clients.end(&mut self.lab).await;
         self.backups.end(&mut self.lab).await;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use lab_protocol::{
-    ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, LinkCondition, MemberFile,
-    MemberNo, Process,
+    CallFault, ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, LinkCondition,
+    MemberFile, MemberNo, Process,
 };
 use node_restore::files::RealFiles;
 use tokio::task::JoinSet;
@@ -171,6 +171,15 @@ impl Faults {
         }
         lab.journal.append(ended);
         None
+    }
+
+    /// Ends a fault of a call that has hit, unless it holds the call or a newer one has replaced it.
+    pub(super) fn end_after_hit(&mut self, lab: &mut Context, copy: MemberNo, hit: CallFault) {
+        let fault = Fault::Call { copy, fault: hit };
+        if hit != CallFault::HoldWrite && self.active.iter().any(|active| active.fault == fault) {
+            self.remove_fault(lab, fault);
+            lab.journal.append(Event::FaultEnded { fault });
+        }
     }
 
     /// Injects the active disk faults of a member without a control socket. If its process does not
@@ -442,6 +451,12 @@ async fn change_process_fault(lab: &mut Context, fault: Fault, begins: bool) -> 
             if let Some(pid) = pid_of(lab, member) {
                 limit_files(pid, begins.then_some(files))
                     .map_err(|error| format!("{member}'s open files: {error}"))?;
+            }
+        }
+        Fault::Call { copy, fault } => {
+            let is_read = lab.parts.fabric.set_call_fault(copy, begins.then_some(fault));
+            if !is_read {
+                return Err(format!("the lab does not read the calls of {copy}"));
             }
         }
         _ => {}

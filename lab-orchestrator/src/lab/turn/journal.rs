@@ -8,17 +8,20 @@ use tokio::sync::oneshot;
 use crate::handle::SubmitError;
 use crate::journal::JournalWriter;
 use crate::lab::pending::{Await, Pending, PendingCommands};
+use crate::security::Password;
 
 /// Appends events, and finishes each command when all that it waits for has happened.
 pub(super) struct CommandJournal {
     writer: JournalWriter,
     pub(super) pending: PendingCommands,
     last_command: u64,
+    /// The password of the programs, which no event may contain.
+    password: Option<Password>,
 }
 
 impl CommandJournal {
-    pub(super) fn new(writer: JournalWriter) -> Self {
-        Self { writer, pending: PendingCommands::default(), last_command: 0 }
+    pub(super) fn new(writer: JournalWriter, password: Option<Password>) -> Self {
+        Self { writer, pending: PendingCommands::default(), last_command: 0, password }
     }
 
     /// Reads the state without a copy.
@@ -33,6 +36,8 @@ impl CommandJournal {
 
     /// Appends an event and finishes the commands that waited for it.
     pub(super) fn append(&mut self, event: Event) {
+        let hidden = self.password.as_ref().and_then(|password| without_password(&event, password));
+        let event = hidden.unwrap_or(event);
         let completed = self.pending.complete_by_event(&event);
         self.writer.append(event);
         self.finish_all(completed);
@@ -91,6 +96,41 @@ impl CommandJournal {
     fn finish_all(&mut self, completed: Vec<(Pending, Result<(), String>)>) {
         for (pending, result) in completed {
             self.finish_command(pending.id, pending.reply, result);
+        }
+    }
+}
+
+/// Number of a password's first bytes that are searched. Fewer are too often a part of another text.
+const SEARCHED_BYTES: usize = 4;
+
+/// Returns the event with stars for the password; `None` if it does not contain it. A program can put
+/// it into lines, keys and values, so the encoded event is searched. A long value can be cut inside it.
+fn without_password(event: &Event, password: &Password) -> Option<Event> {
+    let mut bytes = postcard::to_allocvec(event).ok()?;
+    let secret = password.reveal().as_bytes();
+    let place = |start: usize| {
+        let same = bytes[start..].iter().zip(secret).take_while(|(byte, own)| byte == own).count();
+        let is_cut = same >= SEARCHED_BYTES && bytes[start + same..].starts_with("…".as_bytes());
+        (same == secret.len() || is_cut).then_some(start..start + same)
+    };
+    let places = Vec::from_iter((0..bytes.len()).filter_map(place));
+    places.iter().for_each(|place| bytes[place.clone()].fill(b'*'));
+    (!places.is_empty()).then(|| postcard::from_bytes(&bytes).expect("each text keeps its length"))
+}
+
+#[cfg(test)]
+mod tests {
+    use lab_protocol::short_value;
+
+    use super::*;
+
+    #[test]
+    fn a_password_is_hidden_also_where_a_long_value_is_cut() {
+        let password = Password::new();
+        for (before, stars) in [(0, 16), (241, 15), (252, 4)] {
+            let text = short_value(&("x".repeat(before) + password.reveal()));
+            let hidden = without_password(&Event::Step { number: 1, text }, &password);
+            assert_eq!(format!("{hidden:?}").matches('*').count(), stars);
         }
     }
 }

@@ -1,42 +1,77 @@
-//! Starts and signals the copies of a scenario's programs, and appends their events.
+//! Starts and signals the copies of a scenario's programs, runs their checks, and appends their events.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 use lab_core::Effect;
-use lab_protocol::{Event, Link, MemberNo, Process, ProgramEvent, without_scheme};
+use lab_protocol::{
+    CallEvent, CheckVariables, Ended, Event, Link, MemberNo, MemberPlan, Process, ProgramEvent,
+    without_scheme,
+};
+use postcard::ser_flavors::Size;
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
 
 use super::Parts;
 use super::context::Context;
+use crate::fabric::ProgramEvents;
 use crate::lab::pending::Await;
-use crate::security::ROOT;
-use crate::supervisor::{DIR_VARIABLE, run_program};
+use crate::security::{NAMELESS, PROGRAM, ROOT};
+use crate::supervisor::{DIR_VARIABLE, run_check, run_program};
 
-/// Capacity of the channels. A program whose lines fill one waits; a signal is refused.
-const CAPACITY: usize = 256;
+/// Capacity of the channels. A program whose lines or calls fill one waits; a signal is refused.
+pub(in crate::lab) const CAPACITY: usize = 256;
 
 /// Output of one copy that goes into the journal.
 const MAX_LINES: usize = 20_000;
 const MAX_BYTES: usize = 4 << 20;
+
+/// Calls of all copies that go into the journal: the number of events, and their size in bytes.
+const MAX_CALL_EVENTS: usize = 1_000_000;
+const MAX_CALL_BYTES: usize = 128 << 20;
+
+/// Time from the end of a copy until the lab starts it again.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time for the copies to end after SIGTERM, when the lab itself must end.
+const LAST_DEADLINE: Duration = Duration::from_secs(3);
 
 /// The copies that have been started.
 pub(super) struct Programs {
     signals: BTreeMap<MemberNo, mpsc::Sender<Signal>>,
     /// Lines and bytes of each copy so far; `None` after the limit.
     printed: BTreeMap<MemberNo, Option<(usize, usize)>>,
-    sender: mpsc::Sender<(MemberNo, ProgramEvent)>,
+    /// Number and size of the events about calls so far.
+    calls: (usize, usize),
+    /// The copies whose calls are no longer recorded.
+    have_too_many_calls: Vec<MemberNo>,
+    /// The copies that must start again, each with the time; `None` after the last step.
+    restarts: Option<BTreeMap<MemberNo, Instant>>,
+    sender: ProgramEvents,
     events: mpsc::Receiver<(MemberNo, ProgramEvent)>,
     tasks: JoinSet<()>,
+    checks: JoinSet<()>,
 }
 
 impl Programs {
-    pub(super) fn new() -> Self {
-        let ((sender, events), (signals, printed, tasks)) =
-            (mpsc::channel(CAPACITY), Default::default());
-        Self { signals, printed, sender, events, tasks }
+    pub(super) fn new(
+        sender: ProgramEvents,
+        events: mpsc::Receiver<(MemberNo, ProgramEvent)>,
+    ) -> Self {
+        Self {
+            signals: BTreeMap::new(),
+            printed: BTreeMap::new(),
+            calls: (0, 0),
+            have_too_many_calls: Vec::new(),
+            restarts: Some(BTreeMap::new()),
+            sender,
+            events,
+            tasks: JoinSet::new(),
+            checks: JoinSet::new(),
+        }
     }
 
     /// Performs an effect on a program, and returns the event that completes it. Returns `None` for
@@ -66,7 +101,12 @@ impl Programs {
     }
 
     fn start(&mut self, lab: &mut Context, copy: MemberNo) -> io::Result<()> {
-        let keeper = command(&lab.parts, copy)?.spawn()?;
+        self.restarts.iter_mut().for_each(|restarts| _ = restarts.remove(&copy));
+        let plan = &lab.parts.programs[&copy];
+        let over_link = |member: &MemberPlan| {
+            lab.parts.fabric.link_url(Link { from: copy, to: member.member }).unwrap_or_default()
+        };
+        let keeper = command(&lab.parts, copy, &plan.line, over_link)?.spawn()?;
         let process = Process::Up { pid: keeper.id().unwrap_or_default() };
         self.append(lab, copy, ProgramEvent::Process(process));
         let (sender, signals) = mpsc::channel(CAPACITY);
@@ -75,42 +115,154 @@ impl Programs {
         Ok(())
     }
 
+    /// Starts the user's check of a copy.
+    pub(super) fn check(
+        &mut self,
+        parts: &Parts,
+        copy: MemberNo,
+        variables: CheckVariables,
+    ) -> Result<Await, String> {
+        let plan = parts.programs.get(&copy);
+        let line =
+            plan.and_then(|plan| plan.check.as_ref()).ok_or(format!("{copy} has no check"))?;
+        let CheckVariables { key, value, leader } = variables;
+        let all = [("KEY", key), ("VALUE", value), ("LEADER", leader.map(|it| it.to_string()))];
+        let mut shown = String::new();
+        // Over the copy's links, the calls of a check would count as those of the program.
+        let direct = |member: &MemberPlan| member.client_url.clone();
+        let keeper = command(parts, copy, line, direct).and_then(|mut command| {
+            // An old value must not come from the lab's own environment.
+            for (name, value) in all {
+                let value = value.unwrap_or_default();
+                shown.extend((!value.is_empty()).then(|| format!(" {name}={value:.100}")));
+                command.env(name, value);
+            }
+            command.spawn()
+        });
+        let keeper =
+            keeper.map_err(|error| format!("cannot start the check of {copy}: {error}"))?;
+        let events = self.sender.clone();
+        while self.checks.try_join_next().is_some() {}
+        self.checks.spawn(async move {
+            let (code, line) = run_check(copy, keeper).await;
+            // Sending fails only if the lab has ended.
+            events.send((copy, ProgramEvent::Checked { code, variables: shown, line })).await.ok();
+        });
+        Ok(Await::Checked(copy))
+    }
+
     /// Waits for the next event. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<(MemberNo, ProgramEvent)> {
         self.events.recv().await
     }
 
+    /// Returns an event that has arrived, without waiting.
+    pub(super) fn try_next(&mut self) -> Option<(MemberNo, ProgramEvent)> {
+        self.events.try_recv().ok()
+    }
+
     pub(super) fn append(&mut self, lab: &mut Context, copy: MemberNo, mut event: ProgramEvent) {
-        if let ProgramEvent::Line(text) = &event {
-            let printed = self.printed.entry(copy).or_insert(Some((0, 0)));
-            let Some((lines, bytes)) = *printed else { return };
-            *printed = Some((lines + 1, bytes + text.len()));
-            if lines >= MAX_LINES || bytes >= MAX_BYTES {
-                (*printed, event) = (None, ProgramEvent::OutputCut);
+        match &mut event {
+            ProgramEvent::Line(text) => {
+                let printed = self.printed.entry(copy).or_insert(Some((0, 0)));
+                let Some((lines, bytes)) = *printed else { return };
+                *printed = Some((lines + 1, bytes + text.len()));
+                if lines >= MAX_LINES || bytes >= MAX_BYTES {
+                    (*printed, event) = (None, ProgramEvent::OutputCut);
+                }
             }
+            ProgramEvent::Calls(_) if self.have_too_many_calls.contains(&copy) => return,
+            ProgramEvent::Calls(call) => {
+                self.calls.0 += 1;
+                self.calls.1 +=
+                    postcard::serialize_with_flavor(&**call, Size::default()).unwrap_or(0);
+                if self.calls.0 > MAX_CALL_EVENTS || self.calls.1 > MAX_CALL_BYTES {
+                    self.have_too_many_calls.push(copy);
+                    **call = CallEvent::TooMany;
+                }
+            }
+            ProgramEvent::Process(Process::Down {
+                ended: Ended::Exit { code },
+                asked: false,
+                ..
+            }) => {
+                let settings = lab.parts.programs[&copy].settings.as_ref();
+                if let Some(restarts) = &mut self.restarts
+                    && settings.is_some_and(|settings| settings.restarts_after(*code))
+                {
+                    restarts.insert(copy, Instant::now() + RESTART_PAUSE);
+                }
+            }
+            _ => {}
         }
         lab.journal.append(Event::Program { copy, event });
     }
 
-    /// Kills all copies, and waits for their end.
-    pub(super) async fn end(&mut self) {
+    /// Time at which a copy must start again.
+    pub(super) fn restart_at(&self) -> Option<Instant> {
+        self.restarts.as_ref()?.values().min().copied()
+    }
+
+    /// Starts the copies whose pause is over.
+    pub(super) fn restart_due(&mut self, lab: &mut Context) {
+        let due = self.restarts.iter().flatten().filter(|(_, at)| **at <= Instant::now());
+        for copy in Vec::from_iter(due.map(|(copy, _)| *copy)) {
+            if let Err(error) = self.start(lab, copy) {
+                lab.journal.note(format!("{copy} did not start again: {error}"));
+            }
+        }
+    }
+
+    /// Starts no copy again by itself from now on.
+    pub(super) fn stop_restarting(&mut self) {
+        self.restarts = None;
+    }
+
+    /// Ends all copies with SIGTERM, and soon with SIGKILL. Appends their last lines.
+    pub(super) async fn end(&mut self, lab: &mut Context) {
+        self.stop_restarting();
+        self.checks.shutdown().await;
+        // A closed channel belongs to a copy that has ended.
+        self.signals.retain(|_, signals| signals.try_send(Signal::TERM).is_ok());
+        let deadline = Instant::now() + LAST_DEADLINE;
+        while !self.signals.is_empty()
+            && let Ok(Some((copy, event))) = timeout_at(deadline, self.events.recv()).await
+            && Instant::now() < deadline
+        {
+            if matches!(event, ProgramEvent::Process(Process::Down { .. })) {
+                self.signals.remove(&copy);
+            }
+            self.append(lab, copy, event);
+        }
         self.signals.clear();
         self.events.close();
         while self.tasks.join_next().await.is_some() {}
     }
 }
 
-/// Returns the command of a copy, with addresses that lead over its own links.
-fn command(parts: &Parts, copy: MemberNo) -> io::Result<tokio::process::Command> {
-    let mut command = parts.programs[&copy].command()?;
+/// Returns the command for a line of a copy. `url_of` gives its address of a member.
+fn command(
+    parts: &Parts,
+    copy: MemberNo,
+    line: &str,
+    url_of: impl Fn(&MemberPlan) -> String,
+) -> io::Result<tokio::process::Command> {
+    let mut command = parts.programs[&copy].command(line)?;
     let mut urls = Vec::new();
     for plan in &parts.plans {
-        let url = parts.fabric.link_url(Link { from: copy, to: plan.member }).unwrap_or_default();
+        let url = url_of(plan);
         command.env(plan.member.to_string().to_uppercase(), without_scheme(&url));
         urls.push(url);
     }
     if let Some(certificates) = &parts.certificates {
-        command.envs(certificates.of_user(ROOT).variables());
+        let user = if parts.password.is_some() { NAMELESS } else { ROOT };
+        command.envs(certificates.of_user(user).variables());
+    }
+    if let Some(password) = &parts.password {
+        command
+            .env("ETCDCTL_USER", format!("{PROGRAM}:{}", password.reveal()))
+            .env("LAB_USER", PROGRAM)
+            .env("LAB_PASSWORD", password.reveal());
     }
     let folder = parts.directory.root().join(copy.to_string());
     std::fs::create_dir_all(&folder)?;
@@ -118,6 +270,7 @@ fn command(parts: &Parts, copy: MemberNo) -> io::Result<tokio::process::Command>
         .env("ENDPOINTS", Vec::from_iter(urls.iter().map(|url| without_scheme(url))).join(","))
         .env("ENDPOINT_URLS", urls.join(","))
         .env("COPY", copy.to_string())
+        .env("COPY_NUMBER", copy.to_string().trim_start_matches('p'))
         .env("COPY_DIR", folder)
         .env(DIR_VARIABLE, parts.directory.root())
         .env("PYTHONUNBUFFERED", "1");

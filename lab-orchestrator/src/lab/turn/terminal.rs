@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use lab_protocol::{Command, CommandId, Event, MemberNo, TerminalOutput};
 use lab_terminal::{
-    Desk, LabCertificates, MAX_LINES, MemberAddresses, NO_KUBERNETES, NodeLine, OUTPUT_BYTES,
-    Typed, Variables, added_id, check_line_before, damage_snapshot, filtered, with_causes,
+    Desk, LabCertificates, MAX_LINES, NO_KUBERNETES, NodeLine, OUTPUT_BYTES, Typed, Variables,
+    added_id, check_line_before, damage_snapshot, filtered, with_causes,
 };
 use tokio::task::JoinSet;
 
@@ -120,13 +120,7 @@ impl Terminal {
 
     /// The variables of the terminal.
     fn variables(&self, lab: &Context) -> Variables {
-        let ports = (1..).map(MemberNo).zip(&lab.parts.ports.members);
-        let addresses = ports.map(|(member, ports)| MemberAddresses {
-            member,
-            client_url: lab.parts.addresses.client_url(*ports),
-            peer_url: lab.parts.addresses.peer_url(member),
-            listen_peer_url: lab.parts.addresses.listen_peer_url(*ports),
-        });
+        let addresses = lab.parts.member_addresses();
         let record = &lab.parts.record;
         let mut variables = Variables::of_addresses(addresses, record.members, &record.token);
         let (running, added_id) = (lab.running_members(), self.last_added_id.as_deref());

@@ -1,8 +1,8 @@
-//! The programs of a scenario, with their newest lines.
+//! The programs of a scenario, with their newest lines and calls.
 
 use std::collections::VecDeque;
 
-use lab_protocol::{Ended, MemberNo, Process, ProgramEvent};
+use lab_protocol::{Call, CallEvent, Ended, MemberNo, Process, ProgramEvent, TxnOp};
 use serde::{Deserialize, Serialize};
 
 /// Number of lines that are kept of each copy, and their length in characters.
@@ -20,6 +20,50 @@ pub struct ProgramState {
     pub process: Process,
     /// Its newest lines, oldest first.
     pub lines: VecDeque<String>,
+    /// Its calls.
+    pub calls: NewestCalls,
+}
+
+/// The newest calls of a copy, by kind.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewestCalls {
+    /// Number of all its requests and watches.
+    pub count: u64,
+    /// The lease that it has last renewed, or attached to a key.
+    pub lease: Option<i64>,
+    /// The keys and the start revision of its last watch; 0 for a watch from now.
+    pub watch: Option<(String, i64)>,
+    /// Its last write, as `key=value`.
+    pub write: Option<String>,
+}
+
+impl NewestCalls {
+    fn observe(&mut self, event: &CallEvent) {
+        let (call, watch) = match event {
+            CallEvent::Invoked { call, .. } => (call.as_ref(), None),
+            CallEvent::WatchOpened { request, .. } => (None, Some(request)),
+            _ => return,
+        };
+        self.count += 1;
+        if let Some(request) = watch {
+            self.watch = Some((shorten(&request.keys.to_string()), request.start_revision));
+        }
+        match call {
+            Some(Call::LeaseKeepAlive { lease }) => self.lease = Some(*lease),
+            Some(Call::Txn { then, .. }) => {
+                for operation in then {
+                    let TxnOp::Put { key, value, lease } = operation else { continue };
+                    self.write = Some(shorten(&format!("{key}={value}")));
+                    self.lease = Some(*lease).filter(|lease| *lease != 0).or(self.lease);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn shorten(text: &str) -> String {
+    text.chars().take(MAX_LINE_CHARS).collect()
 }
 
 impl ProgramState {
@@ -27,16 +71,30 @@ impl ProgramState {
         match (event, all.iter_mut().find(|it| it.copy == copy)) {
             (ProgramEvent::Planned(name), None) => {
                 let (name, process) = (name.clone(), Process::Planned);
-                all.push(Self { copy, name, process, lines: VecDeque::new() });
+                all.push(Self {
+                    copy,
+                    name,
+                    process,
+                    lines: VecDeque::new(),
+                    calls: NewestCalls::default(),
+                });
             }
             (ProgramEvent::Process(process), Some(known)) => known.process = process.clone(),
             (ProgramEvent::Line(text), Some(known)) => {
                 if known.lines.len() == MAX_LINES {
                     known.lines.pop_front();
                 }
-                known.lines.push_back(text.chars().take(MAX_LINE_CHARS).collect());
+                known.lines.push_back(shorten(text));
             }
-            (ProgramEvent::Planned(_) | ProgramEvent::OutputCut, Some(_)) | (_, None) => {}
+            (ProgramEvent::Calls(event), Some(known)) => known.calls.observe(event),
+            (
+                ProgramEvent::Planned(_)
+                | ProgramEvent::OutputCut
+                | ProgramEvent::Configured(_)
+                | ProgramEvent::Checked { .. },
+                Some(_),
+            )
+            | (_, None) => {}
         }
     }
 

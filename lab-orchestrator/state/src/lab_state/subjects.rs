@@ -7,7 +7,7 @@ use node_protocol::TraceEvent;
 use serde::{Deserialize, Serialize};
 
 use super::{LabState, tape::SingleOperation};
-use lab_protocol::{Call, Event, MemberNo, Outcome, WatchEventKind, WatchId};
+use lab_protocol::{Call, Event, MemberNo, Outcome, TxnOp, WatchEventKind, WatchId};
 
 /// Maximum number of changes of keys.
 const MAX_CHANGES: usize = 32;
@@ -112,6 +112,11 @@ impl Subjects {
         match (&single.call, single.call.made_revision(outcome)) {
             (Call::Put { key, value }, Some(revision)) => {
                 self.add_change(revision, key, Some(value))
+            }
+            (Call::Txn { then, .. }, Some(revision)) if matches!(outcome, Outcome::Txn(it) if it.succeeded) => {
+                if let [TxnOp::Put { key, value, .. }] = &then[..] {
+                    self.add_change(revision, key, Some(value));
+                }
             }
             (Call::Delete { key }, Some(revision)) => self.add_change(revision, key, None),
             (&Call::LeaseGrant { ttl_seconds }, _) if outcome.is_ok() => {

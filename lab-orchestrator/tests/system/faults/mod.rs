@@ -185,8 +185,10 @@ async fn a_link_can_be_reset_refused_and_half_open() {
     cluster.run(Command::ResetLink { link: link(leader, follower) }).await;
     let is_reset =
         |event: &Event| matches!(event, Event::LinkReset { connections, .. } if *connections > 0);
-    let is_closed = |event: &Event| lost_a_peer(event, leader) || lost_a_peer(event, follower);
-    let is_opened = |event: &Event| found_a_peer(event, leader) || found_a_peer(event, follower);
+    // Only the leader's reports count. Those of two members arrive in any order, so a late one
+    // could be taken for the effect of the next fault.
+    let is_closed = |event: &Event| lost_a_peer(event, leader);
+    let is_opened = |event: &Event| found_a_peer(event, leader);
     cluster.wait_for_event("a reset", is_reset).await;
     cluster.wait_for_event("a closed connection", is_closed).await;
     cluster.wait_for_event("a new connection", is_opened).await;
@@ -201,15 +203,20 @@ async fn a_link_can_be_reset_refused_and_half_open() {
     cluster
         .run(Command::SetLink { link: link(leader, follower), condition: LinkCondition::Open })
         .await;
-    cluster.wait_for_event("a new connection", |event| found_a_peer(event, leader)).await;
+    cluster.wait_for_event("a new connection", is_opened).await;
     cluster.wait_until_healthy().await;
 
-    // Half open: if one member closes the connection, the other member does not notice.
-    let (leader, follower, _) = cluster.wait_until_healthy().await;
+    // Half open: messages pass. If one member closes the connection, the other does not notice.
     for half in [link(leader, follower), link(follower, leader)] {
         cluster.run(Command::SetLink { link: half, condition: LinkCondition::HalfOpen }).await;
     }
     cluster.skip_to_now();
+    let lands = |event: &Event| {
+        matches!(event, Event::Message(message)
+            if message.link == link(leader, follower)
+                && matches!(message.fate, Delivery::Lands { .. }))
+    };
+    cluster.wait_for_event("a message on the half-open link", lands).await;
     cluster.run(Command::Crash { member: follower }).await;
     let mut noticed = false;
     let is_lost = |event: &Event| {
@@ -227,7 +234,7 @@ async fn a_link_can_be_reset_refused_and_half_open() {
     for half in [link(leader, follower), link(follower, leader)] {
         cluster.run(Command::SetLink { link: half, condition: LinkCondition::Open }).await;
     }
-    cluster.wait_for_event("the closed connection", |event| lost_a_peer(event, leader)).await;
+    cluster.wait_for_event("the closed connection", is_closed).await;
     cluster.run(Command::Restart { member: follower }).await;
     cluster.wait_until_healthy().await;
     cluster.end().await;

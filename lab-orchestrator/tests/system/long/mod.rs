@@ -1,7 +1,10 @@
 //! Long tests of the lab's process, of the ways to install it, and of programs outside the
 //! workspace's usual build.
 
+mod call_cost;
 mod installing;
+mod situations;
+mod unchanged;
 
 use std::process::Command;
 use std::thread::sleep;
@@ -31,16 +34,6 @@ fn up(arguments: &[&str]) -> (Process, Vec<Pid>) {
 #[test]
 fn patroni() {
     crate::situations::pass_example("patroni.toml");
-}
-
-mod situations {
-    use crate::situations::{ALL, judge_both};
-
-    #[test]
-    fn on_etcd() {
-        let engine = format!("--engine etcd --etcd {}", testkit::Programs::find().etcd.display());
-        ALL.iter().for_each(|situation| judge_both(*situation, &engine));
-    }
 }
 
 #[test]

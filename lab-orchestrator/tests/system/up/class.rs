@@ -187,6 +187,7 @@ fn a_viewer_changes_nothing_and_never_gets_the_owners_token() {
         ("POST /api/run", json!({ "scenario": LESSON })),
         ("POST /api/progress", json!({ "name": LESSON, "score": 1, "of": 1 })),
         ("GET /api/progress", json!(null)),
+        ("POST /api/play", json!({ "request": "" })),
         ("GET /api/class/answers.csv", json!(null)),
         ("GET /api/class/link.svg", json!(null)),
         ("GET /api/state", json!(null)),

@@ -63,8 +63,7 @@ fn main() -> ExitCode {
 /// builds them only once. The book's builder gives the second core work while xtask is compiled.
 fn xtask_for(arguments: &[String]) -> (&'static str, &'static str) {
     const QUICK: &str = "--profile quick -p raft-node -p raft-ctl -p raft-lab -p xtask \
-                         -p book-builder --bin book-builder \
-                         --no-default-features --features raft-ctl/program";
+                         -p book-builder --bin book-builder";
     match arguments.first().map(String::as_str) {
         Some("lab" | "raft-lab") => (QUICK, "quick/xtask"),
         // With a test among the targets, the features are those of `cargo test`.
@@ -92,7 +91,7 @@ fn announcement(arguments: &[String], is_built: impl Fn(&str) -> bool) -> Vec<St
         }
     }
     if task == "raft-lab" {
-        lines.push("cargo raft-lab: builds raft-lab with all commands, then runs it".into());
+        lines.push("cargo raft-lab: builds raft-lab, then runs it".into());
     }
     if !is_built(xtask_for(arguments).1) {
         lines.push(

@@ -33,8 +33,7 @@ const RUST: [(&str, &str); 15] = [
 ];
 
 /// Files of which only some literals are shown: area, file, and the code before each literal.
-const CALLS: [(&str, &str, &str); 6] = [
-    ("puzzles", "lab-orchestrator/puzzle/src/twins.rs", "let text = format!(\""),
+const CALLS: [(&str, &str, &str); 5] = [
     ("glossary", "lab-ui/src/language/glossary.js", "translate(\""),
     ("story", "node/core/src/replica/mod.rs", "campaign(\""),
     ("story", "node/core/src/replica/first_election.rs", "campaign(\""),
@@ -44,7 +43,7 @@ const CALLS: [(&str, &str, &str); 6] = [
 
 /// The keys of `course.toml` and of scenario files whose texts the page shows.
 const SHOWN_KEYS: &str = "title about say hook explain misconception try ask measured why brief \
-    hints debrief unit hint in_fact on_etcd rule harm further";
+    hints debrief unit hint in_fact on_etcd rule harm further instead why_not label";
 
 /// Tables of a scenario file whose steps the page does not show.
 const HIDDEN_TABLES: [&str; 3] = ["on_etcd", "covers", "checks"];
@@ -72,6 +71,9 @@ pub(super) fn areas() -> Result<Areas> {
         for path in paths {
             found.add(&scenario_area(kind, &path), &path, &shown_texts(&path)?);
         }
+    }
+    for path in places::track()? {
+        found.add("track", &path, &shown_texts(&path)?);
     }
     for path in places::puzzles()? {
         found.add("puzzles", &path, &shown_texts(&path)?);

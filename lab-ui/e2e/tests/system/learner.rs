@@ -18,6 +18,7 @@ const MAIN_BUTTON: &str = ".lesson-acts button.strong[aria-disabled=false]";
 
 /// The kind of page that the card shows, or an empty text while the learner must wait.
 const PAGE: &str = "[['#lesson-end', 'end'], ['[data-revealed]', 'answer'], ['#explanation', 'why'], \
+     ['#task', 'task'], \
      ['[data-question=transfer] .verdict', 'checked'], ['[data-question=transfer]', 'transfer'], \
      ['[data-question]', 'question'], ['#moment', 'moment']]\
      .find(([selector]) => document.querySelector(selector))?.[1] ?? ''";
@@ -68,7 +69,7 @@ impl Learner<'_> {
     }
 
     /// Takes the open lesson to its last page. `look` gets the kind of each page, before the
-    /// learner leaves it: `question`, `moment`, `answer`, `why`, `transfer`, `checked` or `end`.
+    /// learner leaves it: `question`, `moment`, `answer`, `why`, `task`, `transfer`, `checked` or `end`.
     pub(crate) async fn take_lesson(
         &self,
         mut look: impl AsyncFnMut(&'static str) -> Result<()>,
@@ -81,7 +82,8 @@ impl Learner<'_> {
                 .wait("the lesson goes on", &format!("({PAGE}) !== ''"), CARD, PAGE_TIMEOUT)
                 .await?;
             let page = self.tab.text(PAGE).await?;
-            let kinds = ["question", "moment", "answer", "why", "transfer", "checked", "end"];
+            let kinds =
+                ["question", "moment", "answer", "why", "task", "transfer", "checked", "end"];
             let kind = kinds.into_iter().find(|kind| *kind == page).context("know the page")?;
             look(kind).await?;
             match kind {
@@ -94,7 +96,8 @@ impl Learner<'_> {
                 _ => {}
             }
             self.tab.value(&format!("window.cardBefore = {content}")).await?;
-            self.activate(MAIN_BUTTON).await?;
+            // An open task is skipped.
+            self.activate(if kind == "task" { "[data-lesson=next]" } else { MAIN_BUTTON }).await?;
             let has_changed = format!("window.cardBefore !== {content}");
             self.tab.wait("the card changes", &has_changed, CARD, PAGE_TIMEOUT).await?;
         }

@@ -121,18 +121,24 @@ impl Store {
         }
     }
 
-    /// Returns the position in the run if it has changed. The first call of a run continues at
-    /// `earlier`, the position before a reload.
-    pub fn position_to_keep(&mut self, earlier: impl FnOnce(&str) -> Option<u64>) -> Option<u64> {
-        let state = self.state.as_ref().filter(|it| self.may_command && it.lesson.is_some())?;
+    /// Follows the lesson, and returns the position of its new picture if that has changed. The first
+    /// call of a run continues at `earlier`, the position before a reload.
+    pub fn follow_lesson_from(
+        &mut self,
+        earlier: impl FnOnce(&str) -> Option<u64>,
+        page_millis: f64,
+    ) -> Option<u64> {
+        let own = self.state.as_ref().filter(|state| self.may_command && state.lesson.is_some());
+        let is_kept = own.is_some();
         if self.tour.kept_micros.is_none()
-            && let Some(micros @ 1..) = earlier(&state.run)
+            && let Some(micros @ 1..) = own.and_then(|state| earlier(&state.run))
         {
             self.show_now();
             self.tour = Tour { kept_micros: Some(micros - 1), ..Tour::from_time(micros - 1) };
         }
+        self.follow_lesson(page_millis);
         let now = if self.tour.has_ended { u64::MAX } else { self.tour.passed_micros };
-        (self.tour.kept_micros.replace(now) != Some(now)).then_some(now)
+        (is_kept && self.tour.kept_micros.replace(now) != Some(now)).then_some(now)
     }
 
     /// Returns a teacher's place in the run, if it has changed since the last call.
@@ -263,6 +269,25 @@ mod tests {
             store.continue_tour(f64::from(minute + 1) * 60_000.0);
         }
         assert!(wait(&mut store, 2).has_ended && store.moment.is_none());
+    }
+
+    /// A position that is kept one tick after its card is shown sends a quick reload one moment back.
+    #[test]
+    fn a_reload_right_after_any_tick_shows_the_same_moment() {
+        let own_lesson = || Store { may_command: true, ..finished_lesson() };
+        let mut store = own_lesson();
+        let mut kept = None;
+        let mut texts = Vec::new();
+        for page_millis in (0..100).map(|tick| f64::from(tick) * 100.0) {
+            kept = store.follow_lesson_from(|_| None, page_millis).or(kept);
+            let Some(held) = TourSummary::of(&store).held else { continue };
+            let mut reloaded = own_lesson();
+            reloaded.follow_lesson_from(|_| kept, 0.0);
+            assert_eq!(TourSummary::of(&reloaded).held.as_ref(), Some(&held));
+            texts.push(held.text);
+            store.continue_tour(page_millis);
+        }
+        assert_eq!(texts, ["2", "4"]);
     }
 
     #[test]

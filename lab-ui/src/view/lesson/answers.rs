@@ -1,4 +1,4 @@
-//! The end of a lesson, one page at a time: each answer with its reason, the explanation, the
+//! The end of a lesson, one page at a time: each answer with its reason, the explanation, the task, the
 //! transfer question, and the ways to go on.
 
 use lab_protocol::{Grade, LessonDetail, LessonResult, Prediction, QuestionKind, Transfer};
@@ -19,6 +19,7 @@ enum Page<'a> {
     /// The answer to the question at this position.
     Answer(usize),
     Why,
+    Task,
     Transfer(&'a Transfer),
     End,
 }
@@ -28,6 +29,11 @@ enum Page<'a> {
 enum TransferAnswer {
     Open(Option<usize>),
     Checked(usize),
+}
+
+/// Returns the time whose picture shows an answer.
+fn time_of_answer(props: &LessonProps, index: usize) -> Option<u64> {
+    props.lesson.review.questions.get(index)?.at_micros
 }
 
 /// The card after the run.
@@ -50,12 +56,11 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
     let lead = props.class.as_ref().filter(|class| !class.is_viewer).map(|_| on_action.clone());
     let (run, act) = (props.run.clone(), on_action.clone());
     let (count, can_show) = (lesson.brief.questions.len(), !is_drill && (name.is_some() || is_led));
-    // The first moment is usually before the change, and the last one after the repair.
-    let picture = lesson
-        .moments
-        .get(lesson.moments.len() / 2)
-        .map(|it| it.at_micros)
-        .filter(|_| index == count && can_show);
+    // The cluster has healed meanwhile, so each answer gets the picture of its own moment. For the
+    // explanation, the first moment is usually before the change, and the last one after the repair.
+    let of_answer = time_of_answer(props, index);
+    let middle = lesson.moments.get(lesson.moments.len() / 2).filter(|_| index == count);
+    let picture = of_answer.or(middle.map(|moment| moment.at_micros)).filter(|_| can_show);
     use_effect_with(index, move |index| {
         reload::set_number(&run, "page", *index as u64);
         if let Some(at_micros) = picture {
@@ -74,6 +79,7 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
     let Some(reveal) = &lesson.reveal else { return Html::default() };
 
     let mut pages: Vec<_> = (0..count).map(Page::Answer).chain([Page::Why]).collect();
+    pages.extend(task::is_planned(props).then_some(Page::Task));
     pages.extend(lesson.review.transfer.iter().map(Page::Transfer));
     pages.extend((!is_drill).then_some(Page::End));
     let result = achieved(props, reveal, *transfer);
@@ -89,14 +95,16 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
     };
     let page = pages[index.min(pages.len() - 1)];
     let (title, body) = match page {
+        Page::Answer(at) if count == 1 => ("Answer".to_owned(), render_answer(props, reveal, at)),
         Page::Answer(at) => {
             (format!("Answer {} of {count}", at + 1), render_answer(props, reveal, at))
         }
         Page::Why => ("Why".to_owned(), render_why(reveal, &props.details)),
+        Page::Task => ("Your turn".to_owned(), task::render(props)),
         Page::Transfer(question) => {
             ("One more question".to_owned(), render_transfer(props, question, &transfer))
         }
-        Page::End => ("Finished".to_owned(), render_end(props, result)),
+        Page::End => ("Finished".to_owned(), render_end(props)),
     };
     let main = match (page, *transfer) {
         (Page::Transfer(_), TransferAnswer::Open(chosen)) => {
@@ -120,6 +128,9 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
                 {name.as_ref().map(|name| scenario::render_again(name, "button", "Again"))}
             </>
         },
+        (Page::Task, _) if !task::is_solved(props) => {
+            button("next", "Skip", false, Some(go_to(index + 1)))
+        }
         _ if index + 1 < pages.len() => button("next", "Next", true, Some(go_to(index + 1))),
         _ => Html::default(),
     };
@@ -179,7 +190,7 @@ fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Ht
             ("not measured", entry("This run does not show whether you were right", "unknown", own))
         }
     };
-    let show = review.and_then(|review| review.at_micros).map(|at_micros| {
+    let show = time_of_answer(props, index).map(|at_micros| {
         on_action.reform(move |_| Action::ShowMoment { at_micros, near_micros: 0 })
     });
     let votes = class.as_ref().and_then(|class| class.votes.get(index));
@@ -190,7 +201,10 @@ fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Ht
                 <p class="sub confidence-given">{confidence_in_words(answer.guess.confidence_percent)}</p>
             }
             {entries}
-            <p class="measured"><b>{"Measured in this run"}</b><span>{explained(&answer.because)}</span>
+            <p class="measured">
+                if answer.because.contains(|letter: char| letter.is_ascii_digit()) || answer.was.is_none() {
+                    <b>{"Measured in this run"}</b><span>{explained(&answer.because)}</span>
+                }
                 {show.map(|show| button("show", "Show the moment", false, Some(show)))}
             </p>
             if let (Some(class), Some(votes), QuestionKind::Choice(choices)) = (class, votes, &question.kind) {
@@ -288,14 +302,11 @@ fn render_transfer(
     }
 }
 
-fn render_end(props: &LessonProps, result: Achieved) -> Html {
-    let Achieved { score, of } = result;
-    let is_free = props.name.is_some() && !task::is_open(props);
-    let experiment = props.lesson.review.experiment.as_ref().filter(|_| is_free);
+fn render_end(props: &LessonProps) -> Html {
+    let experiment = props.lesson.review.experiment.as_ref().filter(|_| props.name.is_some());
     html! {
         <div id="lesson-end">
-            <h2 class="question">{format!("Finished: {score} of {of} right")}</h2>
-            {task::render(props)}
+            <h2 class="question">{"The lesson is finished."}</h2>
             if let Some(experiment) = experiment {
                 <h3 class="heading">{"Try it yourself, with the buttons below"}</h3>
                 <p>{explained(experiment)}</p>

@@ -85,7 +85,9 @@ pub(super) fn Questions(props: &LessonProps) -> Html {
             }
         </>
     };
-    card(lesson, format!("Question {} of {count}", index + 1), body, buttons)
+    let title =
+        if count == 1 { "Predict".into() } else { format!("Question {} of {count}", index + 1) };
+    card(lesson, title, body, buttons)
 }
 
 /// Renders the choices of a question, or the field for its number.

@@ -1,9 +1,12 @@
-//! The parts of a puzzle's page: task, board, moves, and the twins after a win.
+//! The parts of a puzzle's page: task, board, moves, and the twin after a win.
 
+use lab_state::puzzle::{Board, Piece, Twin};
 use yew::Html;
 
 use super::PuzzlePage;
-use crate::view::board::{button, link, render_lines, render_logs, render_ring, tag, text, with};
+use crate::view::board::{
+    Controls, button, link, render_lines, render_logs, render_ring, tag, text, with,
+};
 use crate::view::course::{CourseProps, render_top};
 
 fn heading(words: &str) -> Html {
@@ -82,7 +85,8 @@ impl PuzzlePage {
     }
 
     fn render_board(&self, props: &CourseProps) -> Html {
-        let (view, board) = (&self.view, &self.view.board);
+        let view = &self.view;
+        let is_won = !view.harm.is_empty() && !self.film.is_playing();
         let mut top = vec![text(
             "p",
             "sub",
@@ -91,43 +95,68 @@ impl PuzzlePage {
         for offer in view.offers.iter().filter(|offer| offer.place.is_empty()) {
             top.push(button("button strong", &["move:", &offer.id].concat(), &offer.text));
         }
-        let is_quiet = board.story.is_empty() && !view.moves.is_empty();
+        if self.film.is_playing() {
+            top.push(button("button", "skip:", "Skip"));
+        }
+        let legend = "A filled entry is committed: its member takes it as final. An outlined one is on \
+            disk, a dashed one only in memory. Colour and number are the term. Each leader begins with \
+            “new term”.";
+        let parts = vec![
+            if is_won { self.render_win(props) } else { tag("div", "beside", top) },
+            match &view.twin {
+                Some(twin) if is_won => self.render_pair(twin),
+                _ => self.render_scene(),
+            },
+            text("p", "sub", legend),
+            if is_won { self.render_explanation(props) } else { Html::default() },
+        ];
+        tag("div", "table", parts)
+    }
+
+    /// Renders the cluster with its clients, and the effects of the last move.
+    fn render_scene(&self) -> Html {
+        let view = &self.view;
+        let board = self.film.board(&view.frames, &view.board);
+        let has_moved = !view.moves.is_empty() && !self.film.is_playing();
+        let is_quiet = has_moved && board.story.is_empty();
         let news = vec![
             heading(if board.clients.is_empty() { "" } else { "Clients" }),
             render_lines(&board.clients),
-            heading(if view.moves.is_empty() { "" } else { "After your last move" }),
+            heading(if has_moved { "After your last move" } else { "" }),
             render_lines(&board.story),
             text("p", "sub", if is_quiet { "Nothing else has happened." } else { "" }),
         ];
-        tag(
-            "div",
-            "table",
-            vec![
-                if view.harm.is_empty() {
-                    tag("div", "beside", top)
-                } else {
-                    self.render_win(props)
-                },
-                tag(
-                    "div",
-                    "scene",
-                    vec![
-                        render_ring(board, &view.offers, &self.open),
-                        with(tag("div", "", news), "aria-live", "polite"),
-                    ],
-                ),
-                heading("Logs"),
-                render_logs(board),
-                text(
-                    "p",
-                    "sub",
-                    "A filled entry is committed: its member takes it as final. An outlined one is on \
-                disk, a dashed one only in memory. Colour and number are the term. Each leader begins \
-                with “new term”. A revision counts the changes of keys.",
-                ),
-                self.render_twins(props),
-            ],
-        )
+        let controls =
+            Controls { offers: &view.offers, open: &self.open, pointed: None, has_fields: true };
+        let scene =
+            vec![render_ring(board, controls), with(tag("div", "", news), "aria-live", "polite")];
+        tag("div", self.film.class(), vec![tag("div", "scene", scene), render_logs(board)])
+    }
+
+    /// Renders the harm beside the same game with the rule on.
+    fn render_pair(&self, twin: &Twin) -> Html {
+        let card = |title, story: &[Piece], board: &Board, class| {
+            let ring = tag("div", class, vec![render_ring(board, Controls::default())]);
+            let below = vec![render_logs(board), render_lines(&board.clients)];
+            let parts =
+                vec![text("h3", "", title), render_lines(story), ring, tag("div", "", below)];
+            tag("div", "card", parts)
+        };
+        let with_rule = self.twin_film.board(&twin.frames, &twin.board);
+        let cards = vec![
+            card(
+                "Rule off: that move in words, then your final picture",
+                &twin.story_with_rule_off,
+                &self.view.board,
+                "",
+            ),
+            card("Rule on: that move", &with_rule.story, with_rule, self.twin_film.class()),
+        ];
+        let title =
+            self.view.moves.get(twin.move_number.wrapping_sub(1)).map(|one| {
+                format!("The rule changes your move {}: {}", twin.move_number, one.text)
+            });
+        tag("div", "", vec![heading(&title.unwrap_or_default()), tag("div", "pair", cards)])
     }
 
     fn render_win(&self, props: &CourseProps) -> Html {
@@ -144,7 +173,7 @@ impl PuzzlePage {
         let why = if self.view.rule.is_empty() {
             "Why is that allowed?"
         } else {
-            "See it with the rule on"
+            "Why does the rule help?"
         };
         tag(
             "div",
@@ -158,41 +187,22 @@ impl PuzzlePage {
     }
 
     fn render_next(&self, props: &CourseProps) -> Html {
+        if !self.lesson.is_empty() {
+            let (address, words) = props.course.after_lesson(&self.lesson);
+            return link("button", &address, words);
+        }
         match self.position.and_then(|at| props.course.puzzles.get(at + 1)) {
             Some(next) => link("button", &next.link(), "Next puzzle"),
             None => link("button", "#course", "All lessons, drills and puzzles"),
         }
     }
 
-    fn render_twins(&self, props: &CourseProps) -> Html {
-        let view = &self.view;
-        if view.harm.is_empty() {
-            return Html::default();
-        }
-        let title = match view.twins_move {
-            0 => "The explanation".into(),
-            number => {
-                format!("The rule changes your move {number}: {}", view.moves[number - 1].text)
-            }
-        };
-        let mut parts = vec![text("h2", "question", &title)];
-        for (at, paragraph) in view.explanation.iter().enumerate() {
+    fn render_explanation(&self, props: &CourseProps) -> Html {
+        let mut parts = vec![text("h2", "question", "The explanation")];
+        for (at, paragraph) in self.view.explanation.iter().enumerate() {
             parts.push(text("p", if at == 0 { "" } else { "sub" }, paragraph));
         }
-        let mut twins = Vec::new();
-        for (board, title) in view.twins.iter().zip(["Rule off", "Rule on"]) {
-            twins.push(tag(
-                "div",
-                "card",
-                vec![
-                    text("h3", "", title),
-                    render_lines(&board.story),
-                    render_ring(board, &[], ""),
-                    render_logs(board),
-                ],
-            ));
-        }
-        parts.extend([tag("div", "pair", twins), self.render_next(props)]);
+        parts.push(self.render_next(props));
         with(with(tag("div", "contrast", parts), "id", "why"), "tabindex", "-1")
     }
 
@@ -201,7 +211,7 @@ impl PuzzlePage {
         let page = web_sys::window().and_then(|it| it.location().href().ok()).unwrap_or_default();
         let address = [page.split('#').next().unwrap_or_default(), "#", &self.address].concat();
         let share = |id: &str, address: String, words: &'static str| {
-            let field = yew::html! { <input class="field" id={id.to_owned()} readonly=true aria-label="Address" value={address} /> };
+            let field = yew::html! { <input class="seen-by-readers" tabindex="-1" id={id.to_owned()} readonly=true aria-label="Address" value={address} /> };
             tag("div", "beside", vec![button("button", &["copy:", id].concat(), words), field])
         };
         let mut parts = Vec::new();
@@ -215,25 +225,25 @@ impl PuzzlePage {
         if !self.view.title.is_empty() {
             parts.push(share("puzzle-link", address, "Copy the challenge"));
         }
-        let mut numbers = Vec::new();
-        for (at, entry) in course.puzzles.iter().enumerate() {
-            let is_done = progress.of(&entry.name).is_some();
-            let number = link(
-                "button",
-                &entry.link(),
-                &format!("{}{}", at + 1, if is_done { "✓" } else { "" }),
-            );
-            numbers.push(with(
-                with(number, "title", &entry.title),
-                "aria-current",
-                &(self.position == Some(at)).to_string(),
-            ));
+        parts = vec![tag("div", "beside", parts)];
+        parts.push(with(with(tag("p", "sub", Vec::new()), "id", "copied"), "role", "status"));
+        let (mut chapters, mut count) = (Vec::new(), 0);
+        for chapter in &course.chapters {
+            let mut row = vec![text("span", "sub", &chapter.title)];
+            for entry in &chapter.entries {
+                let is_current = self.position == Some(count);
+                count += 1;
+                let tick = if progress.of(&entry.name).is_some() { "✓" } else { "" };
+                let number = link("button", &entry.link(), &format!("{count}{tick}"));
+                let number = with(number, "title", &entry.title);
+                row.push(with(number, "aria-current", &is_current.to_string()));
+            }
+            chapters.push(tag("div", "levels", row));
         }
         let file = yew::html! { <input type="file" class="seen-by-readers" id="puzzle-file" /> };
         parts.extend([
-            with(with(tag("p", "sub", Vec::new()), "id", "copied"), "role", "status"),
             heading("All puzzles"),
-            tag("nav", "levels", numbers),
+            tag("nav", "", chapters),
             tag(
                 "div",
                 "beside",

@@ -145,6 +145,7 @@ impl Store {
             CompareTarget::ModRevision(target) => {
                 compare.result.holds(&field(|row| row.mod_revision), target)
             }
+            CompareTarget::Lease(target) => compare.result.holds(&field(|row| row.lease), target),
         }
     }
 }

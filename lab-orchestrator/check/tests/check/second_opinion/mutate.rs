@@ -85,6 +85,7 @@ fn change_call(call: &mut Call, random: &mut Random) -> bool {
                 (Some(compare), _) => match &mut compare.target {
                     CompareTarget::Value(value) => value.push('x'),
                     CompareTarget::Version(number)
+                    | CompareTarget::Lease(number)
                     | CompareTarget::CreateRevision(number)
                     | CompareTarget::ModRevision(number) => *number = one_off(*number, random),
                 },

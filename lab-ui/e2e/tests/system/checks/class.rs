@@ -61,6 +61,8 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
     teacher.activate("[data-lesson=next]").await?;
     wait_for(&tab, "#explanation").await?;
     teacher.activate("[data-lesson=next]").await?;
+    wait_for(&tab, "#task").await?;
+    teacher.activate("[data-lesson=next]").await?;
     viewer.activate("[data-question=transfer] input").await?;
     viewer.activate("[data-lesson=check][aria-disabled=false]").await?;
     teacher.tab.wait("the last question has a vote", &has_voted, CARD, TIMEOUT).await?;

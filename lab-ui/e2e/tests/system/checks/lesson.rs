@@ -40,12 +40,23 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
     let mut seen = Vec::new();
     let look = async |page: &'static str| {
         if !seen.contains(&page) {
-            let task = if page == "end" { "#next" } else { ".lesson-acts .strong" };
+            let task = if page == "end" { "#next" } else { ".lesson-acts button" };
             let name = format!("lesson-{page}");
             check_sizes(&tab, environment, &name, &[task, "#ring-box"]).await?;
             ensure_accessible(&tab, &axe, &name).await?;
         }
         seen.push(page);
+        if page == "task" {
+            // The picture offers the one move that the task needs.
+            learner.activate(".picture .is-leader button").await?;
+            wait_for(&tab, ".possible button:only-child").await?;
+            learner.activate(".possible button").await?;
+            wait_for(&tab, "#task[data-solved=true]").await?;
+        }
+        if page == "answer" {
+            // The picture is that of the answer, not the healed cluster.
+            wait_for(&tab, ".past .picture .is-down").await?;
+        }
         if seen.len() == 3 || page == "checked" {
             reload_keeps_the_card(&tab).await?;
         }
@@ -59,12 +70,12 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
     let moments = seen.iter().filter(|page| **page == "moment").count();
     ensure!(moments == 3, "hold the picture three times: {seen:?}");
     wait_for(&tab, "[data-action=Crash][aria-disabled=false]").await?;
-    wait_for(&tab, "#task[data-solved=false]").await?;
-    learner.activate("#task summary").await?;
-    learner.activate("[data-lesson=solution][aria-disabled=false]").await?;
-    wait_for(&tab, "#task[data-solved=true]").await?;
+    let next = tab.text("window.isOld = true; document.querySelector('#next').hash").await?;
     learner.activate("#next").await?;
     wait_for(&tab, "[data-question]").await?;
+    let address = tab.text("window.isOld && location.hash").await?;
+    let named = next.replace("#scenario=", "#run=");
+    ensure!(address == named, "reach `{named}` without a reload, not `{address}`");
     tab.ensure_no_console_errors()?;
     chromium.close().await?;
     lab.end().await?;
@@ -165,7 +176,7 @@ async fn take_lessons(
     tab.open(&start_page).await?;
     wait_for(tab, "[data-entry]").await?;
     ensure_accessible(tab, &axe, "on the start page").await?;
-    let names = "[...document.querySelectorAll('[data-entry]:not(:has(.entry-kind))')]\
+    let names = "[...document.querySelectorAll('[data-entry][href*=scenario]:not(:has(.entry-kind))')]\
          .map(link => link.dataset.entry).join()";
     let (learner, mut failed) = (Learner { tab, input }, Vec::new());
     for (index, name) in tab.text(names).await?.split(',').take(count).enumerate() {
@@ -210,7 +221,7 @@ pub(super) async fn reload_keeps_the_card(tab: &Tab) -> Result<()> {
     Ok(())
 }
 
-/// Takes the first track with its tasks, without a server and on real processes, by pointer and by
+/// Takes the runs of the first track with their tasks, without a server and on real processes, by pointer and by
 /// keyboard. Its time is that of the clicks and the runs, and that of reading each card once.
 pub(super) async fn first_track(environment: &Environment) -> Result<()> {
     let with = async |input| {
@@ -233,18 +244,19 @@ async fn take_track(tab: &Tab, input: Input, lab: &str) -> Result<()> {
     wait_for(tab, "[data-entry]").await?;
     let count = tab.value("document.querySelector('.tracks ol').children.length").await?;
     learner.activate("[data-entry]").await?;
+    learner.activate(".others [href*=scenario]").await?;
     for _ in 0..length(2, count.as_u64().context("count the lessons")?) {
         wait_for(tab, "[data-question]").await?;
-        let read = async |_| {
+        let read = async |page| {
             lines.extend(tab.text(CARD).await?.lines().map(str::to_owned));
+            if page == "task" {
+                learner.activate("#task[data-solved=false] summary").await?;
+                learner.activate("[data-lesson=solution][aria-disabled=false]").await?;
+                wait_for(tab, "#task[data-solved=true]").await?;
+            }
             Ok(())
         };
         learner.take_lesson(read).await?;
-        if tab.value("document.querySelector('#task') !== null").await? == true {
-            learner.activate("#task[data-solved=false] summary").await?;
-            learner.activate("[data-lesson=solution][aria-disabled=false]").await?;
-            wait_for(tab, "#task[data-solved=true]").await?;
-        }
         learner.activate("#next").await?;
     }
     let words = lines.iter().flat_map(|line| line.split_whitespace()).count();

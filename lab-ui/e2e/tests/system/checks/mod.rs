@@ -1,6 +1,7 @@
 //! The list of all checks. Each check uses the page in a real browser.
 
 mod branches;
+mod by_hand;
 mod class;
 mod drill;
 mod faults;
@@ -92,6 +93,12 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("long::puzzles::german", |it| Box::pin(puzzles::all_in_german(it))),
     // A move or an undo is shown within 200 ms, and the start page's leader within 2 s.
     ("long::puzzles::speed", |it| Box::pin(puzzles::speed(it))),
+    // A lesson is played by keyboard and in the picture; the next one follows without a reload.
+    ("by_hand", |it| Box::pin(by_hand::one_lesson(it))),
+    // Every step of the first track is accessible and translated, on a laptop and on a phone.
+    ("long::by_hand::every_step", |it| Box::pin(by_hand::every_step(it))),
+    // A move begins to show within 100 ms and runs smoothly; the first step needs at most 2 MB.
+    ("long::by_hand::speed", |it| Box::pin(by_hand::speed(it))),
     // A reload in the middle of a fault loses nothing.
     ("reload", |it| Box::pin(faults::reload(it))),
     // The pause of writes on the tape equals the journal's within 50 ms.
@@ -132,7 +139,7 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("long::site_drills::scenarios", |it| Box::pin(site_drills::scenarios(it))),
     // A leader's death is predicted, seen and explained within three minutes.
     ("long::first_lesson", |it| Box::pin(lesson::first_lesson(it))),
-    // The first track with its tasks, on both labs, by pointer and by keyboard.
+    // The runs of the first track with their tasks, on both labs, by pointer and by keyboard.
     ("long::first_track", |it| Box::pin(lesson::first_track(it))),
     // Without a server, every lesson is taken, repeated and left by pointer.
     ("long::every_lesson::pointer", |it| Box::pin(lesson::every_lesson(it))),
@@ -152,5 +159,5 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("long::long_run", |it| Box::pin(branches::long_run(it))),
     // Many random plans give the same events in the browser and natively.
     ("long::same_runs::chromium", |it| Box::pin(same_runs::same_runs(it, length(40, 200)))),
-    ("the_longest_pause_is_between_acknowledged_writes", |_| Box::pin(workload::longest_pause())),
+    ("pauses_are_between_acknowledged_writes", |_| Box::pin(workload::pauses())),
 ];

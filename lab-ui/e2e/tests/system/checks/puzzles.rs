@@ -16,10 +16,12 @@ use crate::learner::{Input, Learner};
 use crate::static_server::StaticServer;
 
 /// Whether the browser has a copy of the puzzles' worker.
-pub(super) const IS_KEPT: &str =
-    "caches.match('puzzle-worker/puzzle-worker_bg.wasm').then(Boolean)";
+const IS_KEPT: &str = "caches.match('puzzle-worker/puzzle-worker_bg.wasm').then(Boolean)";
 const TABLE: &str = "document.querySelector('.table').innerText";
 const LEADER: &str = ".living .is-leader button";
+
+/// A window in which moves are not animated.
+pub(super) const CALM: Appearance = Appearance { reduced_motion: true, ..Appearance::DESKTOP };
 
 /// Clicks a button. Returns the milliseconds until the frame that has another number of moves.
 const TIME_OF_CLICK: &str = "selector => new Promise(done => {
@@ -39,7 +41,7 @@ fn buttons(one: &str) -> Vec<String> {
 }
 
 async fn wait_for_moves(tab: &Tab, count: usize) -> Result<()> {
-    wait_for(tab, &format!("[data-moves='{count}'] .table")).await
+    wait_for(tab, &format!("[data-moves='{count}'] .table:not(:has(.film))")).await
 }
 
 async fn play(player: &Learner<'_>, moves: &str) -> Result<()> {
@@ -55,10 +57,10 @@ async fn play(player: &Learner<'_>, moves: &str) -> Result<()> {
 /// Makes these moves from the start of a puzzle, and waits for the whole explanation.
 pub(super) async fn win(player: &Learner<'_>, moves: &str) -> Result<()> {
     play(player, moves).await?;
-    wait_for(player.tab, ".pair .card, main:not(:has(.rule-off)) #won").await
+    wait_for(player.tab, ".pair:not(:has(.film)), main:not(:has(.rule-off)) #won").await
 }
 
-async fn look(environment: &Environment, tab: &Tab, name: &str) -> Result<()> {
+pub(super) async fn look(environment: &Environment, tab: &Tab, name: &str) -> Result<()> {
     tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
     let fits = tab
         .value("document.documentElement.scrollWidth <= document.documentElement.clientWidth")
@@ -70,8 +72,7 @@ async fn look(environment: &Environment, tab: &Tab, name: &str) -> Result<()> {
 async fn crash_the_leader(tab: &Tab) -> Result<()> {
     wait_for(tab, LEADER).await?;
     tab.click(LEADER).await?;
-    wait_for(tab, ".living .is-down").await?;
-    wait_for(tab, LEADER).await
+    wait_for(tab, ".living:has(.is-down) .is-leader").await
 }
 
 pub(super) async fn by_pointer(environment: &Environment) -> Result<()> {
@@ -101,6 +102,7 @@ pub(super) async fn by_pointer(environment: &Environment) -> Result<()> {
 
 pub(super) async fn shared(environment: &Environment) -> Result<()> {
     let site = Site::open_address(environment, "puzzle=P-02-vote-twice").await?;
+    site.tab.set_appearance(CALM).await?;
     let player = Learner { tab: &site.tab, input: Input::Keyboard };
     win(&player, "timeout m2, deliver m2>m1, deliver m1>m2, timeout m3").await?;
     let table = site.tab.text(TABLE).await?;
@@ -114,6 +116,7 @@ pub(super) async fn shared(environment: &Environment) -> Result<()> {
     let mut chromium = Chromium::start(&environment.chromium).await?;
     for server in [Some(server), None] {
         let tab = chromium.tab().await?;
+        tab.set_appearance(CALM).await?;
         tab.open(&link).await?;
         wait_for(&tab, ".pair .card").await?;
         ensure!(tab.text(TABLE).await? == table, "repeat the same run");
@@ -143,14 +146,8 @@ async fn touch(tab: &Tab, selector: &str) -> Result<()> {
 pub(super) async fn on_a_phone(environment: &Environment) -> Result<()> {
     let site = Site::open_address(environment, "puzzle=P-04-any-log-wins").await?;
     let tab = &site.tab;
-    tab.set_appearance(Appearance {
-        width: 390,
-        height: 844,
-        mobile: true,
-        dark: true,
-        ..Appearance::DESKTOP
-    })
-    .await?;
+    tab.set_appearance(Appearance { width: 390, height: 844, mobile: true, dark: true, ..CALM })
+        .await?;
     // This is not the solution of the file.
     for (count, one) in (1..).zip(["isolate m3", "write m1", "crash m1", "rejoin m3", "timeout m3"])
     {
@@ -199,6 +196,7 @@ pub(super) async fn all_in_german(environment: &Environment) -> Result<()> {
         (&site.tab, "[...window.raftlabMissing].map(it => it + '\\n').join('')");
     tab.open(&format!("{}?lang=de", site.url)).await?;
     crash_the_leader(tab).await?;
+    wait_for(tab, ".living .beside").await?;
     let mut missing = tab.text(untranslated).await?;
     for (name, moves) in solutions()? {
         tab.open(&format!("{}?lang=de&{name}#puzzle={name}", site.url)).await?;
@@ -227,7 +225,9 @@ pub(super) async fn speed(environment: &Environment) -> Result<()> {
             tab.click(button).await?;
         }
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
-        tab.number(&format!("({TIME_OF_CLICK})({last:?})")).await
+        let millis = tab.number(&format!("({TIME_OF_CLICK})({last:?})")).await?;
+        wait_for(tab, ".table:not(:has(.film))").await?;
+        anyhow::Ok(millis)
     };
     for (name, moves) in solutions()? {
         tab.open(&format!("{}?{name}#puzzle={name}", site.url)).await?;

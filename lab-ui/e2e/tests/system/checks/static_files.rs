@@ -84,10 +84,6 @@ pub(super) async fn offline(environment: &Environment) -> Result<()> {
     let only_new = "caches.keys().then(names => names.length === 1 && names[0].includes(' next'))";
     tab.wait("only the new version is kept", only_new, "caches.keys()", TIMEOUT).await?;
 
-    ensure!(
-        tab.value(super::puzzles::IS_KEPT).await? == false,
-        "load the puzzles only when one is opened"
-    );
     drop(server);
     start_chapter_lab(&tab, &url).await?;
     tab.click("header .lab").await?;

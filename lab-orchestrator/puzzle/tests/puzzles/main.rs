@@ -1,10 +1,13 @@
 //! Plays every file of `scenarios/puzzles`: its solution, no moves, and random moves.
 
+mod track;
+
 use std::path::Path;
 
 use lab_protocol::Judgement;
 use lab_puzzle::{Game, PuzzleSession, Rule, perform};
 use lab_scenario::{Puzzle, Scenario, check_file};
+use lab_state::puzzle::Twin;
 use libtest_mimic::{Arguments, Trial};
 use node_core::training::BROKEN_RULES;
 use rand::{SeedableRng as _, seq::IndexedRandom as _};
@@ -32,7 +35,12 @@ fn main() {
             Ok(())
         })
     };
-    let mut tests = vec![test("mistakes_are_named", &files[0], mistakes_are_named)];
+    let mut tests = vec![
+        test("mistakes_are_named", &files[0], mistakes_are_named),
+        test("true_refusal", &files[1], true_refusal),
+        test("no_false_commit", &files[9], no_false_commit),
+        test("last_log", &files[13], last_log),
+    ];
     for (position, file) in files.iter().enumerate() {
         tests.push(test("solution", file, solution));
         tests.push(test("long_games", file, long_games));
@@ -47,6 +55,7 @@ fn main() {
         }
         Ok(())
     }));
+    tests.extend(track::tests());
     libtest_mimic::run(&Arguments::from_args(), tests).exit();
 }
 
@@ -81,8 +90,33 @@ fn solution(File { name, bytes, scenario, puzzle }: &File) {
     let won = session.show(&moves.join(","));
     assert_eq!(session.show(&moves[0]).harm, "");
     assert_eq!(session.show(&moves.join(",")), won);
-    let twins = session.catch_up();
-    assert_eq!(twins.is_some_and(|view| view.twins_move > 0), !puzzle.rule.is_empty());
+    let twin = session.catch_up().and_then(|view| view.twin);
+    let explains = |twin: Twin| twin.move_number > 0 && !twin.board.story.is_empty();
+    assert_eq!(twin.is_some_and(explains), !puzzle.rule.is_empty());
+}
+
+/// The story gave the rule that is switched off as the reason of a refusal.
+fn true_refusal(File { bytes, .. }: &File) {
+    let mut session = PuzzleSession::open(bytes).expect("it opens");
+    let story = session.show("timeout m2,timeout m3,deliver m2>m1").board.story;
+    assert_eq!(story[0].text, "m1 refuses m2: its own log is newer.");
+}
+
+/// The leader's question to a silent follower was drawn as "it is committed".
+fn no_false_commit(File { bytes, .. }: &File) {
+    let mut session = PuzzleSession::open(bytes).expect("it opens");
+    session.show("write m1,power m2,power m1,restart m2,timeout m3");
+    let twin = session.catch_up().and_then(|view| view.twin).expect("a twin");
+    let messages = twin.frames.iter().flat_map(|frame| &frame.messages);
+    let texts = Vec::from_iter(messages.map(|message| message.text.as_str()));
+    assert!(texts.contains(&"do you have it?") && !texts.contains(&"it is committed"), "{texts:?}");
+}
+
+/// A leader that had ended in the middle of a move was drawn with its log from before that move.
+fn last_log(File { bytes, puzzle, .. }: &File) {
+    let moves: Vec<_> = puzzle.solution.iter().map(ToString::to_string).collect();
+    let board = PuzzleSession::open(bytes).expect("it opens").show(&moves.join(",")).board;
+    assert_eq!(board.members[1].log.last().expect("an entry").text, "new term");
 }
 
 /// Makes random moves. Returns them if they win.

@@ -1,0 +1,307 @@
+//! Compares what one copy has received with the keys of the cluster.
+//!
+//! A copy *follows* the keys that it has read or watched. A change of such a key is *missing* until
+//! the copy has got the key's present state, from a watch or from a read. So one comparison finds a
+//! dead stream, a compacted revision, a lost deletion and a restore.
+//!
+//! Only some missing changes count: those in a watch that the copy has not given up itself, and those
+//! that the lab has made. A key that a program reads once may change later.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lab_protocol::{
+    Coverage, KeyRange, Row, TxnAnswer, TxnOp, TxnResult, WatchContent, WatchEventKind,
+    WatchFilter, WatchId, WatchRequest,
+};
+
+use super::store::{Store, Version, in_range};
+use crate::history::Moment;
+
+/// The state of a key that the copy has got last.
+#[derive(Clone, Debug)]
+struct Received {
+    /// Value and revision; `None` if the key does not exist.
+    content: Option<(String, i64)>,
+    /// The event with which it first got this state.
+    seq: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Delivery {
+    /// The followed single keys, and the followed ranges.
+    keys: BTreeSet<String>,
+    ranges: Vec<KeyRange>,
+    /// The watches that have not ended.
+    watches: BTreeMap<WatchId, WatchRequest>,
+    /// Each range that was ever watched, and whether the copy still wants it.
+    watched: BTreeMap<KeyRange, bool>,
+    /// The watched ranges for which a watch has asked for deletions.
+    with_deletions: BTreeSet<KeyRange>,
+    /// The watched ranges whose history was compacted, and which the copy has not read since.
+    pub(super) compacted: BTreeSet<KeyRange>,
+    received: BTreeMap<String, Received>,
+    /// The keys whose present state it has not got, each with the first change that it lacks.
+    missing: BTreeMap<String, Moment>,
+    /// The last time at which one of its links stopped blocking, microseconds.
+    pub(super) healed_micros: u64,
+    /// The newest change that counts and has arrived.
+    pub(super) last_arrived: Option<Moment>,
+    /// The longest time that such a change took over open links, microseconds.
+    pub(super) longest_micros: u64,
+    /// The first key that a read has got in an older state than the copy had before, and that answer.
+    pub(super) went_back: Option<(String, Moment)>,
+}
+
+impl Delivery {
+    pub(super) fn follows(&self, key: &str) -> bool {
+        self.keys.contains(key) || self.ranges.iter().any(|keys| keys.contains(key))
+    }
+
+    pub(super) fn follows_any(&self) -> bool {
+        !self.keys.is_empty() || !self.ranges.is_empty()
+    }
+
+    pub(super) fn has_watched(&self, key: &str) -> bool {
+        self.watched.keys().any(|keys| keys.contains(key))
+    }
+
+    /// Names the first ranges that it follows, the watched ones first.
+    pub(super) fn describe(&self) -> String {
+        let ranges = self.watched.keys().chain(&self.ranges).map(ToString::to_string);
+        let mut names: Vec<String> = Vec::new();
+        for name in ranges.chain(self.keys.iter().cloned()).take(16) {
+            let name = format!("`{name:.100}`");
+            if names.len() < 3 && !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names.join(", ")
+    }
+
+    /// Returns a watched range in which no key has changed after an event.
+    pub(super) fn untested(&self, store: &Store, after_seq: u64) -> Option<&KeyRange> {
+        let has_changed = |key: &str| store.now(key).is_some_and(|last| last.at.seq > after_seq);
+        self.watched.keys().find(|keys| !store.keys_in(keys).any(has_changed))
+    }
+
+    fn counts(&self, key: &str, store: &Store) -> bool {
+        store.written_by_lab.contains_key(key)
+            || self.watched.iter().any(|(keys, is_wanted)| *is_wanted && keys.contains(key))
+    }
+
+    /// The missing changes that count, each with its key.
+    pub(super) fn missing<'a>(
+        &'a self,
+        store: &'a Store,
+    ) -> impl Iterator<Item = (&'a str, Moment)> {
+        // After a gap, the lab does not know whether a restore has removed a key.
+        let is_known = |key| !store.has_gap || store.now(key).is_some_and(|now| now.revision > 0);
+        let all = self.missing.iter().map(|(key, since)| (key.as_str(), *since));
+        all.filter(move |(key, _)| self.counts(key, store) && is_known(key))
+    }
+
+    /// The event with which the copy learned that a key does not exist.
+    pub(super) fn deletion_seq(&self, key: &str) -> Option<u64> {
+        self.received.get(key).filter(|it| it.content.is_none()).map(|it| it.seq)
+    }
+
+    /// Handles a change in the cluster.
+    pub(super) fn key_changed(&mut self, key: &str, store: &Store, now: Moment) {
+        if !self.follows(key) {
+            return;
+        }
+        // The copy has asked not to hear of this deletion. Its lines must still not show the key.
+        let wants_deletion = self.with_deletions.iter().any(|keys| keys.contains(key));
+        if store.value(key).is_none() && self.has_watched(key) && !wants_deletion {
+            self.received.insert(key.to_owned(), Received { content: None, seq: now.seq });
+            self.missing.remove(key);
+            return;
+        }
+        // A watch from now owes nothing that was there before it.
+        if !self.received.contains_key(key) {
+            let before = store.versions(key).iter().rev().nth(1).and_then(Version::content);
+            let content = before.map(|(value, revision)| (value.to_owned(), revision));
+            self.received.insert(key.to_owned(), Received { content, seq: now.seq });
+        }
+        self.missing.entry(key.to_owned()).or_insert(now);
+        self.compare(key, store, now);
+    }
+
+    fn compare(&mut self, key: &str, store: &Store, now: Moment) {
+        let content = self.received.get(key).and_then(|it| it.content.as_ref());
+        let content = content.map(|(value, revision)| (value.as_str(), *revision));
+        if content == store.now(key).and_then(Version::content)
+            && let Some(since) = self.missing.remove(key)
+            && self.counts(key, store)
+        {
+            let took = now.at_micros.saturating_sub(since.at_micros.max(self.healed_micros));
+            self.longest_micros = self.longest_micros.max(took);
+            self.last_arrived = Some(now);
+        }
+    }
+
+    fn receive(&mut self, key: &str, content: Option<(String, i64)>, store: &Store, now: Moment) {
+        if self.received.get(key).is_none_or(|known| known.content != content) {
+            self.received.insert(key.to_owned(), Received { content, seq: now.seq });
+        }
+        self.compare(key, store, now);
+    }
+
+    /// Records that a range has no other keys than those for which `exists` is true.
+    fn receive_absence(
+        &mut self,
+        keys: &KeyRange,
+        exists: impl Fn(&str) -> bool,
+        store: &Store,
+        now: Moment,
+    ) {
+        let known = in_range(&self.received, keys).map(|(key, _)| key.as_str());
+        let absent = known.chain(store.keys_in(keys)).filter(|key| !exists(key));
+        let is_new = |key: &&str| self.deletion_seq(key).is_none();
+        for key in BTreeSet::from_iter(absent.filter(is_new).map(str::to_owned)) {
+            self.receive(&key, None, store, now);
+        }
+    }
+
+    /// Handles an answer at a revision that shows which of these keys exist, but not their values.
+    pub(super) fn receive_deletions(
+        &mut self,
+        keys: &KeyRange,
+        revision: i64,
+        store: &Store,
+        now: Moment,
+    ) {
+        let exists = |key: &str| {
+            store.now(key).is_none_or(|last| last.value.is_some() || last.revision > revision)
+        };
+        self.receive_absence(keys, exists, store, now);
+    }
+
+    fn follow(&mut self, keys: &KeyRange) {
+        let includes = |other: &KeyRange| other.end == keys.end && other.key <= keys.key;
+        if keys.end.is_none() {
+            self.keys.insert(keys.key.clone());
+        } else if !self.ranges.iter().any(includes) {
+            self.ranges.push(keys.clone());
+        }
+    }
+
+    /// Notices a read that is answered at a revision before a change which the copy had got before it
+    /// has asked. Only a serializable read can be, or one after a restore.
+    pub(super) fn check_age(&mut self, keys: &KeyRange, revision: i64, [asked, now]: [Moment; 2]) {
+        let is_newer = |known: &Received| {
+            known.seq < asked.seq && known.content.as_ref().is_some_and(|(_, it)| *it > revision)
+        };
+        if self.went_back.is_none() {
+            let newer = in_range(&self.received, keys).find(|(_, known)| is_newer(known));
+            self.went_back = newer.map(|(key, _)| (key.clone(), now));
+        }
+    }
+
+    /// Handles the answer to these operations of a transaction.
+    pub(super) fn answered(
+        &mut self,
+        operations: &[TxnOp],
+        (answer, coverage): (&TxnAnswer, &[Coverage]),
+        store: &Store,
+        now: Moment,
+    ) {
+        for ((operation, result), &coverage) in operations.iter().zip(&answer.results).zip(coverage)
+        {
+            match (operation, result) {
+                (TxnOp::Range { keys }, TxnResult::Range(rows)) => {
+                    self.read(keys, rows, coverage, store, now);
+                    // A page of names, or the count of one key, shows a deletion too.
+                    let end = rows.last().map(|last| format!("{}\0", last.key));
+                    if coverage == Coverage::Nothing && (keys.end.is_none() || end.is_some()) {
+                        let shown = KeyRange { key: keys.key.clone(), end };
+                        self.receive_deletions(&shown, answer.revision, store, now);
+                    }
+                }
+                (TxnOp::Put { key, value, .. }, _) if self.follows(key) => {
+                    self.receive(key, Some((value.clone(), answer.revision)), store, now);
+                }
+                (TxnOp::Delete { keys }, _) => self.receive_absence(keys, |_| false, store, now),
+                (TxnOp::Range { .. } | TxnOp::Put { .. }, _) => {}
+            }
+        }
+    }
+
+    fn read(&mut self, keys: &KeyRange, rows: &[Row], part: Coverage, store: &Store, now: Moment) {
+        let listed = match (part, rows.last()) {
+            (Coverage::All | Coverage::KeysOnly, _) => Some(keys.clone()),
+            (Coverage::ToLastRow, Some(last)) if keys.contains(&last.key) => {
+                let end = keys.end.as_ref().map(|_| format!("{}\0", last.key));
+                Some(KeyRange { key: keys.key.clone(), end })
+            }
+            (Coverage::ToLastRow | Coverage::SomeRows | Coverage::Nothing, _) => None,
+        };
+        if let Some(listed) = listed {
+            let found = BTreeSet::from_iter(rows.iter().map(|row| row.key.as_str()));
+            self.receive_absence(&listed, |key| found.contains(key), store, now);
+        }
+        if matches!(part, Coverage::KeysOnly | Coverage::Nothing) {
+            return;
+        }
+        self.follow(keys);
+        self.compacted
+            .retain(|watched| !watched.contains(&keys.key) && !keys.contains(&watched.key));
+        for row in rows {
+            self.receive(&row.key, Some((row.value.clone(), row.mod_revision)), store, now);
+        }
+    }
+
+    pub(super) fn watch_opened(&mut self, watch: WatchId, request: &WatchRequest) {
+        self.watches.insert(watch, request.clone());
+    }
+
+    pub(super) fn watch_heard(
+        &mut self,
+        watch: WatchId,
+        content: &WatchContent,
+        store: &Store,
+        now: Moment,
+    ) {
+        match (content, self.watches.get(&watch).cloned()) {
+            // A watch without puts only waits for a deletion.
+            (WatchContent::Created, Some(asked))
+                if !asked.filters.contains(&WatchFilter::NoPut) =>
+            {
+                self.follow(&asked.keys);
+                // The whole history follows. It has no event for a key that a restore has removed.
+                if asked.start_revision == 1 {
+                    let has_event = |key: &str| store.now(key).is_some_and(|it| it.revision > 0);
+                    self.receive_absence(&asked.keys, has_event, store, now);
+                }
+                if !asked.filters.contains(&WatchFilter::NoDelete) {
+                    self.with_deletions.insert(asked.keys.clone());
+                }
+                self.watched.insert(asked.keys, true);
+            }
+            (WatchContent::Events(events), _) => {
+                for event in events {
+                    let Row { key, value, mod_revision, .. } = &event.row;
+                    let is_put = event.kind == WatchEventKind::Put;
+                    self.receive(key, is_put.then(|| (value.clone(), *mod_revision)), store, now);
+                }
+            }
+            (WatchContent::Compacted { .. }, Some(asked))
+                if self.watched.contains_key(&asked.keys) =>
+            {
+                self.compacted.insert(asked.keys);
+                self.watch_closed(watch, false);
+            }
+            (WatchContent::Compacted { .. } | WatchContent::Canceled { .. }, _) => {
+                self.watch_closed(watch, false);
+            }
+            (WatchContent::Created | WatchContent::Progress, _) => {}
+        }
+    }
+
+    pub(super) fn watch_closed(&mut self, watch: WatchId, by_program: bool) {
+        let Some(WatchRequest { keys, .. }) = self.watches.remove(&watch) else { return };
+        if by_program && self.watches.values().all(|other| other.keys != keys) {
+            self.watched.entry(keys).and_modify(|is_wanted| *is_wanted = false);
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Chooses the keys of a program that the lab changes, and their values.
+//!
+//! The lab invents no value: a program may fail on one that it cannot parse. It takes the keys that
+//! were given for the program, or else those that it has seen in the program's watches.
+
+use std::collections::BTreeSet;
+
+use lab_protocol::{Call, CheckVariables, MemberNo, beginning_of_cut_value, short_value};
+use lab_scenario::{CallRule, KeyChange};
+
+use super::HAS_PROGRAMS;
+use super::delivery::Delivery;
+use super::facts::{CopyFacts, ProgramFacts};
+
+/// Maximum number of seen keys that the lab uses.
+const MAX_SEEN_KEYS: usize = 2;
+
+/// A key with the values that it may get.
+type Choice<'a> = (&'a str, Vec<&'a str>);
+
+impl ProgramFacts {
+    /// The puts that come before the first start of the programs.
+    pub fn first_puts(&self) -> Vec<Call> {
+        let given = self.copies.values().filter(|_| HAS_PROGRAMS).flat_map(given_keys);
+        let firsts = BTreeSet::from_iter(given.filter_map(|(key, all)| Some((key, *all.first()?))));
+        firsts
+            .into_iter()
+            .map(|(key, value)| Call::Put { key: key.into(), value: value.into() })
+            .collect()
+    }
+
+    /// Returns the keys that the lab may change and that all these copies follow.
+    pub(super) fn choices(&self, copies: &BTreeSet<MemberNo>) -> Vec<Choice<'_>> {
+        let copies = Vec::from_iter(copies.iter().filter_map(|copy| self.copies.get(copy)));
+        let Some(first) = copies.first() else { return Vec::new() };
+        let all_do = |test: fn(&Delivery, &str) -> bool, key: &str| {
+            copies.iter().all(|copy| test(&copy.delivery, key))
+        };
+        for test in [Delivery::has_watched, Delivery::follows] {
+            let given = Vec::from_iter(given_keys(first).filter(|(key, _)| all_do(test, key)));
+            if !given.is_empty() {
+                return given;
+            }
+        }
+        let is_exact =
+            |text: &str| beginning_of_cut_value(text).is_none() && !text.contains('\u{fffd}');
+        let seen =
+            self.store.keys().filter(|key| is_exact(key) && all_do(Delivery::has_watched, key));
+        // A key with a lease says that its owner lives.
+        let seen = seen.filter(|key| self.store.versions(key).iter().all(|it| it.lease == 0));
+        let seen = seen.map(|key| {
+            (key, Vec::from_iter(self.store.values_of(key).into_iter().filter(|it| is_exact(it))))
+        });
+        let seen =
+            Vec::from_iter(seen.filter(|(_, values)| !values.is_empty()).take(MAX_SEEN_KEYS));
+        // Calls that the lab cannot read may follow any key.
+        match seen.is_empty() && !first.contact.unread.is_empty() {
+            true => given_keys(first).collect(),
+            false => seen,
+        }
+    }
+
+    /// Says why the lab has no key to change for a copy.
+    pub(super) fn describe_no_key(&self, copy: MemberNo) -> String {
+        let followed = self.copies.get(&copy).map(|it| it.delivery.describe()).unwrap_or_default();
+        match followed.is_empty() {
+            true => format!("{copy} has not read or watched any key"),
+            false => format!(
+                "{copy} follows {followed}, where the lab knows no key and no value; give them \
+                 with --put KEY=VALUE"
+            ),
+        }
+    }
+
+    /// Returns the write that makes a change for these copies.
+    ///
+    /// # Errors
+    /// The lab knows no key that they follow.
+    pub fn next_change(
+        &self,
+        copies: &BTreeSet<MemberNo>,
+        change: KeyChange,
+    ) -> Result<Call, String> {
+        if self.is_empty() {
+            return Err("only the programs of a scenario have keys".into());
+        }
+        let mut choices = self.choices(copies);
+        // The first key with the most values is changed, and the last one with the fewest is deleted.
+        choices.sort_by_key(|(_, values)| usize::MAX - values.len());
+        let chosen = if change == KeyChange::Change { choices.first() } else { choices.last() };
+        let Some((key, values)) = chosen else {
+            return Err(copies.first().map(|copy| self.describe_no_key(*copy)).unwrap_or_default());
+        };
+        let key = (*key).to_owned();
+        if change == KeyChange::Delete {
+            return Ok(Call::Delete { key });
+        }
+        let puts = self.store.written_by_lab.get(&key).copied().unwrap_or_default();
+        let mut next = values.iter().cycle().skip(puts).take(values.len());
+        let value = next.find(|value| self.store.value(&key) != Some(&short_value(value)));
+        Ok(Call::Put { key, value: (*value.unwrap_or(&values[0])).to_owned() })
+    }
+
+    /// Whether the lab has seen the result of a put or a deletion in an event after `seq`.
+    pub fn has_seen(&self, call: &Call, seq: u64) -> bool {
+        let Some(key) = call.key().filter(|_| HAS_PROGRAMS) else { return false };
+        let versions = self.store.versions(key);
+        match call {
+            Call::Put { value, .. } => {
+                let mut later = versions.iter().rev().take_while(|version| version.at.seq > seq);
+                later.any(|version| version.value == Some(short_value(value)))
+            }
+            _ => versions.last().is_none_or(|now| now.value.is_none() || now.at.seq > seq),
+        }
+    }
+
+    /// Returns the variables for each run of a copy's check; none if it has no check.
+    pub fn check_runs(&self, copy: MemberNo) -> Vec<CheckVariables> {
+        let has_check = self.settings(copy).is_some_and(|settings| settings.has_check);
+        let Some(facts) = self.copies.get(&copy).filter(|_| has_check) else { return Vec::new() };
+        let leader = self.leader(facts.program);
+        let mut keys = self.choices(&BTreeSet::from([copy]));
+        // The check itself can cause the program's first read.
+        if keys.is_empty() {
+            keys.extend(given_keys(facts));
+        }
+        if keys.is_empty() || !self.programs[facts.program].0.rules.contains(&CallRule::Watches) {
+            return vec![CheckVariables { leader, ..CheckVariables::default() }];
+        }
+        let variables = |(key, values): Choice<'_>| {
+            let whole =
+                |now| values.iter().copied().find(|it| short_value(it) == now).unwrap_or(now);
+            let value = self.store.value(key).map(whole).map(str::to_owned);
+            CheckVariables { key: Some(key.to_owned()), value, leader }
+        };
+        keys.into_iter().map(variables).collect()
+    }
+
+    /// Describes the last run of a copy's check, if it has failed.
+    pub fn check_failure(&self, copy: MemberNo) -> Option<&str> {
+        let (why, _) = self.copies.get(&copy).filter(|_| HAS_PROGRAMS)?.checks.failure.as_ref()?;
+        Some(why)
+    }
+}
+
+fn given_keys(copy: &CopyFacts) -> impl Iterator<Item = Choice<'_>> {
+    let keys = copy.settings.iter().flat_map(|settings| &settings.keys);
+    let keys = keys.filter(|(_, values)| !values.is_empty());
+    keys.map(|(key, values)| (key.as_str(), values.iter().map(String::as_str).collect()))
+}

@@ -1,0 +1,352 @@
+//! The rule `sees`: compares the lines of one copy with the cluster's keys, in both directions.
+//!
+//! A line *states* a value of a key if one of the values that the key has had follows the key. If
+//! nothing follows, the next line counts as its rest. Other mentions of a key state nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lab_protocol::{MemberNo, beginning_of_cut_value};
+use lab_scenario::{places_of, without_escapes};
+
+use super::delivery::Delivery;
+use super::exits::Line;
+use super::store::Store;
+use crate::Violation;
+
+/// Length of the text after a key that is kept, in characters.
+const MAX_REST_CHARS: usize = 2_000;
+
+/// Words before a value, and after it, that make it an earlier one.
+const BEFORE_OLD_VALUE: [&str; 8] =
+    ["before", "from", "was", "old", "oldvalue", "prev", "prevvalue", "previous"];
+const AFTER_OLD_VALUE: [&str; 5] = ["->", "-->", "=>", "==>", "→"];
+
+/// Words that name a value. It goes before equal words in other fields, such as `level=info`.
+const BEFORE_VALUE: [&str; 4] = ["value", "val", "new", "newvalue"];
+
+/// Beginnings of words that report a deletion, and a failure.
+const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
+const FAILURE: [&str; 8] =
+    ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
+
+/// Names of fields whose value can report a failure.
+const RESULT_FIELDS: [&str; 3] = ["status", "result", "outcome"];
+
+/// Values of a field such as `error` or `deleted` that mean "no".
+const NOTHING: [&str; 5] = ["null", "nil", "none", "false", "0"];
+
+/// The lines that have the same text from a key on.
+#[derive(Clone, Debug)]
+struct Mention {
+    newest: Line,
+    /// The event of the line before the newest one; 0 if there is none.
+    earlier_seq: u64,
+    /// Whether a word before the key reports a failure.
+    is_failure: bool,
+    /// Whether a word in the line reports a deletion.
+    is_deletion: bool,
+    /// Whether nothing follows the key in its own line.
+    is_bare: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Mentions {
+    /// By the text from the key on.
+    all: BTreeMap<String, Mention>,
+    /// The mention in the last line, if nothing followed its key.
+    bare: Option<(String, Mention)>,
+}
+
+/// What the lab knows about a copy besides its lines.
+pub(super) struct Known<'a> {
+    pub(super) copy: MemberNo,
+    pub(super) prefix: &'a str,
+    pub(super) store: &'a Store,
+    pub(super) delivery: &'a Delivery,
+    /// The keys that it has tried to put, each with the last value.
+    pub(super) written: BTreeMap<&'a str, &'a str>,
+    /// The keys for which a put got no answer, and whether it got another answer later.
+    pub(super) unanswered: BTreeMap<&'a str, bool>,
+    /// Whether it must print every key, and not only those without an answer or with a printed value.
+    pub(super) prints_all: bool,
+}
+
+fn is_of_key(letter: char) -> bool {
+    letter.is_alphanumeric() || "/-_.".contains(letter)
+}
+
+/// Replaces a prefix that none of the user's keys has by the folder that these keys share.
+pub(super) fn adapt_prefix<'a>(prefix: &mut String, keys: impl Iterator<Item = &'a String>) {
+    let keys = Vec::from_iter(keys);
+    let Some(first) = keys.first().filter(|_| !keys.iter().any(|key| key.starts_with(&*prefix)))
+    else {
+        return;
+    };
+    let mut folders = first.rmatch_indices('/').map(|(at, _)| &first[..=at]);
+    if let Some(shared) = folders.find(|folder| keys.iter().all(|key| key.starts_with(folder))) {
+        shared.clone_into(prefix);
+    }
+}
+
+/// Returns the key at the beginning of a text, without a full stop.
+fn key_in<'a>(text: &'a str, prefix: &str) -> &'a str {
+    let rest = text[prefix.len()..].trim_start_matches(is_of_key);
+    let key = &text[..text.len() - rest.len()];
+    key.strip_suffix('.').unwrap_or(key)
+}
+
+/// Returns the value that the text after a key states: one that is called the value, or else the first
+/// one. One that is called old does not count.
+fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'a str> {
+    let place = |value: &'a str| {
+        let shown = beginning_of_cut_value(value).map_or(value, |start| {
+            // The cut can be inside a word.
+            Some(start.trim_end_matches(char::is_alphanumeric))
+                .filter(|it| !it.is_empty())
+                .unwrap_or(start)
+        });
+        // In a line with several keys, the value stands before the next key.
+        let own = rest.split_once(prefix).filter(|_| !value.contains(prefix));
+        let own = own.map_or(rest, |(own, _)| own);
+        let word_before = |at: usize| {
+            let before = own[..at].trim_end_matches(|it: char| !it.is_alphanumeric());
+            let before =
+                before.strip_suffix("_value").or(before.strip_suffix("_val")).unwrap_or(before);
+            before
+                .rsplit(|it: char| !it.is_alphanumeric())
+                .next()
+                .unwrap_or_default()
+                .to_lowercase()
+        };
+        let is_old = |at: &usize| {
+            let after = own[at + shown.len()..].trim_start_matches([' ', '"', '\'', '`']);
+            BEFORE_OLD_VALUE.contains(&word_before(*at).as_str())
+                || AFTER_OLD_VALUE.iter().any(|arrow| after.starts_with(arrow))
+        };
+        let rank = |at: usize| (!BEFORE_VALUE.contains(&word_before(at).as_str()), at);
+        let is_one_word = shown.len() > 64 && shown.chars().all(char::is_alphanumeric);
+        let best = if is_one_word {
+            own.find(shown).map(rank)
+        } else {
+            places_of(own, shown).filter(|at| !is_old(at)).map(rank).min()
+        };
+        Some((best?, usize::MAX - value.len(), value))
+    };
+    values
+        .iter()
+        .copied()
+        .filter(|value| !value.is_empty())
+        .filter_map(place)
+        .min()
+        .map(|(.., it)| it)
+}
+
+/// Whether a text in lower case begins with one of these words, other than as an empty field or a
+/// count such as `failed_attempts=2`.
+fn begins_with(text: &str, words: &[&str]) -> bool {
+    let is_sign = |letter: char| !letter.is_alphanumeric();
+    let name = text.split(|letter| is_sign(letter) && letter != '_').next().unwrap_or_default();
+    let after_name = text[name.len()..].trim_start_matches(['"', '\'']);
+    let is_empty = |field: &str| {
+        let word = field.trim_start_matches(is_sign).split(is_sign).next().unwrap_or_default();
+        NOTHING.contains(&word)
+            || name.ends_with('s') && word.parse::<u64>().is_ok()
+            || ["\"\"", "''", "[]"].iter().any(|it| field.trim_start().starts_with(it))
+    };
+    words.iter().any(|word| text.starts_with(word))
+        && name != "failover"
+        && !after_name.strip_prefix([':', '=']).is_some_and(is_empty)
+}
+
+/// Whether a text reports a failure or a deletion by one of these words.
+fn reports(text: &str, words: &[&str]) -> bool {
+    let text = text.to_lowercase();
+    words
+        .iter()
+        .flat_map(|word| text.match_indices(word))
+        .any(|(at, _)| begins_with(&text[at..], words))
+}
+
+/// Whether the first word after a value, or a field such as `status`, reports a failure. Another word
+/// can be about an earlier try.
+fn fails_after(rest: &str, value: &str) -> bool {
+    let after = rest.split_once(value).map_or(rest, |(_, after)| after).to_lowercase();
+    let fields = RESULT_FIELDS.iter().filter_map(|name| Some(after.split_once(name)?.1));
+    let is_sign = |letter: char| !letter.is_alphanumeric();
+    fields
+        .chain([after.as_str()])
+        .any(|text| begins_with(text.trim_start_matches(is_sign), &FAILURE))
+}
+
+impl Mentions {
+    /// Takes a line. A copy that `is_ending` removes its listeners, which deletes no key.
+    pub(super) fn add_line(&mut self, prefix: &str, text: &str, line: &Line, is_ending: bool) {
+        let text = without_escapes(text);
+        if let Some((start, mut mention)) = self.bare.take() {
+            mention.newest.quoted += &format!(", and then `{text:.100}`");
+            self.insert(format!("{start} {text}"), mention);
+        }
+        let has_deletion = || !is_ending && reports(&text, &DELETION);
+        let mut is_deletion = None;
+        for (at, _) in text.match_indices(prefix) {
+            let mention = Mention {
+                newest: line.clone(),
+                earlier_seq: 0,
+                is_failure: reports(
+                    &text[text.floor_char_boundary(at.saturating_sub(200))..at],
+                    &FAILURE,
+                ),
+                is_deletion: *is_deletion.get_or_insert_with(has_deletion),
+                is_bare: false,
+            };
+            let rest = String::from_iter(text[at..].chars().take(MAX_REST_CHARS.max(prefix.len())));
+            let after_key = &rest[key_in(&rest, prefix).len()..];
+            match after_key.contains(|it: char| it.is_alphanumeric() || it == '=') {
+                true => self.insert(rest, mention),
+                false => self.bare = Some((rest, Mention { is_bare: true, ..mention })),
+            }
+        }
+    }
+
+    fn insert(&mut self, text: String, mention: Mention) {
+        let earlier_seq = self.all.get(&text).map_or(0, |earlier| earlier.newest.at.seq);
+        self.all.insert(text, Mention { earlier_seq, ..mention });
+    }
+
+    /// The mentions of a key, each with the text after the key; the newest first.
+    fn of_key(&self, key: &str) -> Vec<(&str, &Mention)> {
+        let later = self.all.range(key.to_owned()..);
+        let all = later.map_while(|(text, mention)| Some((text.strip_prefix(key)?, mention)));
+        let bare = self.bare.iter().filter_map(|(text, it)| Some((text.strip_prefix(key)?, it)));
+        let ends_key = |rest: &str| !rest.strip_prefix('.').unwrap_or(rest).starts_with(is_of_key);
+        let mut all = Vec::from_iter(all.chain(bare).filter(|(rest, _)| ends_key(rest)));
+        all.sort_by_key(|(_, mention)| u64::MAX - mention.newest.at.seq);
+        all
+    }
+
+    fn keys(&self, prefix: &str) -> BTreeSet<&str> {
+        self.all.keys().map(|text| key_in(text, prefix)).filter(|key| *key != prefix).collect()
+    }
+
+    fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
+        let values = store.values_of(key);
+        self.of_key(key).iter().any(|(rest, _)| stated(rest, prefix, &values).is_some())
+    }
+
+    /// Whether a line has stated a value of a key.
+    pub(super) fn is_used(&self, prefix: &str, store: &Store) -> bool {
+        self.keys(prefix).into_iter().any(|key| self.states_value(key, prefix, store))
+    }
+
+    /// Compares the lines with the cluster. Returns the number of keys with their last value.
+    pub(super) fn compare(&self, known: &Known<'_>) -> Result<usize, Violation> {
+        let Known { prefix, store, .. } = *known;
+        let mut count = 0;
+        let mut any_values = BTreeSet::new();
+        for (key, _) in store.existing().filter(|(key, _)| key.starts_with(prefix)) {
+            if any_values.len() < 100 {
+                any_values.extend(store.value(key));
+            }
+            if known.prints_all
+                || known
+                    .unanswered
+                    .get(key)
+                    .is_some_and(|is_settled| !is_settled || !self.of_key(key).is_empty())
+                || self.states_value(key, prefix, store)
+            {
+                self.compare_stored(key, known)?;
+                count += 1;
+            }
+        }
+        for key in self.keys(prefix).into_iter().filter(|key| store.value(key).is_none()) {
+            match store.versions(key).is_empty() {
+                false => self.compare_deleted(key, known)?,
+                true => self.compare_never_stored(key, known, &any_values)?,
+            }
+        }
+        Ok(count)
+    }
+
+    fn compare_stored(&self, key: &str, known: &Known<'_>) -> Result<(), Violation> {
+        let Known { copy, prefix, store, .. } = *known;
+        let (value, values) = (store.value(key).unwrap_or_default(), store.values_of(key));
+        let stored = format!("`{key}` is `{value:.200}` at the end");
+        let mentions = self.of_key(key);
+        let was_deleted = store.versions(key).iter().any(|version| version.value.is_none());
+        let is_statement = |(rest, mention): &&(&str, &Mention)| {
+            stated(rest, prefix, &values).is_some()
+                || rest.starts_with('=')
+                || was_deleted && mention.is_deletion
+        };
+        let Some(&(last_rest, last)) = mentions.first() else {
+            return Err((format!("{stored}, but {copy} never printed this key"), Vec::new()));
+        };
+        let statement = mentions.iter().find(is_statement);
+        let is_stated = value.is_empty()
+            || statement
+                .map_or(!known.prints_all, |it| stated(it.0, prefix, &values) == Some(value));
+        let stating = statement.map_or(last, |(_, mention)| mention);
+        let (mention, reason) = match known.unanswered.get(key) {
+            Some(false) if !is_stated => {
+                (stating, ". It must find out the result of a write without an answer")
+            }
+            _ if !is_stated => (stating, ""),
+            Some(_) if last.is_failure || !last.is_bare && fails_after(last_rest, value) => {
+                (last, ", which reports a failure")
+            }
+            Some(false) => (last, ", and it never got an answer for this key"),
+            Some(true) | None => return Ok(()),
+        };
+        Err((
+            format!("{stored}, but {}{reason}", mention.newest.quoted),
+            vec![mention.newest.at.seq],
+        ))
+    }
+
+    /// One line can be on its way while the deletion arrives, so it takes two.
+    fn compare_deleted(&self, key: &str, known: &Known<'_>) -> Result<(), Violation> {
+        let Some(arrived) = known.delivery.deletion_seq(key) else { return Ok(()) };
+        let values = known.store.values_of(key);
+        let mentions = self.of_key(key);
+        let states_value = |(rest, mention): &&(&str, &Mention)| {
+            !mention.is_deletion && stated(rest, known.prefix, &values).is_some()
+        };
+        let late = mentions
+            .iter()
+            .take_while(states_value)
+            .flat_map(|(_, it)| [it.newest.at.seq, it.earlier_seq]);
+        match mentions.first() {
+            Some((_, Mention { newest, .. })) if late.filter(|seq| *seq > arrived).count() > 1 => {
+                Err((format!("`{key}` is deleted, but {}", newest.quoted), vec![newest.at.seq]))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn compare_never_stored(
+        &self,
+        key: &str,
+        known: &Known<'_>,
+        any_values: &BTreeSet<&str>,
+    ) -> Result<(), Violation> {
+        let mentions = self.of_key(key);
+        let Some((rest, Mention { newest, is_failure, .. })) = mentions.first() else {
+            return Ok(());
+        };
+        // A stored key can have signs at which `key_in` ends.
+        let text = format!("{key}{rest}");
+        let is_part =
+            || known.store.keys().any(|other| other.starts_with(key) && text.starts_with(other));
+        // Loggers name their caller, as in `config/apply.go:42`.
+        let line_number = rest.strip_prefix(':').and_then(|after| after.chars().next());
+        if key.contains('.') && line_number.is_some_and(|letter| letter.is_ascii_digit()) {
+            return Ok(());
+        }
+        let tried = BTreeSet::from_iter(known.written.get(key).copied());
+        let value = [any_values, &tried].into_iter().find_map(|it| stated(rest, known.prefix, it));
+        if *is_failure || value.is_none_or(|value| fails_after(rest, value)) || is_part() {
+            return Ok(());
+        }
+        Err((format!("`{key}` was never stored, but {}", newest.quoted), vec![newest.at.seq]))
+    }
+}

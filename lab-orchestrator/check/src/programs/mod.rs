@@ -1,0 +1,41 @@
+//! Judges a user's program by its calls, its lines and its exit codes.
+//!
+//! ```text
+//!  the lab's watch over all keys ─► store ─┬─► delivery ─► rule `watches`
+//!                                          ├─► locks ────► fence: rule `locks`
+//!  the program's calls ─────────► writes ──┴─────────────► retries: rule `retries`
+//!  connections, faults ─► contact: rule `hit`
+//!  lines ─► roles: rule `one_leader`;  mentions: rule `sees`
+//!  process ─► exits: rules `exit_code` and `check`
+//! ```
+//!
+//! `facts` folds the events once. `conditions` and `keys` answer the runner's questions from these
+//! facts, and `verdict` makes the results.
+//!
+//! A rule is *valid* only if the program has met the case that the rule is about. Calls show what
+//! arrived, not what the program did with it. Where that matters and neither lines nor the user's
+//! check show it, the result says so, or is *unknown*.
+
+mod conditions;
+mod contact;
+mod delivery;
+mod exits;
+mod facts;
+mod fence;
+mod keys;
+mod late_claims;
+mod locks;
+mod mentions;
+mod retries;
+mod roles;
+mod store;
+#[cfg(test)]
+mod tests;
+mod verdict;
+mod writes;
+
+pub use conditions::Unmet;
+pub use facts::ProgramFacts;
+
+/// A browser runs no programs. With this constant its workers leave out the code for them.
+const HAS_PROGRAMS: bool = !cfg!(target_family = "wasm");

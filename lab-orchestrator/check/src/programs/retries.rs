@@ -1,0 +1,268 @@
+//! The rule `retries`: a write with an unknown outcome is not applied twice.
+//!
+//! The same put twice does no harm by itself. The calls show two harmful retries, if the program
+//! otherwise never repeats a value in such keys: the value under a second key, and the value again
+//! after another client's change. They cannot tell a repeated increment from the next one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lab_protocol::{Call, CallFault, MemberNo, Outcome, TxnOp, key_family};
+
+use super::facts::ProgramFacts;
+use super::store::Version;
+use super::writes::{Applied, Write, applied};
+use crate::{Finding, seconds};
+
+/// Number of keys of one family from which on a program counts as creating them.
+const MANY_KEYS: usize = 5;
+
+/// A write before the end of the scenario that got no answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Unanswered<'a> {
+    pub(super) write: &'a Write,
+    pub(super) key: &'a str,
+    /// The time until the copy got another answer about the key, microseconds; `None` if never.
+    pub(super) settled_micros: Option<u64>,
+}
+
+/// Returns the unanswered puts of these copies, except those of locks.
+pub(super) fn unanswered<'a>(facts: &'a ProgramFacts, copies: &[MemberNo]) -> Vec<Unanswered<'a>> {
+    let is_wanted = |write: &&Write| {
+        write.is_unknown()
+            && copies.contains(&write.copy)
+            && facts.end.is_none_or(|end| write.invoked.seq < end.seq)
+    };
+    let of_write = |write: &'a Write| {
+        let keys = || write.puts().map(|(key, ..)| key).filter(|key| !facts.locks.is_claimed(key));
+        let next_answer = |key: &str| {
+            let answers = facts.copies.get(&write.copy)?.answers_in_doubt.get(key)?;
+            let next = answers.iter().find(|answer| answer.seq > write.invoked.seq);
+            Some(next.map(|answer| answer.at_micros - write.invoked.at_micros))
+        };
+        // A transaction is applied as a whole, so an answer about any of its keys counts.
+        let settled_micros = keys().filter_map(next_answer).flatten().min();
+        let in_doubt = keys().filter(|key| next_answer(key).is_some());
+        Vec::from_iter(in_doubt.map(|key| Unanswered { write, key, settled_micros }))
+    };
+    facts.writes.iter().filter(is_wanted).flat_map(of_write).collect()
+}
+
+/// Judges these copies. `other_evidence` names lines or a check that have shown their results.
+pub(super) fn judge(
+    facts: &ProgramFacts,
+    copies: &[MemberNo],
+    other_evidence: Option<&str>,
+) -> Finding {
+    let mut unanswered = unanswered(facts, copies);
+    let mut applied = applied(&facts.writes, &facts.store);
+    applied.retain(|it| copies.contains(&it.write.copy) && !facts.locks.is_claimed(it.key));
+    // A transaction can store each value in two folders, so these are also judged one by one.
+    let mut families: BTreeMap<String, Vec<Applied<'_>>> = BTreeMap::new();
+    applied.iter().for_each(|one| families.entry(key_family(one.key)).or_default().push(*one));
+    let repeats = families.values().chain([&applied]).filter_map(|it| applied_twice(facts, it));
+    if let Some(finding) = repeats.max_by_key(|finding| finding.judgement) {
+        return finding;
+    }
+    if unanswered.is_empty() {
+        let mut own = facts.writes.iter().filter(|write| copies.contains(&write.copy));
+        return Finding::unknown(match own.any(|write| write.fault.is_some()) {
+            true => {
+                "the faults have only hit deletions, leases or locks, and this rule judges puts"
+            }
+            false => "every put has got an answer",
+        });
+    }
+    if let Some(folder) = untested_family(&applied) {
+        return Finding::unknown(format!(
+            "it keeps creating keys below `{folder:.100}`, but no answer to such a write was lost. \
+             Copy the situation, and lose more answers"
+        ));
+    }
+    let doubt = unanswered.iter().find_map(|Unanswered { write, key, settled_micros }| {
+        let copy = write.copy;
+        if settled_micros.is_none() {
+            return Some(format!("{copy} never found out whether its write to `{key:.100}` was applied"));
+        }
+        let has_read = facts.copies.get(&copy)?.delivery.follows(key);
+        let mut of_key = applied.iter().filter(|it| it.key == *key && it.write.copy == copy);
+        let first = of_key.find(|it| it.write.invoked.seq == write.invoked.seq).filter(|_| has_read)?;
+        let next = of_key.next().filter(|next| next.put != first.put)?;
+        Some(format!(
+            "{copy} changed `{key:.100}` in revision {} without an answer, and again in revision {}, \
+             which can be a retry",
+            first.revision, next.revision
+        ))
+    });
+    if let (Some(doubt), None) = (doubt, other_evidence) {
+        return Finding::unknown(format!(
+            "{doubt}. The calls cannot show more: let it print its results, or give --check"
+        ));
+    }
+    unanswered.dedup_by_key(|it| it.write.invoked.seq);
+    let lost =
+        unanswered.iter().filter(|it| it.write.fault == Some(CallFault::LoseRequest)).count();
+    let longest =
+        unanswered.iter().try_fold(0, |longest, it| Some(it.settled_micros?.max(longest)));
+    let recovery = longest
+        .map(|it| format!("; the next answer about such a key came after {} at most", seconds(it)));
+    let rests_on = other_evidence.map(|it| format!("{it} show its results"));
+    Finding::valid(format!(
+        "writes without an answer: {}, of which the lab has dropped {lost}; the calls show none \
+         that was applied twice{}; {}. A retry under a new key with a new or a usual value looks like the \
+         next write, and one after the end of the run is not seen",
+        unanswered.len(),
+        recovery.unwrap_or_default(),
+        rests_on.as_deref().unwrap_or("they do not show what the program told its users"),
+    ))
+}
+
+/// Returns a family of many new keys, if none of its writes was applied without an answer.
+fn untested_family(applied: &[Applied<'_>]) -> Option<String> {
+    let mut keys: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    for Applied { key, .. } in applied.iter().filter(|it| it.put.is_some()) {
+        keys.entry(key_family(key)).or_default().insert(key);
+    }
+    keys.retain(|_, keys| keys.len() >= MANY_KEYS);
+    for Applied { key, .. } in applied.iter().filter(|it| it.write.is_unknown()) {
+        keys.remove(&key_family(key));
+    }
+    keys.into_keys().next()
+}
+
+fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Finding> {
+    let mut by_value: BTreeMap<_, Vec<&Applied<'_>>> = BTreeMap::new();
+    for one in applied {
+        // The keys of an index have no value.
+        if let Some((value, _)) = one.put.filter(|(value, _)| !value.is_empty()) {
+            by_value.entry((one.write.copy, value)).or_default().push(one);
+        }
+    }
+    // Only a retry may repeat a value: all its puts except one have got no answer.
+    let answered = |puts: &[&Applied<'_>], before_seq: u64| {
+        puts.iter()
+            .filter(|put| !put.write.is_unknown() && put.write.invoked.seq < before_seq)
+            .count()
+    };
+    let unique = by_value.values().filter(|puts| puts.len() == 1).count();
+    if unique < 2 {
+        return None;
+    }
+    let families_with_repeats = |before_seq: u64| {
+        let repeated = by_value.values().filter(|puts| answered(puts, before_seq) > 1).flatten();
+        BTreeSet::from_iter(repeated.map(|put| key_family(put.key)))
+    };
+    // The retry of a whole batch also repeats answered puts, so only earlier repeats are usual ones.
+    let first_doubt = facts.writes.iter().find(|write| write.is_unknown())?;
+    let with_repeats = families_with_repeats(first_doubt.invoked.seq);
+    let with_late_repeats = families_with_repeats(u64::MAX);
+    // A library can retry under the same key, before its caller retries under a new one.
+    let mut pairs =
+        by_value.iter().flat_map(|(of, puts)| puts.windows(2).map(move |pair| (of, pair)));
+    pairs.find_map(|((copy, value), pair)| {
+        let (first, second) = (pair.first().filter(|it| it.write.is_unknown())?, pair.get(1)?);
+        let family = key_family(first.key);
+        let is_removed = is_rolled_back(facts, first, second);
+        let is_confirmed = has_answered_retry(facts, first, second) || has_gone_on(facts, first, second);
+        if with_repeats.contains(&family)
+            || is_removed && !consumes(applied, &family)
+            || is_confirmed && family != key_family(second.key)
+        {
+            return None;
+        }
+        let between = first.revision + 1..second.revision;
+        // The fault can have ended the lease of the first put.
+        let has_lease = first.put.is_some_and(|(_, lease)| lease != 0);
+        let is_change = |it: &Version| it.value.as_deref().map_or(!has_lease, |other| other != *value);
+        let mut versions = facts.store.versions(first.key).iter();
+        let is_overwritten = versions.any(|it| between.contains(&it.revision) && is_change(it));
+        let harm = match first.key == second.key {
+            _ if first.write.invoked.seq == second.write.invoked.seq => return None,
+            true if is_overwritten => "over a later change".to_owned(),
+            true => return None,
+            false => format!("as `{:.100}`", second.key),
+        };
+        let why = format!(
+            "{copy} got no answer for `{:.100}` = `{value:.100}`, which was applied in revision {}; \
+             it stored the value again {harm} in revision {}",
+            first.key, first.revision, second.revision
+        );
+        if with_late_repeats.contains(&family) {
+            return Some(Finding::unknown(format!(
+                "{why}. Since the fault it has also repeated answered puts, as the retry of a whole \
+                 batch does. If these are different writes, give them different values"
+            )));
+        }
+        if is_removed {
+            return Some(Finding::unknown(format!(
+                "{why}. It had deleted the first key, but it also deletes other such keys, as the worker \
+                 of a queue does. The calls do not show whether it has done that work twice"
+            )));
+        }
+        if is_confirmed {
+            return Some(Finding::unknown(format!(
+                "{why}, after an answer about the first key. It can have taken its own write for that of \
+                 another client. If the two are different writes, give them different values"
+            )));
+        }
+        Some(Finding::invalid(why, [first.write.invoked.seq, second.write.invoked.seq]))
+    })
+}
+
+/// Whether the program deletes keys of a family whose puts have got an answer.
+fn consumes(applied: &[Applied<'_>], family: &str) -> bool {
+    let answered = applied.iter().filter(|it| it.put.is_some() && !it.write.is_unknown());
+    let stored = BTreeSet::from_iter(answered.map(|it| it.key));
+    applied
+        .iter()
+        .any(|it| it.put.is_none() && stored.contains(it.key) && key_family(it.key) == family)
+}
+
+/// Returns a copy's writes after its first one, up to the second one.
+fn writes_between<'a>(
+    facts: &'a ProgramFacts,
+    first: &Write,
+    second: &Write,
+) -> impl Iterator<Item = &'a Write> {
+    let (copy, calls) = (first.copy, first.invoked.seq + 1..=second.invoked.seq);
+    facts.writes.iter().filter(move |it| it.copy == copy && calls.contains(&it.invoked.seq))
+}
+
+/// Whether a copy has repeated its first put and got an answer, before it used a second key.
+fn has_answered_retry(facts: &ProgramFacts, first: &Applied<'_>, second: &Applied<'_>) -> bool {
+    let is_same_put = |(key, value, _): (&str, &str, i64)| {
+        key == first.key && first.put.is_some_and(|(it, _)| it == value)
+    };
+    let is_retry = |write: &Write| {
+        write.invoked.seq < second.write.invoked.seq
+            && write.outcome().is_some_and(Outcome::is_ok)
+            && write.puts().any(is_same_put)
+    };
+    first.key != second.key && writes_between(facts, first.write, second.write).any(is_retry)
+}
+
+/// Whether a copy has got an answer about its first key, and has stored other values beside it, before
+/// it used a second key.
+fn has_gone_on(facts: &ProgramFacts, first: &Applied<'_>, second: &Applied<'_>) -> bool {
+    let calls = first.write.invoked.seq..second.write.invoked.seq;
+    let answers =
+        facts.copies.get(&first.write.copy).and_then(|it| it.answers_in_doubt.get(first.key));
+    let is_next = |(key, value, _): (&str, &str, i64)| {
+        key_family(key) == key_family(first.key) && first.put.is_some_and(|(it, _)| it != value)
+    };
+    first.key != second.key
+        && answers.into_iter().flatten().any(|answer| calls.contains(&answer.seq))
+        && writes_between(facts, first.write, second.write).flat_map(Write::puts).any(is_next)
+}
+
+/// Whether a copy has removed the key of its first try before the second one, by a deletion or by the
+/// revoke of a lease.
+fn is_rolled_back(facts: &ProgramFacts, first: &Applied<'_>, second: &Applied<'_>) -> bool {
+    let removes = |write: &Write| {
+        let deletes = |it: &TxnOp| matches!(it, TxnOp::Delete { keys } if keys.contains(first.key));
+        matches!(write.call, Call::LeaseRevoke { .. }) || write.operations().any(deletes)
+    };
+    let mut versions = facts.store.versions(first.key).iter();
+    versions
+        .any(|it| it.value.is_none() && (first.revision..=second.revision).contains(&it.revision))
+        && writes_between(facts, first.write, second.write).any(removes)
+}

@@ -1,0 +1,211 @@
+//! The rule `one_leader`: the lines by which the copies of one program say that they lead.
+
+use std::collections::BTreeMap;
+
+use lab_protocol::{MemberNo, Process};
+use lab_scenario::{places_of, without_escapes};
+
+use super::exits::Line;
+use super::locks::{Locks, Tenure};
+use crate::history::Moment;
+use crate::{Finding, Violation, seconds};
+
+/// Time in which a resumed leader can say that it no longer leads. Also the time by which a line and
+/// the change of a lock can be apart. Microseconds.
+const WAKING_MICROS: u64 = 2_000_000;
+
+/// Number of lines that ended a leadership which a verdict quotes.
+const MAX_QUOTED: usize = 3;
+
+/// Usual words for the end of a leadership, in lower case.
+const RESIGNATIONS: [&str; 13] = [
+    "lost leadership",
+    "leadership lost",
+    "leader lost",
+    "lost the lock",
+    "lost lock",
+    "lock lost",
+    "lock was lost",
+    "released the lock",
+    "lock released",
+    "stepping down",
+    "stepped down",
+    "resigned",
+    "demoted",
+];
+
+/// Whether a line has usual words for the end of a leadership.
+pub(super) fn is_resignation(text: &str) -> bool {
+    let text = without_escapes(text).to_lowercase();
+    let is_denied =
+        |at: usize| ["before ", "not ", "without "].iter().any(|it| text[..at].ends_with(it));
+    RESIGNATIONS.iter().any(|words| places_of(&text, words).any(|at| !is_denied(at)))
+}
+
+#[derive(Clone, Debug)]
+struct Claim {
+    /// The newest line by which the copy leads.
+    line: Line,
+    /// The first such line.
+    began: Moment,
+    /// The time from which the claim counts, microseconds.
+    from_micros: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Roles {
+    claims: BTreeMap<MemberNo, Claim>,
+    /// The first line of each leadership.
+    beginnings: Vec<(MemberNo, Line)>,
+    /// The first lines that ended a leadership.
+    ends: Vec<Line>,
+    two_leaders: Option<Violation>,
+    /// The first claim that has outlived its lock.
+    late_leader: Option<Violation>,
+}
+
+impl Roles {
+    /// Whether a copy has ever said that it leads.
+    pub(super) fn is_used(&self) -> bool {
+        !self.beginnings.is_empty()
+    }
+
+    pub(super) fn last_leader(&self) -> Option<MemberNo> {
+        self.beginnings.last().map(|(copy, _)| *copy)
+    }
+
+    /// The moment since which a copy says that it leads.
+    pub(super) fn leads_since(&self, copy: MemberNo) -> Option<Moment> {
+        self.claims.get(&copy).map(|claim| claim.began)
+    }
+
+    pub(super) fn said(&mut self, copy: MemberNo, leads: bool, line: &Line) {
+        let earlier = self.claims.remove(&copy);
+        if leads {
+            if earlier.is_none() {
+                self.beginnings.push((copy, line.clone()));
+            }
+            let began = earlier.map_or(line.at, |claim| claim.began);
+            self.claims
+                .insert(copy, Claim { line: line.clone(), began, from_micros: line.at.at_micros });
+        } else if earlier.is_some() && self.ends.len() < MAX_QUOTED {
+            self.ends.push(line.clone());
+        }
+    }
+
+    /// Gives a holder that asks to release its lock the time to say so.
+    pub(super) fn releases(&mut self, copy: MemberNo, now: Moment) {
+        if let Some(claim) = self.claims.get_mut(&copy) {
+            claim.from_micros = claim.from_micros.max(now.at_micros + WAKING_MICROS);
+        }
+    }
+
+    /// Ends the claim of a copy whose later lines the lab does not get.
+    pub(super) fn forget(&mut self, copy: MemberNo) {
+        self.claims.remove(&copy);
+    }
+
+    pub(super) fn process_changed(&mut self, copy: MemberNo, process: &Process, now: Moment) {
+        match (process, self.claims.get_mut(&copy)) {
+            (Process::Paused { .. }, Some(claim)) => claim.from_micros = u64::MAX,
+            (Process::Up { .. }, Some(claim)) => claim.from_micros = now.at_micros + WAKING_MICROS,
+            (Process::Down { .. }, _) => self.forget(copy),
+            (Process::Planned, _) | (_, None) => {}
+        }
+    }
+
+    pub(super) fn find_two_leaders(&mut self, now: Moment) {
+        let claims = self.claims.values().filter(|claim| claim.from_micros <= now.at_micros);
+        let mut leaders = claims.map(|claim| &claim.line);
+        if let (None, Some(one), Some(other)) = (&self.two_leaders, leaders.next(), leaders.next())
+        {
+            let at = seconds(now.at_micros);
+            let why = format!("two lead at {at}: {}, and {}", one.quoted, other.quoted);
+            self.two_leaders = Some((why, vec![one.at.seq, other.at.seq]));
+        }
+    }
+
+    /// Looks for a copy that still leads after its lock has ended. With a slow standby there are no two
+    /// leaders then, but only by luck.
+    pub(super) fn find_late_leader(&mut self, locks: &Locks, now: Moment) {
+        let is_late = |(copy, claim): (&MemberNo, &Claim)| {
+            // After a pause or its own release, only a second leader counts.
+            let is_excused = claim.from_micros != claim.line.at.at_micros;
+            if is_excused || locks.holders().any(|tenure| tenure.copy == *copy) {
+                return None;
+            }
+            let is_own =
+                |it: &&Tenure| it.copy == *copy && it.held.is_some() && locks.is_lock(&it.lock);
+            let tenure = locks.ended.iter().rfind(is_own)?;
+            let end = tenure.end?.at;
+            let is_overdue = end.at_micros + WAKING_MICROS < now.at_micros;
+            (claim.began.seq < end.seq && is_overdue).then(|| {
+                let why = format!(
+                    "{}, and still led at {}, but it had lost `{:.100}` at {}",
+                    claim.line.quoted,
+                    seconds(now.at_micros),
+                    tenure.lock,
+                    seconds(end.at_micros)
+                );
+                (why, vec![claim.line.at.seq, end.seq])
+            })
+        };
+        self.late_leader = self.late_leader.take().or_else(|| self.claims.iter().find_map(is_late));
+    }
+
+    /// Adds a hint to a reason, if the program may resign in other words than `until`.
+    pub(super) fn with_hint(&self, why: String, until: &str) -> String {
+        match self.ends.is_empty() {
+            true => format!("{why}. No leader has printed `{until}`, which ends a leadership"),
+            false => why,
+        }
+    }
+
+    pub(super) fn violation(&self, until: &str, locks: Option<&Locks>) -> Option<Finding> {
+        let invalid =
+            |(why, evidence): Violation| Finding::invalid(self.with_hint(why, until), evidence);
+        let late = self.late_leader.clone().filter(|_| locks.is_some());
+        self.two_leaders.clone().or(late).map(invalid).or_else(|| self.claim_without_lock(locks?))
+    }
+
+    /// Finds a copy that began to lead without the lock, although its other claims had one.
+    fn claim_without_lock(&self, locks: &Locks) -> Option<Finding> {
+        let tenures = Vec::from_iter(locks.tenures());
+        let lock_of = |(copy, line): &(MemberNo, Line)| {
+            let said = line.at.at_micros;
+            tenures.iter().find(|tenure| {
+                tenure.copy == *copy
+                    && tenure.began.seq < line.at.seq
+                    && tenure.held.is_some_and(|held| held.at.at_micros <= said + WAKING_MICROS)
+                    && tenure.end.is_none_or(|end| said <= end.at.at_micros + WAKING_MICROS)
+            })
+        };
+        // A lock that a copy has released before it leads, as for a migration, elects no leader.
+        let elects = |beginning: &(MemberNo, Line)| {
+            let (copy, line) = beginning;
+            let is_kept = |tenure: &&&Tenure| {
+                tenure.copy == *copy
+                    && tenure.began.seq < line.at.seq
+                    && tenure.held.is_some()
+                    && tenure.end.is_none_or(|end| line.at.seq < end.at.seq)
+            };
+            lock_of(beginning).and(tenures.iter().find(is_kept))
+        };
+        let lock = &self.beginnings.iter().find_map(elects)?.lock;
+        let (_, line) = self.beginnings.iter().find(|beginning| lock_of(beginning).is_none())?;
+        let why = format!("{}, but it did not hold `{lock:.100}` then", line.quoted);
+        Some(Finding::invalid(why, [line.at.seq]))
+    }
+
+    /// Returns the result if there is no violation.
+    pub(super) fn judge(&self, words: &str) -> Finding {
+        let ends = self.ends.iter().map(|line| format!("; {}", line.quoted));
+        match self.beginnings.len() {
+            0 => Finding::unknown(format!("no copy printed `{words}`")),
+            count => Finding::valid(format!(
+                "leaders, one after the other: {count}{}",
+                String::from_iter(ends)
+            )),
+        }
+    }
+}

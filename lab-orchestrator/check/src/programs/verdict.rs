@@ -1,0 +1,165 @@
+//! The results of the rules for each program.
+
+use lab_protocol::{CheckResult, Judgement, MemberNo};
+use lab_scenario::CallRule;
+
+use super::conditions::OUTPUT_CUT;
+use super::facts::{CopyFacts, ProgramFacts};
+use super::store::Store;
+use super::{fence, retries};
+use crate::{Finding, seconds};
+
+impl ProgramFacts {
+    /// The result of each rule that applies, on all events so far.
+    pub(crate) fn results(&self) -> Vec<CheckResult> {
+        if self.is_empty() {
+            return Vec::new();
+        }
+        let of_program = |position: usize| {
+            let named = self.findings(position).into_iter();
+            named.map(move |(rule, guards, finding)| {
+                finding.into_result(&self.programs[position].0.check_name(rule), guards)
+            })
+        };
+        (0..self.programs.len()).flat_map(of_program).collect()
+    }
+
+    /// Returns the name, the promise and the result of each rule of a program.
+    fn findings(&self, position: usize) -> Vec<(&'static str, &'static str, Finding)> {
+        let (program, roles) = &self.programs[position];
+        let copies = Vec::from_iter(self.copies_of(position));
+        let numbers = Vec::from_iter(copies.iter().map(|(no, _)| *no));
+        let any = |test: &dyn Fn(&CopyFacts) -> bool| copies.iter().any(|(_, copy)| test(copy));
+        let each = |judge: &dyn Fn(MemberNo, &CopyFacts) -> Finding| {
+            worst(copies.iter().map(|(no, copy)| judge(*no, copy)))
+        };
+        let is_cut = any(&|copy| copy.is_output_cut);
+        let unless_cut = |finding: Finding| match is_cut && finding.judgement != Judgement::Invalid
+        {
+            true => Finding::unknown(OUTPUT_CUT),
+            false => finding,
+        };
+        let exits = unless_cut(each(&|no, copy| copy.exits.judge(no)));
+        let mut all = vec![("exit_code", "each copy ends with 0, or by the lab's signal", exits)];
+        if !program.helper && any(&|copy| copy.settings.is_some()) {
+            let any_met = any(&|copy| copy.contact.first_met.is_some());
+            let hit = each(&|no, copy| copy.contact.judge(no, any_met));
+            all.push(("hit", "each copy has made calls, and has met the faults", hit));
+        }
+        let has_roles = roles.is_used();
+        if let Some(words) =
+            program.one_leader.as_ref().filter(|_| has_roles || !program.lines_optional)
+        {
+            let locks = program.rules.contains(&CallRule::Locks).then_some(&self.locks);
+            let finding =
+                roles.violation(&words.until, locks).unwrap_or_else(|| roles.judge(&words.from));
+            all.push(("one_leader", "at most one copy leads at a time", unless_cut(finding)));
+        }
+        let has_lines = any(&|copy| self.uses_lines(copy));
+        if has_lines {
+            let sees = if is_cut {
+                Finding::unknown(OUTPUT_CUT)
+            } else {
+                each(&|no, copy| self.sees(no, copy))
+            };
+            all.push(("sees", "the lines of each copy agree with the keys", sees));
+        }
+        if any(&|copy| copy.settings.as_ref().is_some_and(|settings| settings.has_check)) {
+            all.push(("check", "your check passes", each(&|no, copy| copy.checks.judge(no))));
+        }
+        let has_check = any(&|copy| copy.checks.has_passed());
+        let evidence = |has_lines: bool| {
+            has_lines.then_some("its lines").or(has_check.then_some("the runs of your check"))
+        };
+        for &rule in &program.rules {
+            let (guards, finding) = match rule {
+                CallRule::Watches => (
+                    "each change of a followed key arrives, or the key is read again",
+                    each(&|no, copy| watches(no, copy, &self.store, evidence(has_lines))),
+                ),
+                CallRule::Locks => (
+                    "no write of a copy that has lost its lock is applied",
+                    fence::judge(self, &numbers, evidence(has_roles)),
+                ),
+                CallRule::Retries => (
+                    "a write with an unknown outcome is not applied twice",
+                    retries::judge(self, &numbers, evidence(has_lines)),
+                ),
+            };
+            let lacks_calls = any(&|copy| copy.contact.has_too_many_calls);
+            let finding = if lacks_calls {
+                Finding::unknown("the lab has not recorded all calls")
+            } else {
+                finding
+            };
+            all.push((rule.word(), guards, finding));
+        }
+        all
+    }
+
+    fn sees(&self, no: MemberNo, copy: &CopyFacts) -> Finding {
+        match self.compare_lines(no, copy) {
+            Some(Err((why, evidence))) => Finding::invalid(why, evidence),
+            Some(Ok(count @ 1..)) => Finding::valid(format!("keys with their last value: {count}")),
+            Some(Ok(0))
+                if self.programs[copy.program].0.lines_optional && self.uses_lines(copy) =>
+            {
+                Finding::valid("its keys are deleted, and it no longer prints them")
+            }
+            Some(Ok(0)) | None => Finding::unknown("no key has the prefix of `sees` at the end"),
+        }
+    }
+}
+
+/// The rule `watches` for one copy. `evidence` names lines or a check that show its use of the keys.
+fn watches(no: MemberNo, copy: &CopyFacts, store: &Store, evidence: Option<&str>) -> Finding {
+    let CopyFacts { contact, delivery, missed, .. } = copy;
+    let is_tested = delivery
+        .last_arrived
+        .is_some_and(|arrived| contact.first_met.is_none_or(|fault| arrived.seq > fault.seq));
+    if let (Some((key, at)), None, false) = (&delivery.went_back, missed, store.was_restored) {
+        return Finding::unknown(format!(
+            "at {}, {no} has read an older state of `{key:.100}` than it had got before. The calls do \
+             not show whether it has ignored that answer. Linearizable reads never go back",
+            seconds(at.at_micros)
+        ));
+    }
+    let untested = delivery.untested(store, contact.first_met.map_or(0, |fault| fault.seq));
+    let with_limit = |evidence: String| match untested.map(ToString::to_string) {
+        Some(keys) => format!(
+            "{evidence}; its watch on `{keys:.100}` was not tested: run again with --put for only such keys"
+        ),
+        None => evidence,
+    };
+    match (contact.describe_unread().filter(|_| missed.is_some() || !is_tested), evidence, missed) {
+        (Some(unread), Some(evidence), _) => {
+            Finding::valid(format!("{unread}, so only {evidence} show what {no} got"))
+        }
+        (Some(unread), None, _) => Finding::unknown(unread),
+        (None, _, Some((why, evidence))) => Finding::invalid(why, evidence.clone()),
+        (None, _, None) if !is_tested => Finding::unknown(format!(
+            "after the fault, {no} has got no change of a key that it follows"
+        )),
+        (None, _, None) => Finding::valid(format!(
+            "{no} follows {}, and got each change within {}; {}",
+            delivery.describe(),
+            seconds(delivery.longest_micros),
+            with_limit(evidence.map_or_else(
+                || "only --check can show whether it used them".to_owned(),
+                |evidence| format!("{evidence} show that it used the values")
+            )),
+        )),
+    }
+}
+
+/// Returns the worst result of the copies. A valid one has the reasons of all.
+fn worst(findings: impl Iterator<Item = Finding>) -> Finding {
+    let join = |all: Finding, next: Finding| match (all.judgement, next.judgement) {
+        (Judgement::Valid, Judgement::Valid) if !all.because.contains(&next.because) => {
+            Finding::valid(format!("{}; {}", all.because, next.because))
+        }
+        (so_far, other) if other > so_far => next,
+        _ => all,
+    };
+    findings.reduce(join).unwrap_or_else(|| Finding::unknown("no copy has run"))
+}

@@ -1,0 +1,174 @@
+//! The events of a user's program: its process, its lines, and the etcd calls on its links.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Call, CallFault, MemberNo, OpId, Outcome, Process, WatchId, WatchRequest, WatchResponse,
+};
+
+/// Length of the longest value that the events of a program contain in full, bytes.
+const MAX_VALUE_BYTES: usize = 256;
+
+/// Stands between the beginning of a longer value and its hash.
+const CUT_MARK: &str = "…#";
+
+/// An event of one copy of a program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProgramEvent {
+    /// The lab can start this copy of the program with this name.
+    Planned(String),
+    /// Its process changed. An end by signal N has the exit code 128 + N, as in a shell.
+    Process(Process),
+    /// It printed a line, to standard output or standard error.
+    Line(String),
+    /// It has printed too much. Its later lines are not in the journal.
+    OutputCut,
+    /// The lab runs it with these settings, and reads its calls. Older recordings, and the API
+    /// server of a drill, have no such event and no calls.
+    Configured(Box<CopySettings>),
+    /// Something happened on one of its connections.
+    Calls(Box<CallEvent>),
+    /// The user's own check of this copy has ended.
+    Checked {
+        /// Its exit code.
+        code: i32,
+        /// The variables that it got, such as `KEY=a VALUE=1`.
+        variables: String,
+        /// Its last line.
+        line: String,
+    },
+}
+
+/// The settings of a copy, from the scenario file and the command line.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopySettings {
+    /// Whether the lab starts it again after an end with an error.
+    pub restarts_on_failure: bool,
+    /// Whether the lab starts it again after an end with 0.
+    pub restarts_on_success: bool,
+    /// Exit codes that are allowed besides 0.
+    pub exit_codes: Vec<i32>,
+    /// Keys that the lab may change, each with its values.
+    pub keys: BTreeMap<String, Vec<String>>,
+    /// Prefixes of the keys that it may write without its lock.
+    pub unguarded: Vec<String>,
+    /// Whether the user has given a check.
+    pub has_check: bool,
+}
+
+impl CopySettings {
+    /// Whether the lab starts the copy again after it has ended by itself with this code.
+    pub fn restarts_after(&self, code: i32) -> bool {
+        if code == 0 { self.restarts_on_success } else { self.restarts_on_failure }
+    }
+}
+
+/// What the lab saw on a connection of a copy.
+///
+/// A request is reported when its link delivers it to the member, and an answer when the link
+/// delivers it to the copy. Connections, operations and watches are numbered for each copy. Values
+/// are [shortened](short_value). No event has a header, a password or a token.
+#[expect(missing_docs, reason = "the fields' names say it")]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CallEvent {
+    /// The copy has opened a connection. The member may be down, or its link cut.
+    Connected { connection: u64, member: MemberNo },
+    /// A connection has ended.
+    Disconnected { connection: u64 },
+    /// The copy sent a request. `method` is a name such as `Put`. `call` is its meaning: all calls
+    /// on keys, locks and elections are transactions, and other calls except leases have none.
+    Invoked { op: OpId, member: MemberNo, method: String, call: Option<Call> },
+    /// The copy got the answer to a request, or will never get it. `coverage` has one item for each
+    /// result of a transaction.
+    Returned { op: OpId, outcome: Outcome, coverage: Vec<Coverage> },
+    /// The copy asked for a watch.
+    WatchOpened { watch: WatchId, member: MemberNo, request: WatchRequest },
+    /// The copy got a response of a watch.
+    WatchHeard { watch: WatchId, response: WatchResponse },
+    /// A watch has ended without a response that says so.
+    WatchClosed { watch: WatchId, why: String, by_program: bool },
+    /// A fault has hit this operation, or a stream.
+    Hit { fault: CallFault, op: Option<OpId> },
+    /// The lab passed this on, but could not read it: `a websocket`.
+    Unread(String),
+    /// The copy has made too many calls. Its later calls are not in the journal.
+    TooMany,
+}
+
+/// The part of a range that an answer shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Coverage {
+    /// All keys with their values.
+    All,
+    /// All keys up to the last row, with their values. The answer has reached its limit.
+    ToLastRow,
+    /// All keys, without their values.
+    KeysOnly,
+    /// Only the rows in the answer, with their values. Other keys may exist.
+    SomeRows,
+    /// No value, and not all keys.
+    Nothing,
+}
+
+/// Returns a value as the events of a program have it. A long one ends with its hash, so equal texts
+/// still mean equal values.
+pub fn short_value(value: &str) -> String {
+    if value.len() <= MAX_VALUE_BYTES {
+        return value.to_owned();
+    }
+    // FNV-1a with 64 bits.
+    let hash = value.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+    });
+    format!("{}{CUT_MARK}{hash:016x}", &value[..value.floor_char_boundary(MAX_VALUE_BYTES)])
+}
+
+/// Returns the beginning of the value, if [`short_value`] has cut it.
+pub fn beginning_of_cut_value(short: &str) -> Option<&str> {
+    short.rsplit_once(CUT_MARK).filter(|_| short.len() > MAX_VALUE_BYTES).map(|(start, _)| start)
+}
+
+/// Returns what a key shares with the others that a program creates in the same way: its folder, with
+/// `*` for each part that has a digit. Of a key without a folder, the words before its first number.
+pub fn key_family(key: &str) -> String {
+    let has_digit = |part: &&str| part.contains(|letter: char| letter.is_ascii_digit());
+    match key.rsplit_once('/') {
+        Some((folder, _)) => {
+            let parts = folder.split('/').map(|part| if has_digit(&part) { "*" } else { part });
+            parts.flat_map(|part| [part, "/"]).collect()
+        }
+        None => {
+            let stem = key.trim_end_matches(char::is_alphanumeric);
+            let words = stem.split_inclusive(|letter: char| !letter.is_alphanumeric());
+            words.take_while(|word| !has_digit(word)).collect()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_in_a_key_do_not_change_its_family() {
+        for (key, family) in [
+            ("orders/7", "orders/"),
+            ("/v1/orders/0f-3a/data", "/*/orders/*/"),
+            ("order-0f-3a", "order-"),
+            ("leader", ""),
+        ] {
+            assert_eq!(key_family(key), family);
+        }
+    }
+
+    #[test]
+    fn long_values_stay_different() {
+        let [one, other] = ["a", "b"].map(|end| short_value(&format!("x{}{end}", "é".repeat(999))));
+        assert!(one != other && one.len() < 300);
+        assert_eq!(beginning_of_cut_value(&one), beginning_of_cut_value(&other));
+        assert!(beginning_of_cut_value(&one).is_some_and(|start| start.starts_with("xé")));
+        assert_eq!(beginning_of_cut_value(&short_value("a…#b")), None);
+    }
+}

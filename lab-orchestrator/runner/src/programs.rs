@@ -1,0 +1,102 @@
+//! The actions on a user's program: its start, changes of its keys, and its check.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use lab_protocol::{Call, Command, MemberNo};
+use lab_scenario::{KeyChange, Span, Target};
+
+use crate::observed::Observed;
+use crate::runner::Runner;
+use crate::session::ActionError;
+
+/// Number of attempts to write a key. A member can fail one just after an election.
+const WRITE_ATTEMPTS: usize = 5;
+
+/// Time in which the lab's own watch normally shows a write.
+const SEEN_WITHIN: Duration = Duration::from_secs(2);
+
+/// Pause before a check runs again.
+const CHECK_PAUSE: Duration = Duration::from_millis(500);
+
+impl Runner<'_> {
+    /// Stores the first values of the programs' keys, and starts the copies, unless this is done.
+    pub(crate) async fn start_programs(&mut self) -> Result<(), ActionError> {
+        if self.unstarted.is_empty() {
+            return Ok(());
+        }
+        for put in self.session.observed.counters.programs.first_puts() {
+            self.write_key(put).await?;
+        }
+        for member in std::mem::take(&mut self.unstarted) {
+            self.submit(Command::Restart { member }).await?;
+        }
+        Ok(())
+    }
+
+    /// Changes a key that these copies follow.
+    pub(crate) async fn change_key(
+        &mut self,
+        change: KeyChange,
+        target: &Target,
+    ) -> Result<(), ActionError> {
+        let copies = self.find(target, &BTreeSet::new())?;
+        let call = self.session.observed.counters.programs.next_change(&copies, change);
+        self.write_key(call.map_err(ActionError::Inconclusive)?).await
+    }
+
+    /// Makes a put or a deletion, and waits until the lab has seen its result. Before that, a copy
+    /// would seem to be in sync.
+    async fn write_key(&mut self, call: Call) -> Result<(), ActionError> {
+        let seq = self.session.known_state().seq;
+        let is_seen = |observed: &Observed| observed.counters.programs.has_seen(&call, seq);
+        for _ in 0..WRITE_ATTEMPTS {
+            if let Some(leader) = self.session.known_state().leader() {
+                self.submit(Command::invoke(leader, call.clone())).await?;
+            }
+            if self.session.follow_for(SEEN_WITHIN, is_seen).await? {
+                return Ok(());
+            }
+            // The watch can wait for a revision that a restore has taken back.
+            self.submit(Command::ReadBack).await?;
+            if self.session.follow_for(Duration::ZERO, is_seen).await? {
+                return Ok(());
+            }
+        }
+        let key = call.key().unwrap_or_default();
+        Err(ActionError::Inconclusive(format!("the lab could not write `{key}`")))
+    }
+
+    /// Runs the user's check for each of these copies, if there is one. With a time limit, repeats it
+    /// until it passes.
+    pub(crate) async fn check_copies(
+        &mut self,
+        target: &Target,
+        within: Option<Span>,
+    ) -> Result<(), ActionError> {
+        let within =
+            within.map(|span| self.within.unwrap_or(span.duration(self.session.unit_lengths())));
+        let deadline = self.session.now() + within.unwrap_or_default();
+        for copy in self.find(target, &BTreeSet::new())? {
+            while let Some(why) = self.check_copy(copy).await? {
+                if self.session.now() >= deadline {
+                    return Err(ActionError::Violated(why));
+                }
+                self.session.wait_until_time(self.session.now() + CHECK_PAUSE).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the check once for each key. Returns the first failure.
+    async fn check_copy(&mut self, copy: MemberNo) -> Result<Option<String>, ActionError> {
+        for variables in self.session.observed.counters.programs.check_runs(copy) {
+            self.submit(Command::Check { copy, variables: Box::new(variables) }).await?;
+            self.session.catch_up()?;
+            if let Some(why) = self.session.observed.counters.programs.check_failure(copy) {
+                return Ok(Some(why.to_owned()));
+            }
+        }
+        Ok(None)
+    }
+}

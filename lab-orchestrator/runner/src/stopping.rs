@@ -1,0 +1,26 @@
+//! Ends the copies of a scenario's programs.
+
+use std::collections::BTreeSet;
+
+use lab_protocol::{Command, MemberNo, Process};
+
+use crate::connection::LabFailure;
+use crate::session::{ActionError, JournalSession};
+
+/// Ends the copies that still run.
+pub(crate) async fn stop_programs(
+    session: &mut JournalSession,
+    copies: &BTreeSet<MemberNo>,
+) -> Result<(), LabFailure> {
+    for &member in copies {
+        session.catch_up()?;
+        let has_ended = matches!(session.known_state().process(member), Some(Process::Down { .. }));
+        // The command is refused if the copy has just ended.
+        if !has_ended
+            && let Err(ActionError::Lab(error)) = session.submit(Command::Stop { member }).await
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
+}

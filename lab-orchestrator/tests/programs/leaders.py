@@ -1,0 +1,73 @@
+"""Right and wrong programs that take a lock, and work while they have it. Usage: leaders.py WAY"""
+
+import contextlib
+import logging
+import os
+import sys
+import time
+
+from gateway import Client, encode
+
+TTL = 4
+WAY = sys.argv[1]
+# The words of the elections, and those of the lock.
+BEGINS, ENDS = "leading\nlocked", "following\nunlocked"
+
+
+def work(client: Client, revision: str) -> bool:
+    """Writes a result. Returns whether the lock is still there."""
+    is_mine = {"key": encode("lock"), "target": "CREATE", "create_revision": revision}
+    put = {"request_put": {"key": encode("result"), "value": encode(str(time.time()))}}
+    compare = [] if WAY == "checks_then_writes" else [is_mine]
+    return bool(client.call("kv/txn", compare=compare, success=[put]).get("succeeded"))
+
+
+def lead(client: Client, lease: str, revision: str) -> None:
+    renewed = time.monotonic()
+    while WAY == "never_resigns" or time.monotonic() - renewed < TTL / 2:
+        sent = time.monotonic()
+        try:
+            has_lock = "TTL" in client.call("lease/keepalive", ID=lease) and work(client, revision)
+            if not has_lock and WAY != "never_resigns":
+                return
+            renewed = sent
+        except OSError:
+            # The traceback has the words "the following exception".
+            logging.getLogger().exception("cannot renew")
+        time.sleep(0.2)
+
+
+def acquire(client: Client, lease: str) -> str | None:
+    if WAY == "takes_any_lock" and client.call("kv/range", key=encode("lock")).get("kvs"):
+        client.call("kv/deleterange", key=encode("lock"))
+        time.sleep(0.1)
+    return client.create("lock", os.environ["COPY"], lease)
+
+
+def main() -> None:
+    client = Client(timeout=1)
+    is_silent = WAY in {"fences", "checks_then_writes", "takes_any_lock"}
+    lease = ""
+    while True:
+        with contextlib.suppress(OSError):
+            # A follower writes too, and this needs no lock.
+            client.call("kv/put", key=encode(f"status/{os.environ['COPY']}"), value=encode("waits"))
+            if WAY == "keeps_its_lease" and lease:
+                client.call("lease/keepalive", ID=lease)
+            else:
+                lease = client.call("lease/grant", TTL=TTL)["ID"]
+            if revision := acquire(client, lease):
+                print("" if is_silent else BEGINS)
+                lead(client, lease, revision)
+                print("" if is_silent else ENDS)
+                if WAY == "resigns_by_exit":
+                    sys.exit(1)
+                if WAY == "resumes_after_a_pause":
+                    time.sleep(3 * TTL)
+                    client.call("lease/keepalive", ID=lease)
+                    print(BEGINS)
+        time.sleep(3 if WAY == "takes_any_lock" else 0.3)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,107 @@
+"""Right and wrong programs that follow the keys below config/. Usage: watchers.py WAY"""
+
+import socket
+import sys
+import time
+from collections.abc import Callable
+
+from gateway import Client, Json, decode, encode
+
+KEYS = {"key": encode("config/"), "range_end": encode("config0")}
+Cache = dict[str, str]
+
+
+def read(client: Client) -> tuple[Cache, int]:
+    answer = client.call("kv/range", **KEYS)
+    cache = {decode(pair["key"]): decode(pair["value"]) for pair in answer.get("kvs", [])}
+    return cache, int(answer["header"]["revision"])
+
+
+def show(cache: Cache) -> None:
+    for key, value in cache.items():
+        print(key, value, sep="\n")
+
+
+def apply(cache: Cache, answer: Json) -> None:
+    for event in answer.get("events", []):
+        cache.pop(decode(event["kv"]["key"]), None)
+        if event.get("type") != "DELETE":
+            cache[decode(event["kv"]["key"])] = decode(event["kv"]["value"])
+
+
+def polls(client: Client, _: Cache) -> None:
+    """Right, and prints nothing."""
+    read(client)
+
+
+def reads_and_watches(client: Client, _: Cache) -> None:
+    """Right, and prints each value below its key."""
+    cache, revision = read(client)
+    for answer in client.stream("watch", create_request={**KEYS, "start_revision": revision + 1}):
+        apply(cache, answer)
+        show(cache)
+
+
+def relies_on_tcp_keepalive(client: Client, _: Cache) -> None:
+    """Right if a connection dies. Its watch has no time limit."""
+    revision = read(client)[1]
+    connection = client.connection.sock
+    connection.settimeout(None)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT):
+        connection.setsockopt(socket.IPPROTO_TCP, option, 2)
+    list(client.stream("watch", create_request={**KEYS, "start_revision": revision + 1}))
+
+
+def watches_from_now(client: Client, cache: Cache) -> None:
+    """Reads only once, so it misses what a restore has changed."""
+    if not cache:
+        cache.update(read(client)[0])
+    # This call opens the connection.
+    client.call("maintenance/status")
+    client.connection.sock.settimeout(None)
+    list(client.stream("watch", create_request=KEYS))
+
+
+def keeps_deleted_keys(client: Client, cache: Cache) -> None:
+    cache.update(read(client)[0])
+    show(cache)
+
+
+def ignores_changes(client: Client, cache: Cache) -> None:
+    cache.update({**read(client)[0], **cache})
+    show(cache)
+
+
+def never_hears_deletions(client: Client, _: Cache) -> None:
+    """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
+    client.call("kv/range", **KEYS, min_mod_revision=1)
+
+
+WAYS: dict[str, Callable[[Client, Cache], None]] = {
+    way.__name__: way
+    for way in (
+        polls,
+        reads_and_watches,
+        relies_on_tcp_keepalive,
+        watches_from_now,
+        keeps_deleted_keys,
+        ignores_changes,
+        never_hears_deletions,
+    )
+}
+
+
+def main(way: Callable[[Client, Cache], None]) -> None:
+    client = Client(timeout=2)
+    cache: Cache = {}
+    while True:
+        try:
+            way(client, cache)
+        except OSError as error:
+            print(error)
+        time.sleep(0.3)
+
+
+if __name__ == "__main__":
+    main(WAYS[sys.argv[1]])

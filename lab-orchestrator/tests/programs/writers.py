@@ -1,0 +1,50 @@
+"""Right and wrong programs that store orders. Usage: writers.py WAY"""
+
+import signal
+import sys
+import time
+
+from gateway import Client, encode
+
+WAY = sys.argv[1]
+
+
+def put(client: Client, key: str, value: str) -> bool:
+    try:
+        client.call("kv/put", key=encode(key), value=encode(value))
+    except OSError:
+        time.sleep(0.2)
+        return False
+    return True
+
+
+def store(client: Client, number: int) -> None:
+    key = f"orders/{number}"
+    if WAY in {"repeats", "repeats_with_a_new_key"}:
+        # These two print nothing.
+        while not put(client, key, f"order {number}"):
+            key += "" if WAY == "repeats" else "-again"
+    elif WAY == "invents" and number % 5 == 0:
+        print(key, "paid")
+    elif WAY == "invents":
+        while not put(client, key, "paid"):
+            pass
+        print(key, "paid")
+    elif put(client, key, "paid") or WAY == "assumes_success":
+        print(key, "paid")
+    else:
+        print(f"ERROR could not store {key}=paid")
+
+
+def main() -> None:
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    client = Client(timeout=1)
+    number = 0
+    while signal.SIGTERM not in signal.sigpending():
+        number += 1
+        store(client, number)
+        time.sleep(0.2)
+
+
+if __name__ == "__main__":
+    main()

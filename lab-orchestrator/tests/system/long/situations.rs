@@ -1,0 +1,107 @@
+//! Right and wrong programs in each situation, on both engines. The programs are in `tests/programs`.
+
+use std::process::Command;
+
+use testkit::{program, repository, target_folder};
+
+use crate::situations::{ALL, judge_both};
+
+const VALID: &[i32] = &[0];
+const INVALID: &[i32] = &[1];
+const NOT_VALID: &[i32] = &[1, 2];
+
+/// The options and the command of a program, and the exit codes that are right for it.
+type Case = (&'static str, &'static [i32]);
+
+const WATCHERS: &[Case] = &[
+    ("-- python3 watchers.py polls", VALID),
+    ("-- python3 watchers.py reads_and_watches", VALID),
+    ("-- python3 watchers.py keeps_deleted_keys", INVALID),
+    ("-- python3 watchers.py ignores_changes", INVALID),
+    ("-- python3 watchers.py never_hears_deletions", INVALID),
+];
+
+const LEADERS: &[Case] = &[
+    ("-- python3 leaders.py fences", VALID),
+    ("--restart on-failure -- python3 leaders.py resigns_by_exit", VALID),
+    ("-- python3 leaders.py takes_any_lock", INVALID),
+];
+
+const HOLDERS: &[Case] = &[
+    ("-- python3 leaders.py never_resigns", INVALID),
+    ("-- python3 leaders.py checks_then_writes", INVALID),
+];
+
+const CANDIDATES: &[Case] = &[("-- python3 leaders.py keeps_its_lease", INVALID)];
+
+const WRITERS: &[Case] = &[
+    ("-- python3 writers.py repeats", VALID),
+    ("-- python3 writers.py repeats_with_a_new_key", INVALID),
+    ("-- python3 writers.py invents", INVALID),
+    ("-- python3 writers.py assumes_success", INVALID),
+    ("-- python3 writers.py says_failed", INVALID),
+];
+
+const NO_CLIENTS: &[Case] =
+    &[("-- true", NOT_VALID), ("-- sleep 99", NOT_VALID), ("-- sh words.sh", NOT_VALID)];
+
+/// Runs the book's two examples and the cases of each situation.
+fn judge_all(engine: &str) {
+    for situation in ALL {
+        judge_both(*situation, engine);
+        let [name, example, _] = *situation;
+        let cases = match example {
+            "watcher" => [WATCHERS, NO_CLIENTS].concat(),
+            "orders" => [WRITERS, NO_CLIENTS].concat(),
+            "candidate" => [LEADERS, CANDIDATES, NO_CLIENTS].concat(),
+            _ => [LEADERS, HOLDERS, NO_CLIENTS].concat(),
+        };
+        std::thread::scope(|scope| {
+            for (arguments, codes) in cases {
+                scope.spawn(move || judge(&format!("app_{name} {engine} {arguments}"), codes));
+            }
+        });
+    }
+}
+
+fn judge(line: &str, codes: &[i32]) {
+    let mut command = Command::new(program("raft-lab"));
+    command.args(["run", "--runs"]).arg(target_folder().join("runs")).args(line.split_whitespace());
+    command.current_dir(repository().join("lab-orchestrator/tests/programs"));
+    let output =
+        command.env("PYTHONPATH", repository().join("book/examples")).output().expect("it runs");
+    let text = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
+    assert!(output.status.code().is_some_and(|code| codes.contains(&code)), "{line}: {text}");
+}
+
+#[test]
+fn on_raft_node() {
+    judge_all("");
+}
+
+/// The lab's socket once answered the probes, so this program never noticed the dead connection.
+#[test]
+fn with_tcp_keepalive() {
+    judge("app-silent-watch -- python3 watchers.py relies_on_tcp_keepalive", VALID);
+}
+
+/// With only one key, its next change once hid the value that the program had kept over the restore.
+#[test]
+fn with_a_watch_that_only_begins_again() {
+    let keys = "--put config/a=1 --put config/a=2 --put config/a=3";
+    judge(
+        &format!("app-revision-goes-back {keys} -- python3 watchers.py watches_from_now"),
+        INVALID,
+    );
+}
+
+/// The run once ended before the old leader had called the cluster again.
+#[test]
+fn with_a_leader_that_returns_late() {
+    judge("app-lost-lease -- python3 leaders.py resumes_after_a_pause", INVALID);
+}
+
+#[test]
+fn on_etcd() {
+    judge_all(&format!("--engine etcd --etcd {}", testkit::Programs::find().etcd.display()));
+}
