@@ -9,8 +9,9 @@
 //! - no leader was separated for long enough; or
 //! - the leader was paused, ended or had another fault in this time.
 //!
-//! `minority_tail_truncated` judges the entries that such a leader appended after the cut. It may
-//! say *invalid* in two cases:
+//! `minority_tail_truncated` judges the entries that such a leader appended after the cut. The links
+//! of a partition are cut one after the other, so the first of these entries can still reach the
+//! other side. Those do not count. It may say *invalid* in two cases:
 //!
 //! 1. A write that a client had sent to this leader after the cut was acknowledged before the
 //!    leader could reach a majority again.
@@ -108,6 +109,14 @@ impl IsolatedLeaders {
                 isolated.report(&numbered.event);
             }
         }
+    }
+
+    /// Returns the terms of the leaders that are still cut off, and cannot reach this member.
+    fn terms_cut_off_from(&self, member: MemberNo) -> impl Iterator<Item = Term> {
+        let is_cut_off = move |isolated: &&IsolatedLeader| {
+            !isolated.is_reconnected && !self.cluster.reachable(isolated.member).contains(&member)
+        };
+        self.all.iter().filter(is_cut_off).map(|isolated| isolated.term)
     }
 }
 
@@ -248,6 +257,8 @@ struct Tail {
     entries: BTreeMap<Entry, Fate>,
     /// The newest log of each term's leader.
     leaders: BTreeMap<Term, LogView>,
+    /// For the term of each cut-off leader, the last entry that the other side had meanwhile.
+    last_shared: BTreeMap<Term, Index>,
 }
 
 /// An entry in the log of a cut-off leader.
@@ -268,6 +279,13 @@ enum Fate {
 }
 
 impl Tail {
+    /// Returns the entries that only the side of their leader had.
+    fn unshared(&self) -> impl Iterator<Item = (&Entry, &Fate)> {
+        self.entries.iter().filter(|((_, term, index), _)| {
+            self.last_shared.get(term).is_none_or(|last_shared| index > last_shared)
+        })
+    }
+
     fn set_fate(&mut self, now: Fate, applies: impl Fn(&Entry) -> bool) {
         for (_, fate) in self.entries.iter_mut().filter(|(entry, _)| applies(entry)) {
             *fate = match (*fate, now) {
@@ -337,6 +355,12 @@ impl MinorityTailTruncated {
     fn observe_status(&mut self, member: MemberNo, seq: u64, status: &Status) {
         let Some(log) = LogView::of(member, seq, status) else { return };
         let tail = self.clusters.of_member(member);
+        for term in self.isolated_leaders.terms_cut_off_from(member) {
+            if let Some(range) = log.term_ranges().find(|range| range.term == term) {
+                let last_shared = tail.last_shared.entry(term).or_insert(range.last);
+                *last_shared = range.last.max(*last_shared);
+            }
+        }
         if !tail.entries.is_empty() {
             let mut isolated = self.isolated_leaders.all.iter();
             let is_reconnected = isolated.any(|one| one.member == member && one.is_reconnected);
@@ -416,7 +440,7 @@ impl Check for MinorityTailTruncated {
     }
 
     fn verdict(&self) -> CheckResult {
-        let entries: Vec<_> = self.clusters.values().flat_map(|tail| &tail.entries).collect();
+        let entries: Vec<_> = self.clusters.values().flat_map(Tail::unshared).collect();
         let truncated = entries.iter().filter(|(_, fate)| **fate == Fate::Truncated).count();
         let kept = entries.iter().find(|(_, fate)| **fate != Fate::Truncated);
         let finding = match (self.violation.clone().or_else(|| self.wrongly_kept()), kept) {
@@ -544,5 +568,19 @@ mod tests {
         judge(acked, Invalid, "operation 1 (put d/1 through m1) was acknowledged");
         // After healing, a write that is sent again to the new leader can succeed.
         judge(healed(tail).truncated(1, 7, 8, 2).ok(1, 9, None), Valid, "2 entries");
+    }
+
+    /// The links to the leader were cut first, and entry 7 still reached m2. The next leader
+    /// committed it, as Raft allows, and the run was *unknown*.
+    #[test]
+    fn an_entry_that_passed_before_the_last_link_was_cut_does_not_count() {
+        let deaf = Script::new(3).up(&[1, 2, 3]).leads(1, 2).cut(2, 1).cut(3, 1);
+        let cut_off = appended(deaf).cut(1, 2).cut(1, 3);
+        let runs = [(1, 1), (6, 2), (8, 3)];
+        let elected = log_status(cut_off, 2, Role::Leader, 3, &runs, (9, 9, 9));
+        let healed = elected.heal(1, 2).heal(2, 1).truncated(1, 8, 8, 2);
+        let script = log_status(healed, 1, Role::Follower, 3, &runs, (9, 9, 9));
+        check(&mut MinorityTailTruncated::new(1), script.clone(), Valid, "1 entries");
+        check(&mut MinorityTailTruncated::new(2), script, Unknown, "1 entries");
     }
 }
