@@ -1,5 +1,6 @@
 """Takes a lock, waits for the key job, and writes a result. Usage: lock.py naive|careful"""
 
+import contextlib
 import os
 import sys
 import time
@@ -12,8 +13,10 @@ def main(*, careful: bool) -> None:
     revision = None
     while not revision:
         time.sleep(0.2)
-        lease = client.call("lease/grant", TTL=5)["ID"]
-        revision = client.create("lock", "", lease)
+        # A claim without an answer ends with its lease.
+        with contextlib.suppress(OSError):
+            lease = client.call("lease/grant", TTL=5)["ID"]
+            revision = client.create("lock", "", lease)
     print("locked")
     while "kvs" not in client.call("kv/range", key=encode("job")):
         client.call("lease/keepalive", ID=lease)
