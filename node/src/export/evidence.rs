@@ -87,7 +87,7 @@ pub(super) fn of_log(log: &UsableLog) -> Evidence {
         evidence.add_entry(entry.index, entry.term, &entry.data);
         let id = conf_change(entry).ok().flatten().and_then(|it| Command::id_of(&it.context));
         if id.is_some_and(|id| id.origin == CommandId::NO_MEMBER) {
-            evidence.forced_at.get_or_insert(entry.index);
+            evidence.add_force(entry.index);
         }
     }
     evidence.entries.thin();

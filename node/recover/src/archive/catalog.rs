@@ -91,16 +91,16 @@ impl Catalog {
         })
     }
 
-    /// Returns the histories after which the revision went back, oldest first. `replaced` is a
-    /// snapshot after which the recorder has met another cluster.
-    pub fn earlier_histories(&self, replaced: Option<BackupName>) -> Vec<EarlierHistory> {
+    /// Returns the histories after which the revision went back, oldest first. `replaced` has
+    /// the snapshots after which the recorder has met another cluster.
+    pub fn earlier_histories(&self, replaced: &BTreeSet<BackupName>) -> Vec<EarlierHistory> {
         let pairs = self.snapshots.iter().zip(self.snapshots.iter().skip(1));
         let ends = pairs.filter_map(|(&snapshot, next)| {
             let chain = self.chain_of(snapshot);
             let revision = self.last_revision(snapshot);
             let is_same_chain = chain.is_some() && chain == self.chain_of(*next);
             let went_back = !is_same_chain && next.revision < revision;
-            (went_back || Some(snapshot) == replaced)
+            (went_back || replaced.contains(&snapshot))
                 .then_some(EarlierHistory { snapshot, revision })
         });
         ends.collect()
@@ -137,6 +137,12 @@ impl Catalog {
         let newest = *self.snapshots.last()?;
         let is_in_chain = self.chain_of(own).is_some_and(|it| self.chain_of(newest) == Some(it));
         (newest != own && !is_in_chain && newest.revision >= revision).then_some(newest)
+    }
+
+    /// Returns the newest snapshot of an unbroken row after `own` that all have its revision.
+    pub(super) fn last_repetition_of(&self, own: BackupName) -> Option<BackupName> {
+        let later = self.snapshots.range(own..).skip(1);
+        later.take_while(|snapshot| snapshot.revision == own.revision).last().copied()
     }
 
     /// Returns the times that name the chains.

@@ -100,6 +100,17 @@ impl BackupMoment {
                     if matches!(when, When::Revision(_)) {
                         moment.compare_with_later(archive, catalog, (snapshot, base), meter)?;
                     }
+                    if base.is_none() && when == When::Revision(snapshot.revision) {
+                        moment
+                            .warnings
+                            .extend(catalog.last_repetition_of(snapshot).map(|newest| {
+                            format!(
+                                "this is the oldest snapshot with {when}. Users, leases and alarms \
+                                 change without a new revision: for their newest state, name {}",
+                                archive.describe(&newest.to_string())
+                            )
+                        }));
+                    }
                     return Ok(moment.finish());
                 }
                 Err(error) => errors.push(error),

@@ -108,6 +108,14 @@ impl Log {
         self.traces.evidence.forced_at.is_some() || self.traces.replaced_with_one_voter.is_some()
     }
 
+    /// Returns the index from which entries were last replaced, if a force has dropped any. etcd 3.4
+    /// also drops entries that its database has applied, so the log alone then gives other revisions.
+    pub(super) fn dropped_at(&self) -> Option<u64> {
+        let traces = &self.traces;
+        let has_dropped = traces.has_replacing_force || traces.replaced_with_one_voter.is_some();
+        traces.replaced_at.filter(|_| has_dropped)
+    }
+
     /// Whether the log has no more files than etcd keeps in the long run.
     pub(super) fn is_short(&self) -> bool {
         self.files.len() <= 5

@@ -223,6 +223,19 @@ impl Search<'_> {
         )));
     }
 
+    /// Doubts a start from before a force that has dropped entries. The lost database can have had them.
+    fn doubt_replay_of_force(&self, start: &mut Start) {
+        if self.log.dropped_at().is_some_and(|dropped| start.stored < dropped) {
+            start.trust = start.trust.min(Trust::Unproven);
+            start.damage.push(Damage::blocking(
+                "replay across a force: if the lost database had applied the dropped entries, all \
+                 later revisions differ, and later transactions are missing. Add a backup from after \
+                 the force, or compare with `snapshot save --data-dir DIR --salvage FILE`"
+                    .to_owned(),
+            ));
+        }
+    }
+
     /// Fails if the database was written by a cluster without this member.
     fn check_members(&self, database: &Database) -> Result<()> {
         let Self { log, member, .. } = *self;
@@ -312,7 +325,8 @@ impl Search<'_> {
                 start.trust = Trust::Wrong;
                 let text = format!(
                     "database contradicts the log: {name}: {misfit} (`recover get` and `recover \
-                     diff` also read that file alone)"
+                     diff` also read that file alone). If you have copied the database there, try a \
+                     copy of this directory without it"
                 );
                 start.damage.push(Damage::blocking(text));
             }
@@ -332,6 +346,9 @@ impl Search<'_> {
         }
         if is_backup {
             start.fit = start.fit.of_backup();
+        }
+        if matches!(candidate, Candidate::Backup(_) | Candidate::Empty) {
+            self.doubt_replay_of_force(&mut start);
         }
         Ok(start)
     }
@@ -356,6 +373,7 @@ impl Search<'_> {
         let (mut previous, mut missing) = (compacted.max(1), None);
         let mut values = log.traces.puts.check(*stored);
         let mut guards = log.traces.guards.check(*stored, compacted);
+        let mut newest_put = None;
         let revision = database.changes(&mut |change| {
             if change.mod_revision - previous > 1 {
                 if is_older {
@@ -368,16 +386,21 @@ impl Search<'_> {
             guards.add(&change);
             keys.history.add(as_row(&change));
             keys.load(&change);
+            if change.version > 0 {
+                newest_put = Some(change);
+            }
             Ok(())
         });
         keys.revision = revision.at("damaged database")?;
         let has_alarm = log.traces.has_alarm || !database.alarms()?.is_empty();
         let refuses_nothing = !is_ahead && !has_alarm && Users::was_never_used(database);
+        // Any row can then be that of an entry which the log no longer has.
+        let may_have_dropped = log.dropped_at().is_some_and(|dropped| *stored >= dropped);
         start.fit = values.finish(Circumstances {
             revision: keys.revision,
             compacted,
-            is_log_whole: log.is_whole() && !is_ahead,
-            applies_plain_puts: refuses_nothing,
+            is_log_whole: log.is_whole() && !is_ahead && !may_have_dropped,
+            applies_plain_puts: refuses_nothing && !may_have_dropped,
         });
         // A backup has the damage of the database from which it was saved. It is used all the same.
         let lack = missing.take_if(|_| matches!(candidate, Candidate::Backup(_)));
@@ -391,6 +414,16 @@ impl Search<'_> {
         start.has_skipped_entries =
             missing.is_none() && matches!(start.fit.misfit, Some(Misfit::NotInDatabase(_)));
         start.keys = keys;
+        // Each restore writes the same index, so only the keys can show a database of another one.
+        let has_later_put = newest_put.is_some_and(|put| log.traces.puts.may_have(as_row(&put)));
+        if log.traces.evidence.is_restored && start.stored <= log.start && has_later_put {
+            start.trust = start.trust.min(Trust::Unproven);
+            start.damage.push(Damage::blocking(format!(
+                "database of another restore: {name} has applied no entry, but has a value of the \
+                 log. If it was copied there, the log is applied twice: try a copy of this directory \
+                 without the database, with a backup"
+            )));
+        }
         Ok(())
     }
 

@@ -103,6 +103,7 @@ impl Traces {
     /// Drops the entries from `index` on, because others take their place.
     pub(super) fn replace_from(&mut self, index: u64) {
         self.evidence.forced_at.take_if(|forced| *forced >= index);
+        self.evidence.forced_later.retain(|forced| *forced < index);
         self.replaced_at = Some(index);
         if let Some(&voter) = self.voters.first().filter(|_| self.voters.len() == 1) {
             self.replaced_with_one_voter.get_or_insert((index, voter));
@@ -138,7 +139,7 @@ impl Traces {
                     change.id == 0 && term != FIRST_TERM && self.replaced_at == Some(index);
                 // Only a force makes an addition without a request outside the first term.
                 if change.kind == ADD_VOTER && change.id == 0 && term != FIRST_TERM {
-                    self.evidence.forced_at.get_or_insert(index);
+                    self.evidence.add_force(index);
                 }
             }
         } else if let Some(member) = request::published_member(data) {
@@ -158,7 +159,7 @@ impl Traces {
         }
         // A change that a client has asked for has the id of its request.
         if change.kind == REMOVE && change.id == 0 {
-            self.evidence.forced_at.get_or_insert(index);
+            self.evidence.add_force(index);
         }
     }
 

@@ -6,7 +6,7 @@ use node_restore::bolt::schema::Member;
 use node_restore::report::{Agreement, Evidence, Trust};
 use serde::Serialize;
 
-use super::comparison::{self, Fork, fork, keys_differ};
+use super::comparison::{self, Fork, fork, has_end_of, keys_differ};
 use super::ranking::{Directory, Quorum, Ranking, has_lost_log, shortfall};
 use super::survivor::{Obstacle, Survivor};
 use crate::archive::DOUBTFUL;
@@ -209,8 +209,26 @@ impl<'a> Checks<'a> {
                 stranger.report.revision
             )
         });
-        let doubt = self.other_history(choice).or(stranger);
-        doubt.map_or_else(|| checked("no directory has another history"), failed)
+        if let Some(doubt) = self.other_history(choice).or(stranger) {
+            return failed(doubt);
+        }
+        let is_uncompared = |other: &&Directory<'_>| {
+            other.at != choice.at
+                && other.report.revision > 1
+                && !has_end_of(choice.report, other.report)
+        };
+        let labels = self.history().iter().filter(is_uncompared).map(|other| self.label(other));
+        match Vec::from_iter(labels).join(" and ") {
+            labels if labels.is_empty() => checked("no directory has another history"),
+            labels => (
+                Verdict::Assumed,
+                format!(
+                    "no member was emptied after the last entries of {labels}, which are too old to be \
+                     compared with the choice. Otherwise these can be acknowledged writes that the \
+                     choice lacks. A restart erases them, so copy {labels} first"
+                ),
+            ),
+        }
     }
 
     /// Names the directories that are known to have another history, or that cannot be compared at all.
@@ -497,7 +515,8 @@ impl<'a> Checks<'a> {
             )),
             (None, Some(index)) => failed(format!(
                 "--force-new-cluster was used at entry {index}, so the choice lacks what only the \
-                 other members had then. If you need these writes, look for their directories"
+                 other members had then, and the last entries of the forced log that were not known to \
+                 be committed. If you need these writes, look for the directories of that time"
             )),
             (None, None) if choice.report.revision <= 1 => {
                 failed("no key was ever written to this cluster, as after the loss of all disks")
@@ -554,6 +573,14 @@ impl<'a> Checks<'a> {
                 self.survivors[*at].label()
             )));
         }
+        // A bump hides the revisions that a newer backup of the old cluster has.
+        if !is_compared(newest) && choice.shows(|evidence| evidence.is_restored) {
+            return Some(failed(format!(
+                "the last writes of {} cannot be compared with the choice. If it is newer than the file \
+                 that was restored, they would be lost: compare it with `raft-ctl recover diff`",
+                self.survivors[*at].label()
+            )));
+        }
         let too_old = self.ranking.snapshots.iter().find(|(_, facts)| !is_compared(facts));
         Some(match too_old {
             None => checked("the choice has the last changes of keys of each snapshot in the list"),
@@ -589,7 +616,8 @@ impl<'a> Checks<'a> {
                     went on with an empty or older database, and if its database \
                     is lost, its log was never deleted. No directory that is \
                     unusable or not here was emptied, restored or forced to go on alone, also not that \
-                    of a member which was replaced since. No force or restore is older than these logs";
+                    of a member which was replaced since. No force, restore or emptied directory is older \
+                    than these logs. No client uses the v2 API, whose keys a restore leaves out";
         (Verdict::Assumed, text.to_owned())
     }
 }

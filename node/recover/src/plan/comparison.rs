@@ -43,15 +43,16 @@ pub(super) fn fork(best: &Report, other: &Report) -> Option<Fork> {
         return has_committed_conflict.then_some(Fork::Entries);
     };
     let is_left_by = |forced: &Evidence, members: &[Member], left: &Report| {
+        let is_shared =
+            |index: u64| left.evidence.as_ref().is_some_and(|it| it.is_forced_at(index));
         // The other log may no longer have that index. A member that was added later is in the list.
         let is_removed = members.iter().all(|member| member.id != left.member);
-        forced.forced_at.is_some_and(|index| {
-            left.log.term_at(index).is_some() || left.log.last >= index && is_removed
-        })
+        forced
+            .forces()
+            .filter(|index| !is_shared(*index))
+            .any(|index| left.log.term_at(index).is_some() || left.log.last >= index && is_removed)
     };
-    if own.forced_at != theirs.forced_at
-        && (is_left_by(own, &best.members, other) || is_left_by(theirs, &other.members, best))
-    {
+    if is_left_by(own, &best.members, other) || is_left_by(theirs, &other.members, best) {
         return Some(Fork::Force);
     }
     if own.is_restored != theirs.is_restored && !shares_an_entry(best, other) {
@@ -65,6 +66,13 @@ pub(super) fn fork(best: &Report, other: &Report) -> Option<Fork> {
     let has_other_start =
         own.bootstrap.zip(theirs.bootstrap).is_some_and(|(own, theirs)| own != theirs);
     (has_committed_conflict || has_other_entry || has_other_start).then_some(Fork::Entries)
+}
+
+/// Like [`fork`], if `better` is not the best log. A later leader can then have replaced the entries
+/// that `better` did not know to be committed.
+pub(super) fn has_committed_fork(better: &Report, other: &Report) -> bool {
+    let conflict = better.log.first_conflict(&other.log);
+    conflict.is_none_or(|index| index <= better.committed) && fork(better, other).is_some()
 }
 
 fn shares_an_entry(first: &Report, second: &Report) -> bool {

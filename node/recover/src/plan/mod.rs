@@ -73,7 +73,8 @@ impl RecoveryPlan {
             "{label} does not continue these directories, as after an emptied disk, a restore or a \
              removal. Do not start them beside it. A restore would lose its own writes, and \
              a member that is added to it can get other keys. So stop it, and repeat this command \
-             with its directory too"
+             with its directory too. If you have only removed or replaced these members, and the \
+             cluster has their keys, leave it running, and ignore the commands below"
         );
         let assumption = Assumption::OneHistory;
         self.findings.retain(|it| it.assumption != assumption || it.verdict == Verdict::Failed);
@@ -100,7 +101,13 @@ impl RecoveryPlan {
             let (best, survivor) = (&self.choice().report()?.log, &self.ranked[*rank]);
             let other = survivor.report()?;
             let after_the_end = (other.log.last > best.last).then(|| best.last + 1);
-            Some((survivor, other, best.first_conflict(&other.log).or(after_the_end)?))
+            // The log of the choice can begin after a conflict that another log still shows.
+            let reports = self.same_history.iter().filter_map(|rank| self.ranked[*rank].report());
+            let replaced = reports.filter_map(|report| {
+                report.log.first_conflict(&other.log).filter(|index| *index <= report.committed)
+            });
+            let first = replaced.chain(best.first_conflict(&other.log)).min();
+            Some((survivor, other, first.or(after_the_end)?))
         })
     }
 

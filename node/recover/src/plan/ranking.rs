@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 
 use node_restore::report::{Agreement, Evidence, LogBeginning, Report, Trust};
 
-use super::comparison::{are_peers, fork, has_end_of, is_same_cluster, keys_differ};
+use super::comparison::{
+    are_peers, fork, has_committed_fork, has_end_of, is_same_cluster, keys_differ,
+};
 use super::survivor::Survivor;
 use crate::database::SnapshotFacts;
 use crate::error::Result;
@@ -148,7 +150,12 @@ fn histories(survivors: &[Survivor]) -> Vec<Vec<Directory<'_>>> {
     for (at, report) in reports {
         let directory =
             Directory { at, report, is_outvoted: false, has_lost_log: false, is_older_copy: false };
-        match histories.iter_mut().find(|history| fork(history[0].report, report).is_none()) {
+        // The best log can begin after the fork between two others.
+        let fits = |history: &[Directory<'_>]| {
+            fork(history[0].report, report).is_none()
+                && !history[1..].iter().any(|other| has_committed_fork(other.report, report))
+        };
+        match histories.iter_mut().find(|history| fits(history)) {
             Some(history) => history.push(directory),
             None => histories.push(vec![directory]),
         }

@@ -9,6 +9,7 @@ use node_recover::etcd::Rescue;
 use node_restore::directory::wire::{
     ADD_VOTER, CONF_CHANGE, ConfChange, Entry, HardState, LogSnapshot, Record, kind,
 };
+use node_restore::report::Trust;
 use prost::Message as _;
 
 /// Encodes records such as `put INDEX TERM KEY`, `commit INDEX`, `snapshot INDEX TERM`, `add INDEX
@@ -59,14 +60,21 @@ fn encode(records: &str, crc: &mut u32) -> Vec<u8> {
     file
 }
 
-/// Returns the keys of the rescue and whether it may lack entries, or else its error.
-fn rescue(files: &[Vec<u8>]) -> Result<(String, bool), String> {
-    let (dir, meter) = (tempfile::tempdir().unwrap(), Meter::default());
+/// Makes a member's directory with these files of a log, and without a database.
+fn directory(files: &[Vec<u8>]) -> (tempfile::TempDir, Rescue) {
+    let dir = tempfile::tempdir().unwrap();
     for (number, bytes) in files.iter().enumerate().filter(|(_, bytes)| !bytes.is_empty()) {
         fs::write(dir.path().join(format!("{number:016x}-0.wal")), bytes).unwrap();
     }
-    let (member_dir, file) = (dir.path().to_owned(), dir.path().join("out"));
-    let settings = Rescue { wal_dir: Some(member_dir.clone()), member_dir, ..Rescue::default() };
+    let member_dir = dir.path().to_owned();
+    (dir, Rescue { wal_dir: Some(member_dir.clone()), member_dir, ..Rescue::default() })
+}
+
+/// Returns the keys of the rescue and whether it may lack entries, or else its error.
+fn rescue(files: &[Vec<u8>]) -> Result<(String, bool), String> {
+    let (dir, settings) = directory(files);
+    let meter = Meter::default();
+    let file = dir.path().join("out");
     let mut rescued = settings.run(&meter).map_err(|error| error.0)?;
     rescued.write(&mut fs::File::create(&file).unwrap()).unwrap();
     let keys =
@@ -91,6 +99,17 @@ fn a_later_record_replaces_an_entry_and_all_after_it() {
         ("put 1 2 a, commit 1, snapshot 9 3", "a"),
     ] {
         assert_eq!(rescue(&files(log)), Ok((keys.to_owned(), false)), "{log}");
+    }
+}
+
+/// etcd 3.4 drops entries that it has applied. Without them, later transactions failed in silence.
+#[test]
+fn a_log_alone_is_doubted_if_a_force_has_dropped_entries() {
+    for (last_index, expected) in [(3, Trust::Unproven), (4, Trust::Sound)] {
+        let log = format!("add 1 1, put 2 2 a, commit 2, put 3 2 b, put {last_index} 3 c");
+        let (_dir, settings) = directory(&files(&log));
+        let report = settings.run(&Meter::default()).unwrap().report;
+        assert_eq!(report.evidence.unwrap().trust, expected, "{log}");
     }
 }
 

@@ -1,7 +1,9 @@
 //! A plan promises all acknowledged writes only if each of its assumptions is checked.
 
 use node_recover::SnapshotFacts;
-use node_recover::plan::{Obstacle, RecoveryPlan, Survivor, SurvivorContent, Unusable, Verdict};
+use node_recover::plan::{
+    Assumption, Obstacle, RecoveryPlan, Survivor, SurvivorContent, Unusable, Verdict,
+};
 use node_restore::bolt::schema::{Member, MetaRows};
 use node_restore::report::{
     Alarm, Damage, Evidence, History, LogBeginning, LogSummary, Report, Row, Terms, Trust,
@@ -56,6 +58,20 @@ fn with_keys(report: Report, values: &str) -> Report {
     })
 }
 
+/// The log has forgotten all entries but its last one, which is this put.
+fn with_last_entry(report: Report, put: u8) -> Report {
+    let (index, term) = (report.log.last, report.log.last_term());
+    with(Report { log: Terms::at(index, term), ..report }, |evidence| {
+        evidence.truncate(0);
+        evidence.add_entry(index, term, &[put]);
+    })
+}
+
+/// The directory shows the first start of its cluster, so it needs no common entry with the others.
+fn with_known_start(report: Report) -> Report {
+    with(report, |evidence| evidence.bootstrap = Some(1))
+}
+
 fn members(count: u64) -> Vec<Member> {
     (1..=count).map(|id| Member { id, ..Member::default() }).collect()
 }
@@ -71,8 +87,10 @@ fn snapshot(values: &str, index: u64, members: Vec<Member>) -> SurvivorContent {
     }))
 }
 
-/// Returns the choice, the assumptions that have failed, and whether a restart is enough.
-fn plan_with(reports: &[&Report], other: Option<SurvivorContent>) -> String {
+fn plan_of(
+    reports: &[&Report],
+    other: Option<SurvivorContent>,
+) -> node_recover::Result<RecoveryPlan> {
     let directory = |report: &&Report| {
         Survivor::new(
             report.member.to_string(),
@@ -80,8 +98,12 @@ fn plan_with(reports: &[&Report], other: Option<SurvivorContent>) -> String {
         )
     };
     let other = other.map(|content| Survivor::new("other".into(), content));
-    let plan = match RecoveryPlan::new(&Vec::from_iter(reports.iter().map(directory).chain(other)))
-    {
+    RecoveryPlan::new(&Vec::from_iter(reports.iter().map(directory).chain(other)))
+}
+
+/// Returns the choice, the assumptions that have failed, and whether a restart is enough.
+fn plan_with(reports: &[&Report], other: Option<SurvivorContent>) -> String {
+    let plan = match plan_of(reports, other) {
         Ok(plan) => plan,
         Err(error) => return error.0,
     };
@@ -271,6 +293,63 @@ fn a_forced_member_does_not_win_by_its_term() {
     let purged = [1, 2].map(|id| Report { log: Terms::at(6, 4), ..member(id, "abc4def") });
     let purged = purged.map(|report| with(report, |evidence| evidence.truncate(0)));
     assert_eq!(plan(&[&forced, &purged[0], &purged[1]]), "1 OneHistory");
+}
+
+/// After a bump, a newer backup of the old cluster was called too old.
+#[test]
+fn a_backup_that_cannot_be_compared_with_a_restored_member_is_a_doubt() {
+    let compacted = with(member(1, "abc"), |evidence| evidence.history = history(""));
+    let restored = with(compacted.clone(), |evidence| evidence.is_restored = true);
+    let beside = |report: &Report| plan_with(&[report], Some(snapshot("ab", 2, Vec::new())));
+    assert!(!beside(&compacted).contains("NoBetterBackup"));
+    assert!(beside(&restored).contains("NoBetterBackup"));
+}
+
+/// Only the first force of a log was compared.
+#[test]
+fn a_second_force_begins_another_history() {
+    let forced = |id, log, indexes: &[u64]| {
+        let report = Report { evidence: member(id, "a").evidence, ..member(id, log) };
+        with(report, |evidence| indexes.iter().for_each(|index| evidence.add_force(*index)))
+    };
+    let (twice, left) = (forced(1, "abc3d", &[1, 3]), forced(2, "abx", &[1]));
+    assert!(plan(&[&twice, &left]).contains("OneHistory"));
+    assert!(!plan(&[&twice, &forced(2, "ab", &[1])]).contains("OneHistory"));
+}
+
+/// The directories were only compared with the first one, so their order decided the answer.
+#[test]
+fn a_fork_counts_although_the_best_log_begins_after_it() {
+    let whole = member(2, "a3xyz");
+    let purged = with_last_entry(member(1, "a3xyz"), b'z');
+    let left = with(member(3, "ab"), |evidence| evidence.history = History::default());
+    for order in [[&purged, &whole, &left], [&whole, &purged, &left]] {
+        assert!(plan(&order).contains("OneHistory"));
+    }
+    // A leader of term 4 can commit an entry of term 2 that one of term 3 had replaced (figure 8).
+    let best = with_last_entry(member(1, "ab4c"), b'c');
+    let all = [best, member(2, "a|3x"), member(3, "ab")].map(with_known_start);
+    assert!(!plan(&all.each_ref()).contains("OneHistory"));
+}
+
+#[test]
+fn entries_that_only_a_second_log_has_replaced_are_named() {
+    let purged = with_last_entry(member(1, "a3xyz"), b'z');
+    let plan = plan_of(&[&purged, &member(2, "a3xyz"), &member(3, "a|b")], None).unwrap();
+    let dropped = plan.dropped_entries().map(|(_, report, first)| (report.member, first));
+    assert_eq!(Vec::from_iter(dropped), [(3, 2)]);
+}
+
+#[test]
+fn a_member_whose_end_is_too_old_is_only_assumed_to_be_behind() {
+    let verdict = |behind: Report| {
+        let both = [with_last_entry(member(1, "abcd"), b'd'), behind].map(with_known_start);
+        let plan = plan_of(&both.each_ref(), None).unwrap();
+        plan.findings.iter().find(|it| it.assumption == Assumption::OneHistory).unwrap().verdict
+    };
+    assert_eq!(verdict(member(2, "ab")), Verdict::Checked);
+    let compacted = with(member(2, "ab"), |evidence| evidence.history = History::default());
+    assert_eq!(verdict(compacted), Verdict::Assumed);
 }
 
 #[test]

@@ -32,6 +32,9 @@ pub struct Evidence {
     pub is_restore_unknown: bool,
     /// First entry that `--force-new-cluster` has written, if the log has one.
     pub forced_at: Option<u64>,
+    /// The further entries that this force and later ones have written.
+    #[serde(default)]
+    pub forced_later: Vec<u64>,
     /// Whether the log has no entry of an elected leader, had none before its first snapshot, or was
     /// begun again beside a database with keys.
     pub is_log_new: bool,
@@ -106,6 +109,24 @@ impl Evidence {
             }
             self.term_starts.push(TermStart { term, index, checksum });
         }
+    }
+
+    /// Records that `--force-new-cluster` has written the entry at an index.
+    pub fn add_force(&mut self, index: u64) {
+        match self.forced_at {
+            None => self.forced_at = Some(index),
+            Some(_) => self.forced_later.push(index),
+        }
+    }
+
+    /// Returns the indexes of all entries that `--force-new-cluster` has written.
+    pub fn forces(&self) -> impl Iterator<Item = u64> {
+        self.forced_at.iter().chain(&self.forced_later).copied()
+    }
+
+    /// Whether `--force-new-cluster` has written the entry at an index.
+    pub fn is_forced_at(&self, index: u64) -> bool {
+        self.forces().any(|forced| forced == index)
     }
 
     /// Drops the checksums of the entries from an index on.

@@ -1,7 +1,7 @@
 //! The backup directory: its good backups, its damaged and doubtful files, and its records.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -13,7 +13,7 @@ use node_recover::{Meter, SnapshotFacts};
 use node_restore::files::RealFiles;
 use rustix::fs::statvfs;
 
-use super::doubt::LastBackup;
+use super::doubt::{LastBackup, Position};
 use super::records::Records;
 use crate::commands::snapshot::rename_and_sync;
 use crate::failure::Failure;
@@ -30,10 +30,10 @@ const TEST: &str = ".test";
 const STATE_FILE: &str = ".raft-ctl-backup";
 
 /// What the records of a directory say about replaced clusters. A copy that `--to` has made has none.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Replacements {
-    /// The last backup before a new cluster that the operator has not accepted.
-    pub(crate) pending: Option<BackupName>,
+    /// The last backup before each new cluster that the operator has not accepted.
+    pub(crate) pending: BTreeSet<BackupName>,
     /// The last backup before the newest cluster that the operator has accepted.
     pub(crate) accepted: Option<BackupName>,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Replacements {
 impl Replacements {
     pub(crate) fn of(dir: &Path) -> Self {
         let records = Records::parse(&fs::read_to_string(dir.join(STATE_FILE)).unwrap_or_default());
-        Self { pending: records.protected_until, accepted: records.accepted_after }
+        Self { pending: records.replaced, accepted: records.accepted_after }
     }
 }
 
@@ -116,9 +116,10 @@ impl BackupDirectory {
     pub(super) fn last_backup(&self, now: Timestamp) -> Result<Option<LastBackup>, String> {
         let name = self.good_backups()?.into_keys().rfind(|name| name.at <= now);
         let catalog = Catalog::read(&Store::directory(&self.dir)).map_err(|error| error.0)?;
+        let confirmed = |name| self.records.revisions.get(&name).copied().unwrap_or(0);
         Ok(name.map(|name| LastBackup {
             name,
-            revision: catalog.last_revision(name),
+            revision: catalog.last_revision(name).max(confirmed(name)),
             cluster: self.records.clusters.get(&name).copied(),
             went_back: self.records.went_back_after >= Some(name),
         }))
@@ -145,15 +146,17 @@ impl BackupDirectory {
         self.dir.join(format!("{name}{TEST}"))
     }
 
-    /// Gives a complete file its final name, which makes it a good backup.
+    /// Gives a complete file its final name, which makes it a good backup. The cluster had the
+    /// position `confirmed` before the download.
     pub(super) fn add(
         &mut self,
         part: &Path,
         name: BackupName,
-        cluster: u64,
+        confirmed: Position,
     ) -> Result<(), String> {
         rename_and_sync(&RealFiles, part, &self.path(name)).map_err(|failure| failure.text)?;
-        self.records.clusters.insert(name, cluster);
+        self.records.clusters.insert(name, confirmed.cluster);
+        self.records.revisions.insert(name, confirmed.revision);
         self.records.went_back_after = None;
         self.write_records();
         Ok(())
@@ -216,7 +219,7 @@ impl BackupDirectory {
         self.prune_doubtful(new, &self.path(new))?;
         let mut removed = Vec::new();
         // `new` is the newest backup, so it would be removed here only if `keep` were 0.
-        let protected_until = self.records.protected_until;
+        let protected_until = self.records.replaced.last().copied();
         let is_replaced = |old: &&BackupName| {
             **old != new && Some(**old) > protected_until && (new.revision > 0 || old.revision == 0)
         };
@@ -238,7 +241,7 @@ impl BackupDirectory {
 
     /// Keeps [`Self::prune`] from removing the backups up to `last`.
     pub(super) fn protect_until(&mut self, last: BackupName) {
-        self.records.protected_until = Some(last);
+        self.records.replaced.insert(last);
         self.write_records();
     }
 
@@ -249,7 +252,7 @@ impl BackupDirectory {
 
     /// Records that the operator accepts a cluster that does not continue the backup `last`.
     pub(super) fn accept_new_cluster(&mut self, last: Option<BackupName>) {
-        self.records.protected_until = None;
+        self.records.replaced.clear();
         self.records.accepted_after = last;
         self.write_records();
     }
@@ -285,6 +288,7 @@ impl BackupDirectory {
         if let Ok(good) = self.good_backups() {
             self.records.tested.retain(|name, _| good.contains_key(name));
             self.records.clusters.retain(|name, _| good.contains_key(name));
+            self.records.revisions.retain(|name, _| good.contains_key(name));
         }
         let text = self.records.format();
         // If this write fails, the next process has only the times and revisions in the names.
@@ -426,7 +430,7 @@ mod tests {
         let (_folder, mut directory) = directory(&[1]);
         for second in 2..=4 {
             let (part, empty) = download(&directory, second, 0);
-            directory.add(&part, empty, 9).expect("renamed");
+            directory.add(&part, empty, Position { cluster: 9, revision: 1 }).expect("renamed");
             directory.prune(1, empty).expect("the newest");
         }
         assert_eq!(seconds(&directory), [1, 4]);
@@ -452,14 +456,40 @@ mod tests {
         };
         assert_eq!(last(&directory), (None, false));
         let (part, second) = download(&directory, 2, 7);
-        directory.add(&part, second, u64::MAX).expect("renamed");
+        directory.add(&part, second, Position { cluster: u64::MAX, revision: 7 }).expect("renamed");
         directory.record_went_back(second);
         drop(directory);
         let mut directory = BackupDirectory::open(folder.path()).expect("a backup directory");
         assert_eq!(last(&directory), (Some(u64::MAX), true));
         let (part, accepted) = download(&directory, 3, 2);
-        directory.add(&part, accepted, 5).expect("renamed");
+        directory.add(&part, accepted, Position { cluster: 5, revision: 2 }).expect("renamed");
         assert_eq!(last(&directory), (Some(5), false));
+    }
+
+    /// Only the name was compared, so a restore to a revision between the two went unnoticed.
+    #[test]
+    fn the_last_backup_has_the_revision_of_its_cluster_if_its_name_has_a_lower_one() {
+        for (confirmed, expected) in [(12, 12), (5, 7)] {
+            let (folder, mut directory) = directory(&[]);
+            let (part, name) = download(&directory, 1, 7);
+            let position = Position { cluster: 9, revision: confirmed };
+            directory.add(&part, name, position).expect("renamed");
+            drop(directory);
+            let directory = BackupDirectory::open(folder.path()).expect("a backup directory");
+            let last = directory.last_backup(at(9)).expect("a list").expect("a backup");
+            assert_eq!(last.revision, expected);
+        }
+    }
+
+    /// The second replacement made the readers forget the first cluster.
+    #[test]
+    fn the_last_backup_of_each_replaced_cluster_is_known_until_one_is_accepted() {
+        let (folder, mut directory) = directory(&[1, 2, 3]);
+        directory.protect_until(name(1));
+        directory.protect_until(name(2));
+        assert_eq!(Replacements::of(folder.path()).pending, [name(1), name(2)].into());
+        directory.accept_new_cluster(Some(name(3)));
+        assert_eq!(Replacements::of(folder.path()).pending, [].into());
     }
 
     #[test]

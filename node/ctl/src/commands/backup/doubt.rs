@@ -26,7 +26,7 @@ pub(super) struct Position {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LastBackup {
     pub(super) name: BackupName,
-    /// Its revision, or the last one of the changes that were recorded after it.
+    /// The cluster's revision at that time, or the last one of the changes that were recorded after it.
     pub(super) revision: i64,
     /// Cluster id; `None` if the directory has no record of it.
     pub(super) cluster: Option<u64>,

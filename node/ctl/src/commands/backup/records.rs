@@ -1,6 +1,6 @@
 //! The facts about the backups of a directory that are not in their names, and their JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use node_recover::archive::BackupName;
@@ -16,10 +16,13 @@ pub(super) struct Records {
     pub(super) tested: BTreeMap<BackupName, Timestamp>,
     /// Cluster id of each backup.
     pub(super) clusters: BTreeMap<BackupName, u64>,
+    /// The cluster's revision just before each backup. A name has that of the newest row, which is
+    /// lower after a bump, and after a compaction that has removed the newest deletions.
+    pub(super) revisions: BTreeMap<BackupName, i64>,
     /// The newest backup at the time when the cluster's revision was found to be lower.
     pub(super) went_back_after: Option<BackupName>,
-    /// The newest backup of a cluster that another one has replaced without `--accept-new-cluster`.
-    pub(super) protected_until: Option<BackupName>,
+    /// The newest backup of each cluster that another one has replaced without `--accept-new-cluster`.
+    pub(super) replaced: BTreeSet<BackupName>,
     /// The newest backup at the time of the last `--accept-new-cluster`.
     pub(super) accepted_after: Option<BackupName>,
 }
@@ -31,24 +34,30 @@ impl Records {
         if state["version"] != VERSION {
             return Self::default();
         }
+        // Earlier versions have only the last one.
+        let replaced = state["replaced"].as_array().into_iter().flatten();
+        let replaced = replaced.chain([&state["protectedUntil"]]).filter_map(Value::as_str);
         Self {
             tested: parse_map(&state["tried"], |at| at.parse().ok()),
             clusters: parse_map(&state["clusters"], |id| id.parse().ok()),
+            revisions: parse_map(&state["revisions"], |revision| revision.parse().ok()),
             went_back_after: state["wentBackAfter"].as_str().and_then(BackupName::parse),
-            protected_until: state["protectedUntil"].as_str().and_then(BackupName::parse),
+            replaced: replaced.filter_map(BackupName::parse).collect(),
             accepted_after: state["acceptedAfter"].as_str().and_then(BackupName::parse),
         }
     }
 
     /// Returns the text of the state file.
     pub(super) fn format(&self) -> String {
-        let Self { tested, clusters, went_back_after, protected_until, accepted_after } = self;
+        let Self { tested, clusters, revisions, went_back_after, replaced, accepted_after } = self;
         let state = json!({
             "version": VERSION,
             "tried": format_map(tested),
             "clusters": format_map(clusters),
+            "revisions": format_map(revisions),
             "wentBackAfter": went_back_after.map(|name| name.to_string()),
-            "protectedUntil": protected_until.map(|name| name.to_string()),
+            "replaced": Vec::from_iter(replaced.iter().map(BackupName::to_string)),
+            "protectedUntil": replaced.last().map(BackupName::to_string),
             "acceptedAfter": accepted_after.map(|name| name.to_string()),
         });
         state.to_string()

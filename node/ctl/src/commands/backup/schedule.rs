@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::directory::BackupDirectory;
-use super::doubt::Doubt;
+use super::doubt::{Doubt, Position};
 use super::shared::{NewSnapshot, Shared};
 use super::source::{Source, find_sources};
 use super::users;
@@ -204,8 +204,12 @@ impl Schedule<'_> {
         Ok(None)
     }
 
-    /// Checks that a member's state can be a good backup of the time `at`. Returns its cluster id.
-    async fn check_source(&mut self, source: &Source, at: Timestamp) -> Result<u64, SaveError> {
+    /// Checks that a member's state can be a good backup of the time `at`.
+    async fn check_source(
+        &mut self,
+        source: &Source,
+        at: Timestamp,
+    ) -> Result<Position, SaveError> {
         // Read first, because the recorder goes on adding revisions.
         let last = self.directory.last_backup(at).map_err(TestError::Inconclusive)?;
         let confirmed = self.stop.run_until_signal(source.confirm()).await;
@@ -226,7 +230,7 @@ impl Schedule<'_> {
         } else {
             self.directory.accept_new_cluster(last.map(|last| last.name));
         }
-        Ok(position.cluster)
+        Ok(position)
     }
 
     /// Keeps the backups up to `last`, which the cluster does not continue.
@@ -289,7 +293,7 @@ impl Schedule<'_> {
     ) -> Result<BackupName, SaveError> {
         let at = self.wait_for_free_second().await?;
         let since = Instant::now();
-        let cluster = self.check_source(source, at).await?;
+        let position = self.check_source(source, at).await?;
         // Read before the download, so that a change during it causes another snapshot.
         let mut users = None;
         if self.args.continuous {
@@ -299,7 +303,7 @@ impl Schedule<'_> {
         let (part, status) = self.download(source, at, period).await?;
         let received = now();
         let name = BackupName { at, revision: status.revision };
-        self.directory.add(&part.0, name, cluster).map_err(TestError::Inconclusive)?;
+        self.directory.add(&part.0, name, position).map_err(TestError::Inconclusive)?;
         let file = self.directory.path(name);
         let mut verified = false;
         if self.args.verify {
@@ -320,7 +324,7 @@ impl Schedule<'_> {
         if verified {
             self.directory.record_test(name, now());
         }
-        self.shared.add_snapshot(NewSnapshot { name, cluster, received }, users);
+        self.shared.add_snapshot(NewSnapshot { name, cluster: position.cluster, received }, users);
         (period.began, period.took) = (at, since.elapsed());
         let (endpoint, file) = (endpoint.to_owned(), file.display().to_string());
         period.saved = Some(SavedBackup { endpoint, file, status, verified });

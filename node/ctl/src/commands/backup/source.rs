@@ -1,18 +1,13 @@
 //! The members from which a backup can be taken.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
 use futures_util::future::join_all;
-use tokio::time::timeout;
 
 use super::doubt::{Doubt, Position};
 use crate::client::{Client, Timeout};
 use crate::failure::{error_text, print_error};
-
-/// Longest delay of a backup by a member that does not answer the comparison of revisions.
-const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member that has answered a status call.
 pub(super) struct Source {
@@ -69,9 +64,9 @@ async fn find_dispute(found: &mut [(String, Result<Source, String>)]) {
     {
         return;
     }
-    let reads =
-        sources.iter().map(|source| timeout(COMPARISON_TIMEOUT, read_position(&source.client)));
-    let confirmed: Vec<_> = join_all(reads).await.into_iter().flatten().flatten().collect();
+    // A slow member can be the one that differs, so each gets the whole time of a command.
+    let reads = sources.iter().map(|source| read_position(&source.client));
+    let confirmed: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
     let standing_of = |source: &Source| standing(source.cluster, source.revision, &confirmed);
     let is_disputed = sources.iter().any(|source| standing_of(source) != Standing::Confirmed);
     let dispute = match confirmed.iter().any(|position| position.cluster != confirmed[0].cluster) {

@@ -12,7 +12,7 @@ use super::survivors;
 use crate::args::PlanRecovery;
 use crate::commands::Context;
 use crate::commands::long_work::LongWork;
-use crate::failure::Failure;
+use crate::failure::{Failure, print_error};
 use crate::show::TextOrJson;
 
 pub(super) async fn run(
@@ -30,17 +30,25 @@ pub(super) async fn run(
         _ => running::find(context, &survivors).await?,
     };
     work.hide();
+    for path in survivors::left_out(&args.paths, &survivors) {
+        let path = path.display();
+        print_error(&format!(
+            "Warning: {path} was not read. If it can have your keys, name it too"
+        ));
+    }
     let (lines, json) = match running {
         Running::Majority(majority) => {
             let replacement = Replacement::of_stopped(&majority.members, &survivors)?;
             describe_replacement(&survivors, &replacement, &majority)
         }
         Running::OtherHistory => {
-            describe_plan(&plan?.beside_other_cluster("a member at --endpoints"), None)
+            describe_plan(&plan?.beside_other_cluster("a member at --endpoints"), Vec::new())
         }
         Running::NoMajority { error } => {
             let plan = plan?;
-            describe_plan(&plan, replace::question(&plan, error.as_deref()))
+            let question = replace::question(&plan).filter(|_| !plan.restart_is_enough);
+            let lines = error.as_deref().map(describe_silent_endpoints).into_iter().chain(question);
+            describe_plan(&plan, lines.collect())
         }
     };
     let lines: Vec<_> = lines.iter().map(|line| line.replace('\n', "\\n")).collect();
@@ -133,8 +141,16 @@ fn advice_beside_majority(survivors: &[Survivor], has: Writes) -> Vec<String> {
     lines
 }
 
-/// `question` asks about the absent members, before a restore is advised.
-fn describe_plan(plan: &RecoveryPlan, question: Option<String>) -> (Vec<String>, Value) {
+fn describe_silent_endpoints(error: &str) -> String {
+    format!(
+        "No quorum has answered at the given endpoints, or the TLS flags are wrong: {error}. A member \
+         that still runs there can have other writes: stop it, and repeat this command with its \
+         directory too."
+    )
+}
+
+/// `about_others` are lines about the absent members. They come before the advice.
+fn describe_plan(plan: &RecoveryPlan, about_others: Vec<String>) -> (Vec<String>, Value) {
     let loss = loss(plan);
     let new_cluster = NewCluster::of(plan);
     let replacement = Replacement::after_restart(plan);
@@ -144,7 +160,7 @@ fn describe_plan(plan: &RecoveryPlan, question: Option<String>) -> (Vec<String>,
     lines.extend(indented(&loss));
     lines.extend(plan.findings.iter().filter_map(describe_finding));
     lines.push(String::new());
-    lines.extend(question.filter(|_| !plan.restart_is_enough));
+    lines.extend(about_others);
     lines.extend(advice(plan, &replacement));
     lines.extend(plan.choice().host.iter().map(|host| {
         format!("(The choice is on {host}. Begin there, and copy the file to the other machines.)")
@@ -298,6 +314,21 @@ fn describe_peer_urls(plan: &RecoveryPlan) -> Option<String> {
     })
 }
 
+/// Returns the line before the commands that replace the members which are not restarted.
+fn describe_other_members(plan: &RecoveryPlan) -> &'static str {
+    match plan.doubts().next() {
+        None => {
+            "Replace each other member, unless it has an undamaged and untouched directory that is \
+             not in the list:"
+        }
+        Some(_) => {
+            "Start no other member on its old directory, not even on an untouched one: after a restore, \
+             a force or an emptied directory it can overwrite the newer writes of these. Keep that \
+             directory, because it can have writes of its own. Replace each other member:"
+        }
+    }
+}
+
 /// Returns the lines before the commands of a restore.
 fn advice(plan: &RecoveryPlan, replacement: &Replacement) -> Vec<String> {
     if plan.restart_is_enough {
@@ -317,11 +348,7 @@ fn advice(plan: &RecoveryPlan, replacement: &Replacement) -> Vec<String> {
         lines.extend(describe_peer_urls(plan));
         lines.extend(plan.restartable.iter().filter_map(|rank| warning_about_copies(plan, *rank)));
         if !replacement.is_empty() {
-            lines.push(
-                "Replace each other member, unless it has an undamaged and untouched directory that \
-                 is not in the list:"
-                    .to_owned(),
-            );
+            lines.push(describe_other_members(plan).to_owned());
             lines.extend(replacement.lines());
         }
         lines.push("Only if you want a new cluster instead, run:".to_owned());

@@ -109,6 +109,7 @@ impl Replacement {
     pub(super) fn lines(&self) -> Vec<String> {
         let commands = self.commands().into_iter().map(|command| format!("  {command}"));
         let after = [
+            "Give each command the --user and the TLS flags that the cluster needs.",
             "Do not remove a member that runs: a copy of its directory looks like a stopped member.",
             "After each `member add`, move that member's old directories elsewhere, and start it with the",
             "values that the command prints. If a command is refused as unhealthy, repeat it after 5 s.",
@@ -128,19 +129,15 @@ impl Replacement {
     }
 }
 
-/// Returns the line that asks whether the absent members work, if they can be a majority. `error` is
-/// that of `--endpoints`, if they were asked.
-pub(super) fn question(plan: &RecoveryPlan, error: Option<&str>) -> Option<String> {
+/// Returns the line that asks whether the absent members work, if they can be a majority.
+pub(super) fn question(plan: &RecoveryPlan) -> Option<String> {
     let is_here = |member: &Member| stopped_ids(&plan.ranked).any(|id| id == Some(member.id));
     let voters = || plan.members().iter().filter(|member| !member.is_learner);
     let absent: Vec<_> = voters().filter(|member| !is_here(member)).collect();
     let urls: Vec<_> = absent.iter().flat_map(|member| member.client_urls.clone()).collect();
     (absent.len() * 2 > voters().count() && !urls.is_empty()).then(|| {
-        let failure = error.map_or(String::new(), |error| {
-            format!("No quorum has answered at the given endpoints, or the TLS flags are wrong: {error}. ")
-        });
         format!(
-            "{failure}If the other members may still work, do not restore yet: repeat this command \
+            "If the other members may still work, do not restore yet: repeat this command \
              with --endpoints {}",
             shell_word(&urls.join(","))
         )

@@ -20,7 +20,7 @@ use crate::store::{Store, is_zip};
 /// Fails if the recorder has met another cluster than that of its earlier backups, and the operator has
 /// not decided between the two.
 fn refuse_replaced_cluster(place: &Path) -> Result<(), Failure> {
-    if Replacements::of(place).pending.is_none() {
+    if Replacements::of(place).pending.is_empty() {
         return Ok(());
     }
     let catalog = Catalog::read(&Store::directory(place))?;

@@ -21,6 +21,8 @@ use crate::store::{Store, is_zip};
 
 pub(super) const BUMP_FLAGS: &str = "--bump-revision 1000000000 --mark-compacted";
 
+const OLDER_BACKUP_ADVICE: &str = "`raft-ctl recover plan` finds the newest backup that is whole";
+
 const TEMPORARY: &str = "a temporary file in $TMPDIR";
 
 /// What a path names.
@@ -109,8 +111,12 @@ pub(super) fn open(
                 When::Time(_) => Vec::new(),
             };
             let opened = BackupMoment::open(&store, &catalog, when, meter);
-            let mut moment = opened
-                .map_err(|error| Failure::error([&[error.0][..], &warnings].concat().join("; ")))?;
+            let mut moment = opened.map_err(|error| {
+                let has_older = when == When::Newest && catalog.snapshots.len() > 1;
+                let advice = has_older.then(|| OLDER_BACKUP_ADVICE.to_owned());
+                let parts = [error.0].into_iter().chain(warnings.clone()).chain(advice);
+                Failure::error(Vec::from_iter(parts).join("; "))
+            })?;
             moment.warnings.extend(warnings);
             if matches!(when, When::Revision(_)) {
                 moment.warnings.extend(replaced_since(path, &moment));
@@ -123,7 +129,11 @@ pub(super) fn open(
 /// Returns a warning if the backups have met a new cluster after a moment.
 fn replaced_since(place: &Path, moment: &BackupMoment) -> Option<String> {
     let Replacements { pending, accepted } = Replacements::of(place);
-    let last = pending.max(accepted).filter(|last| Some(last.at) >= moment.snapshot_time)?;
+    let last = pending
+        .last()
+        .copied()
+        .max(accepted)
+        .filter(|last| Some(last.at) >= moment.snapshot_time)?;
     Some(format!(
         "the backups have met or accepted a new cluster after {last}. This is revision {} of the \
          cluster before that. For the new one, name one of its snapshots",
@@ -243,7 +253,7 @@ pub(super) fn open_member(
 /// none after the operator has accepted that cluster.
 pub(super) fn earlier_histories(place: &Path, catalog: &Catalog) -> Vec<EarlierHistory> {
     let Replacements { pending, accepted } = Replacements::of(place);
-    let mut histories = catalog.earlier_histories(pending);
+    let mut histories = catalog.earlier_histories(&pending);
     histories.retain(|history| Some(history.snapshot) > accepted);
     histories
 }

@@ -12,12 +12,15 @@ use node_restore::report::{Report, Trust};
 use super::source::{self, SourceKind};
 use crate::args::{DirectoryFlags, MomentFlags};
 use crate::commands::long_work::LongWork;
-use crate::commands::stopped_member::{Reading, StoppedMember};
+use crate::commands::stopped_member::{Reading, StoppedMember, member_dir};
 use crate::failure::{Failure, print};
 use crate::store::Store;
 
 /// A larger file is not a report.
 const MAX_REPORT_BYTES: u64 = 4 << 20;
+
+/// The extensions of snapshots and of archives.
+const FILES_OF_KEYS: [&str; 7] = ["db", "gz", "tgz", "tar", "xz", "zst", "zip"];
 
 /// Prints the report. For an unusable directory it has the reason, and the command fails.
 pub(super) fn print_report(
@@ -83,6 +86,24 @@ pub(super) fn read_all(
         by_path[at] = read_directory(paths[at], flags, &backups, meter).survivors();
     }
     Ok(by_path.concat())
+}
+
+/// Returns the entries of the named directories that look like a member's directory, a snapshot or an
+/// archive, and are no survivor.
+pub(super) fn left_out(paths: &[PathBuf], survivors: &[Survivor]) -> BTreeSet<PathBuf> {
+    let is_read = |entry: &PathBuf| {
+        let is_member = |path: &PathBuf| member_dir(path).as_ref() == Some(entry);
+        paths.iter().any(|path| path == entry || is_member(path))
+            || survivors.iter().any(|survivor| Path::new(&survivor.path) == entry)
+    };
+    let can_have_keys = |entry: &PathBuf| {
+        let name = entry.file_name().unwrap_or_default().to_string_lossy();
+        let is_file_of_keys =
+            entry.extension().is_some_and(|it| FILES_OF_KEYS.iter().any(|known| it == *known));
+        member_dir(entry).is_some() || is_file_of_keys && BackupName::parse(&name).is_none()
+    };
+    let entries = paths.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
+    entries.filter(|entry| can_have_keys(entry) && !is_read(entry)).collect()
 }
 
 /// Reads a data directory. If it is damaged, tries to apply its log to each of the backups.
@@ -187,7 +208,8 @@ fn read_snapshot(path: &Path, flags: &DirectoryFlags, meter: &Meter) -> Survivor
 }
 
 /// Returns the newest moment of a place with backups, that of each earlier history, its doubtful
-/// snapshots, and those that were saved there by hand.
+/// snapshots, and those that were saved there by hand. If the newest moment cannot be read, the newest
+/// whole snapshot follows it.
 fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Survivor> {
     let opened = Store::open(place, flags.identity.as_deref(), meter)
         .and_then(|store| Ok((Catalog::read(&store)?, store)));
@@ -201,7 +223,7 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
     let is_repeated = matches!(newest_two[..], [last, before] if last.revision == before.revision);
     let is_unique = !is_repeated
         && catalog.chains().len() <= 1
-        && catalog.earlier_histories(None).is_empty()
+        && catalog.earlier_histories(&BTreeSet::new()).is_empty()
         && source::earlier_histories(place, &catalog).is_empty();
     let arguments = |moment: &BackupMoment| {
         let source = if is_unique { &place.display().to_string() } else { moment.snapshot_name() };
@@ -211,7 +233,14 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
     if !catalog.snapshots.is_empty() || catalog.doubtful.is_empty() {
         let newest =
             BackupMoment::open(&store, &catalog, When::Newest, meter).map_err(Failure::from);
+        let is_damaged = newest.is_err();
         survivors.push(of_moment(newest, place, flags, arguments));
+        if is_damaged {
+            let paths =
+                catalog.snapshots.iter().rev().map(|name| store.describe(&name.to_string()));
+            let mut older = paths.map(|path| read_snapshot(path.as_ref(), flags, meter));
+            survivors.extend(older.find(|it| it.snapshot().is_some_and(|it| it.hash.is_some())));
+        }
     }
     for earlier in source::earlier_histories(place, &catalog) {
         let path = PathBuf::from(store.describe(&earlier.snapshot.to_string()));

@@ -75,7 +75,12 @@ async fn day(program: &Path, seed: u64) -> String {
         return format!("{kind}: nothing is left");
     };
     let is_sure = plan["hasEveryAcknowledgedWrite"] == true;
-    assert!(is_sure || !is_ordinary, "seed {seed}: not sure on an ordinary day: {plan:#}");
+    let is_late_voter = cluster.may_have_late_voter
+        && matches!(doubts(&plan)[..], ["noLostLog"] | ["majority", "noLostLog"]);
+    assert!(
+        is_sure || !is_ordinary || is_late_voter,
+        "seed {seed}: not sure on an ordinary day: {plan:#}"
+    );
 
     let revision = follow(&mut cluster, &plan, random.random()).await;
     let missing = cluster
@@ -90,10 +95,18 @@ async fn day(program: &Path, seed: u64) -> String {
         "seed {seed}: a false promise, without {missing:?}: {plan:#}"
     );
     match (is_sure, missing.is_empty()) {
+        (false, true) if is_ordinary => format!("{kind}: a best guess, because of a late voter"),
         (true, _) => format!("{kind}: sure"),
         (false, true) => format!("{kind}: a best guess with every write"),
         (false, false) => format!("{kind}: a best guess that lacks writes"),
     }
+}
+
+/// Returns the assumptions of a plan that have failed.
+fn doubts(plan: &Value) -> Vec<&str> {
+    let findings = plan["assumptions"].as_array().unwrap().iter();
+    let failed = findings.filter(|finding| finding["verdict"] == "failed");
+    failed.map(|finding| finding["assumption"].as_str().unwrap()).collect()
 }
 
 /// Gives the plan all that is left. Returns `None` if it finds nothing usable.

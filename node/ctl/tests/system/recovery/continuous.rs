@@ -31,7 +31,7 @@ pub(crate) async fn restore_revisions(program: &Path, count: usize) {
         for revision in last..=newest {
             reads.insert(revision, group.read(revision).await.kvs);
         }
-        group.ctl(&format!("compaction --physical {newest}"));
+        group.compact(&format!("--physical {newest}"));
         last = newest;
     }
     recorder.signal(Signal::INT);

@@ -18,6 +18,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
+/// Term of the first election of a new cluster.
+pub(crate) const FIRST_LEADERS_TERM: u64 = 2;
+
 pub(crate) fn ours() -> PathBuf {
     testkit::raft_node().into()
 }
@@ -74,6 +77,16 @@ impl Group {
         group
     }
 
+    /// Like [`Self::started`], for a cluster that has had only one election. In a second one a member
+    /// can vote with an empty log, and its files then look like those of an emptied one.
+    pub(crate) async fn started_in_one_term(program: &Path, count: usize, flags: &str) -> Self {
+        eventually("a cluster with one election", async || {
+            let group = Self::started(program, count, flags).await;
+            (group.read(0).await.header.unwrap().raft_term == FIRST_LEADERS_TERM).then_some(group)
+        })
+        .await
+    }
+
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
@@ -103,6 +116,10 @@ impl Group {
 
     pub(crate) fn is_running(&mut self, member: usize) -> bool {
         self.processes.get_mut(&member).is_some_and(Process::is_running)
+    }
+
+    pub(crate) fn wait_for_output(&self, member: usize, text: &str) {
+        self.processes[&member].wait_for_output(text);
     }
 
     pub(crate) fn url(&self, member: usize) -> &str {
@@ -142,10 +159,24 @@ impl Group {
     /// Repeats a put until it is acknowledged. Returns its revision.
     pub(crate) async fn put(&self, member: usize, key: &str, value: &str) -> i64 {
         let (mut kv, request) = (KvClient::new(self.channel(member)), put(key, value));
-        // etcd does not answer a put that it has sent to a lost leader.
-        let limit = std::time::Duration::from_secs(2);
+        // etcd does not answer a put that it has sent to a lost leader. An only member cannot lose
+        // its leader, and a repeated put would shift the revisions.
+        let limit = match self.urls.len() {
+            1 => testkit::TIMEOUT,
+            _ => std::time::Duration::from_secs(2),
+        };
         let put = async || tokio::time::timeout(limit, kv.put(request.clone())).await.ok()?.ok();
         eventually("a put", put).await.into_inner().header.unwrap().revision
+    }
+
+    /// Repeats a compaction that an election has lost.
+    pub(crate) fn compact(&self, arguments: &str) {
+        wait_for("a compaction", || {
+            let output = self.run(&format!("compaction {arguments}"));
+            let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+            let is_done = output.status.success() || errors.contains("has been compacted");
+            is_done.then_some(()).ok_or(errors)
+        });
     }
 
     /// Reads all keys at a revision.

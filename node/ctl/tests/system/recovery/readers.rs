@@ -115,6 +115,40 @@ async fn a_doubtful_backup_is_named() {
     assert_eq!(group.json("recover plan backups")["choice"], doubtful);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_names_the_data_that_it_has_not_read() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.crash(1);
+    assert!(!group.ctl("recover plan m1.etcd").contains("was not read"));
+    group.shell("cd m1.etcd; cp -r member member.bak; touch tuesday.db.gz");
+    let plan = group.ctl("recover plan m1.etcd");
+    for name in ["member.bak", "tuesday.db.gz"] {
+        assert_has(&plan, &format!("m1.etcd/{name} was not read"));
+    }
+}
+
+/// The plan called the whole directory unusable.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cut_newest_backup_does_not_hide_the_older_ones() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl backup --once; raft-ctl put later 1; raft-ctl backup --once");
+    group.shell("truncate --size 8192 backups/*-rev-3.db");
+    group.refuses("snapshot restore backups", "recover plan");
+    let plan = group.json("recover plan backups");
+    assert_has(plan["choice"].as_str().unwrap(), "-rev-2.db");
+    assert_has(plan["survivors"][1]["error"].as_str().unwrap(), "-rev-3.db");
+    group.shell(plan["commands"][0].as_str().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_of_several_backups_names_the_one_with_the_newest_users() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.shell("raft-ctl backup --once; raft-ctl role add later; raft-ctl backup --once");
+    let newest = files(&group.path("backups"), ".db").pop().unwrap();
+    let advice = format!("name backups/{}", newest.file_name().unwrap().display());
+    assert_has(&group.ctl("snapshot restore backups --to-revision 2"), &advice);
+}
+
 /// The higher revision of the restored cluster made its backup delete the only copy of a write.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_doubtful_backup_outlives_the_restore_of_an_older_one() {

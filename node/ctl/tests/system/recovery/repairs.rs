@@ -301,11 +301,49 @@ mod with_etcd {
     /// The copy was started as the member that it had replaced, whose `member add` then failed.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_copied_directory_is_started_only_as_its_own_member() {
-        let mut group = Group::started(&etcd(), 3, "").await;
+        let mut group = Group::started_in_one_term(&etcd(), 3, "").await;
         (1..=3).for_each(|member| group.crash(member));
         group.shell("rm -r m2.etcd; cp -a m1.etcd m2.etcd");
         let plan = group.ctl("recover plan m2.etcd m1.etcd m3.etcd");
         assert_has(&plan, "m2.etcd and m1.etcd are of one member, m1. Start only m2.etcd");
+    }
+
+    /// The log was applied a second time, and the plan advised a restart.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_database_of_a_second_restore_is_doubted() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        group.crash(1);
+        follow(&mut group, "m1.etcd");
+        pay(&group, 3).await;
+        group.crash(1);
+        assert!(!group.ctl("recover plan m1.rescued").contains("another restore"));
+        group.ctl(&Group::restore_line("stored.db", "second".as_ref()));
+        group.shell(&format!("cp second/{DATABASE} m1.rescued/{DATABASE}"));
+        let plan = group.ctl("recover plan m1.rescued");
+        assert_has(&plan, "database of another restore");
+        assert_has(&plan, "A plain restart of these survivors is not enough");
+    }
+
+    /// The plan allowed to start the third member as it was, which then overwrote the other two.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn after_a_restore_no_untouched_directory_is_started() {
+        let old = Group::started(&etcd(), 1, "").await;
+        let mut group = Group::new(&etcd(), 3, "");
+        old.ctl(&format!("snapshot save {}", group.path("old.db").display()));
+        for member in [1, 2] {
+            group.ctl(&format!(
+                "snapshot restore old.db --name m{member} --initial-advertise-peer-urls \
+                 unix://localhost:{member} --initial-cluster \
+                 m1=unix://localhost:1,m2=unix://localhost:2,m3=unix://localhost:3"
+            ));
+            group.start(member);
+        }
+        for member in [1, 2] {
+            group.put(member, "later", "1").await;
+        }
+        [1, 2].into_iter().for_each(|member| group.crash(member));
+        let plan = group.ctl("recover plan m1.etcd m2.etcd");
+        assert_has(&plan, "Start no other member on its old directory");
     }
 
     /// etcd makes an empty database before it fails. The log alone lacks the restored keys.
@@ -326,12 +364,16 @@ mod with_etcd {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_compaction_of_a_stopped_members_last_deletion_is_no_other_history() {
         let mut group = Group::started(&etcd(), 3, "").await;
-        let deleted = group.json(&format!("del first --endpoints {}", group.url(3)));
+        // An election can lose the deletion. A second one makes no new revision.
+        let line = format!("del first --endpoints {} -w json", group.url(3));
+        let deleted: serde_json::Value = testkit::wait_for("the deletion", || {
+            serde_json::from_slice(&group.run(&line).stdout).ok()
+        });
         group.ctl(&format!("snapshot save stored.db --endpoints {}", group.url(3)));
         group.crash(3);
         group.put(1, "later", "1").await;
         let (url, revision) = (group.url(1), &deleted["header"]["revision"]);
-        group.ctl(&format!("compaction {revision} --physical --endpoints {url}"));
+        group.compact(&format!("{revision} --physical --endpoints {url}"));
         let plan = group.ctl(&format!("recover plan m3.etcd --endpoints {url} --dial-timeout 60s"));
         assert_has(&plan, "A majority of the members runs");
     }
@@ -349,8 +391,14 @@ mod with_etcd {
         let revision = group.json("get later")["header"]["revision"].clone();
         group.ctl("snapshot save stored-again.db");
         group.crash(1);
-        group.ctl("snapshot save --data-dir m1.etcd rescued.db");
-        assert_eq!(group.json("recover get rescued.db later")["kvs"][0]["mod_revision"], revision);
+        let saved_revision = |flags: &str| {
+            group.ctl(&format!("snapshot save --data-dir m1.etcd {flags} rescued.db"));
+            group.json("recover get rescued.db later")["kvs"][0]["mod_revision"].clone()
+        };
+        assert_eq!(saved_revision(""), revision);
+        // The member's own backup was refused, because the log lacks one of its writes.
+        fs::remove_file(group.path("m1.etcd").join(DATABASE)).unwrap();
+        assert_eq!(saved_revision("--backup stored-again.db"), revision);
     }
 
     /// After its restart, etcd 3.4 applies the refused put. The log alone has lower revisions then.
@@ -521,7 +569,7 @@ mod with_etcd {
         fs::copy(group.path("later.db"), group.path("m3.etcd").join(DATABASE)).unwrap();
         assert_has(&plan(""), "its keys were not compared");
         let revision = group.put(1, "later", "2").await;
-        group.ctl(&format!("compaction {revision} --endpoints {}", group.url(1)));
+        group.compact(&format!("{revision} --endpoints {}", group.url(1)));
         assert_has(&plan("later.db"), "newest change of later.db, or has compacted it");
     }
 
@@ -663,6 +711,7 @@ async fn no_majority_of_differing_members_gives_a_good_backup() {
 async fn a_member_that_went_on_with_an_empty_database_gets_no_promise() {
     let mut group = Group::started(&etcd(), 1, "--snapshot-count=20").await;
     pay(&group, 30).await;
+    group.wait_for_output(1, "saved snapshot");
     group.crash(1);
     group.shell("rm m1.etcd/member/snap/db");
     group.start(1);

@@ -77,7 +77,7 @@ async fn write_and_crash(group: &mut Group, count: usize, random: &mut StdRng) -
 pub(crate) async fn crash(program: &Path, seed: u64) -> usize {
     let (count, mut random) = (3 + 2 * (seed as usize % 2), StdRng::seed_from_u64(seed));
     let flags = if random.random() { "--snapshot-count=50" } else { "" };
-    let mut group = Group::started(program, count, flags).await;
+    let mut group = Group::started_in_one_term(program, count, flags).await;
     let acknowledged = write_and_crash(&mut group, count, &mut random).await;
     let mut complete = Vec::new();
     for member in 1..=count {
@@ -110,7 +110,8 @@ pub(crate) async fn crash(program: &Path, seed: u64) -> usize {
 /// A leader is cut off with 30 puts that get no answer. The others acknowledge 10. Two disks are left.
 async fn deposed_leader(program: &Path) {
     let mut group =
-        Group::started(program, 3, "--heartbeat-interval=200 --election-timeout=2000").await;
+        Group::started_in_one_term(program, 3, "--heartbeat-interval=200 --election-timeout=2000")
+            .await;
     let old = group.leader();
     let (next, kv) = (old % 3 + 1, KvClient::new(group.channel(old)));
     group.partition(&[old]);

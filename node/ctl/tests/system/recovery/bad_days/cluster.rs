@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-use crate::recovery::group::{Group, files, put};
+use crate::recovery::group::{FIRST_LEADERS_TERM, Group, files, put};
 
 /// Time for one call. A call that takes longer has an unknown outcome.
 const CALL_LIMIT: Duration = Duration::from_secs(1);
@@ -71,6 +71,9 @@ pub(super) struct Cluster {
     pub(super) early_log_bytes: BTreeMap<usize, usize>,
     /// The members whose directories have been emptied or lost.
     pub(super) emptied: BTreeSet<usize>,
+    /// Whether the cluster had a second election before each member had its first entries. A member
+    /// can then have voted with an empty log, and its files look like those of an emptied one.
+    pub(super) may_have_late_voter: bool,
     writes: Writes,
 }
 
@@ -152,7 +155,8 @@ impl Cluster {
         let flags = format!("--strict-reconfig-check=false --bcrypt-cost=4 {snapshots}");
         let group = Group::new(program, settings.members, &flags);
         let (early_log_bytes, emptied, writes) = Default::default();
-        let mut cluster = Self { group, settings, early_log_bytes, emptied, writes };
+        let mut cluster =
+            Self { group, settings, early_log_bytes, emptied, may_have_late_voter: false, writes };
         let all = 1..=settings.members;
         all.clone().for_each(|member| cluster.start(member, ""));
         for member in all.clone() {
@@ -161,6 +165,8 @@ impl Cluster {
             let sectors = log.chunks(512).take_while(|sector| *sector != [0; 512]).count();
             cluster.early_log_bytes.insert(member, (sectors - 1) * 512);
         }
+        let header = cluster.wait_for_a_read(settings.members).await.header.unwrap();
+        cluster.may_have_late_voter = header.raft_term > FIRST_LEADERS_TERM;
         if settings.has_users {
             cluster.group.shell("for _ in 1 2 3; do raft-ctl user add root:r && break; done || :");
             cluster.repeat("raft-ctl user grant-role root root && raft-ctl auth enable || raft-ctl --user root:r user get root");
