@@ -48,7 +48,12 @@ pub(crate) enum Part {
 
 impl Part {
     pub(crate) fn request(target: &str, content_type: &[u8]) -> Self {
-        let path = target.split_once('?').map_or(target, |(path, _)| path).to_owned();
+        // A query or a fragment can have a token, and a whole URL a password.
+        let target = target.split(['?', '#']).next().unwrap_or_default();
+        let path = match target.split_once("://").filter(|_| !target.starts_with('/')) {
+            Some((_, rest)) => rest.find('/').map_or("/", |start| &rest[start..]).to_owned(),
+            None => target.to_owned(),
+        };
         Self::Request { path, is_grpc: content_type.starts_with(b"application/grpc") }
     }
 }

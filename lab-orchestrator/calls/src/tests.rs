@@ -9,6 +9,7 @@ use prost::Message;
 
 use crate::Side::{Member, Program};
 use crate::http2::PREFACE;
+use crate::part::Part;
 use crate::{Connection, CopyLinks, Side};
 
 /// A connection whose input arrives in pieces of one size.
@@ -159,6 +160,14 @@ fn binary_values_stay_different() {
         wire.events()
     });
     assert_ne!(calls[0], calls[1]);
+}
+
+#[test]
+fn a_request_is_named_only_by_its_path() {
+    for target in ["/health?a=secret", "/health#secret", "http://root:secret@host:1/health"] {
+        let Part::Request { path, .. } = Part::request(target, b"") else { panic!("{target}") };
+        assert_eq!(path, "/health");
+    }
 }
 
 #[test]

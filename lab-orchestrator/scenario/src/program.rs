@@ -31,7 +31,7 @@ pub struct Program {
     pub check: Option<String>,
     /// The rules that judge its calls.
     pub rules: Vec<CallRule>,
-    /// Prefixes of the keys that the rule `locks` leaves out.
+    /// Prefixes of the keys that these rules leave out.
     pub unguarded: Vec<String>,
     /// Rule: never do two copies say that they lead.
     pub one_leader: Option<LeaderWords>,

@@ -10,6 +10,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -64,6 +65,7 @@ pub(super) struct CallReader {
     connection: Mutex<Connection>,
     /// Cancelled when a fault has broken the connection.
     broken: CancellationToken,
+    is_closed: AtomicBool,
 }
 
 impl CallReader {
@@ -74,7 +76,13 @@ impl CallReader {
         }
         let links =
             [link, Link { from: link.to, to: link.from }].map(|it| table.links[&it].clone());
-        Self { copy, links, connection: Mutex::new(connection), broken: CancellationToken::new() }
+        Self {
+            copy,
+            links,
+            connection: Mutex::new(connection),
+            broken: CancellationToken::new(),
+            is_closed: AtomicBool::new(false),
+        }
     }
 
     /// Takes input of one side, and returns the bytes that pass.
@@ -111,9 +119,11 @@ impl CallReader {
         tokio::time::sleep(silence.unwrap_or(Duration::ZERO)).await;
     }
 
-    /// Reports the end of the connection.
+    /// Reports the end of the connection, unless this is done. Cancel safe.
     pub(super) async fn close(&self, by_program: bool) {
-        self.connection.lock().close(by_program);
+        if !self.is_closed.swap(true, Ordering::AcqRel) {
+            self.connection.lock().close(by_program);
+        }
         self.report().await;
     }
 

@@ -576,6 +576,9 @@ pub(super) async fn discard_input(flow: &mut Flow, source: &mut Source) {
     let is_program = matches!(flow.calls, Some((_, Side::Program)));
     if is_program {
         source.drop_packets(true);
+    } else if let Some((calls, _)) = &flow.calls {
+        // The program has closed its end, so its watches no longer count as open.
+        calls.close(true).await;
     }
     read_while_half_open(flow, source).await;
     if is_program {

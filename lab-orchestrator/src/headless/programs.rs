@@ -47,7 +47,8 @@ pub(crate) struct ProgramArgs {
     /// Exit codes that are allowed besides 0, such as 1,5.
     #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = exit_code)]
     exit_codes: Vec<u8>,
-    /// A prefix of keys that a copy may write without its lock. It can be repeated.
+    /// A prefix of keys that the rules leave out: a copy may write them without its lock, repeat a
+    /// value in them, and miss their changes. Give it once for each prefix.
     #[arg(long, value_name = "PREFIX")]
     unguarded: Vec<String>,
     /// Like --users, but your program logs in with a password: $ETCDCTL_USER.

@@ -166,7 +166,10 @@ impl ProgramFacts {
                 return Some(Unmet::Inconclusive(unread));
             }
             _ if !follows => return Some(Unmet::Inconclusive(self.describe_no_key(no))),
-            (_, Some(why)) if copy.checks.has_passed() => return Some(Unmet::Violated(why)),
+            (_, Some(why)) if copy.checks.has_passed() => {
+                let why = format!("{why}; if it does not need this key, give --unguarded");
+                return Some(Unmet::Violated(why));
+            }
             (_, Some(why)) => {
                 let why = format!("{why}; a program that reads only on demand needs --check");
                 return Some(Unmet::Violated(why));
@@ -175,7 +178,9 @@ impl ProgramFacts {
         }
         match self.compare_lines(no, copy).filter(|_| self.uses_lines(copy)) {
             Some(Err((why, _))) => Some(Unmet::Violated(why)),
-            Some(Ok(_)) | None => copy.describe_stuck_part(no).map(Unmet::Inconclusive),
+            Some(Ok(_)) | None => {
+                copy.describe_stuck_part(no, &self.store).map(Unmet::Inconclusive)
+            }
         }
     }
 

@@ -35,6 +35,8 @@ pub(super) struct Delivery {
     watches: BTreeMap<WatchId, WatchRequest>,
     /// Each range that was ever watched, and whether the copy still wants it.
     watched: BTreeMap<KeyRange, bool>,
+    /// For each of them, the event with which its newest watch was created.
+    last_watch_seq: BTreeMap<KeyRange, u64>,
     /// The watched ranges for which a watch has asked for deletions.
     with_deletions: BTreeSet<KeyRange>,
     /// The watched ranges whose history was compacted, and which the copy has not read since.
@@ -84,9 +86,12 @@ impl Delivery {
         self.watched.keys().find(|keys| !store.keys_in(keys).any(has_changed))
     }
 
-    fn counts(&self, key: &str, store: &Store) -> bool {
+    /// Whether a change that is missing since a moment counts. A copy that closes idle watches has not
+    /// given up a range that it has watched again since then.
+    fn counts(&self, key: &str, since: Moment, store: &Store) -> bool {
         store.written_by_lab.contains_key(key)
             || self.watched.iter().any(|(keys, is_wanted)| *is_wanted && keys.contains(key))
+            || self.last_watch_seq.iter().any(|(keys, seq)| *seq > since.seq && keys.contains(key))
     }
 
     /// The missing changes that count, each with its key.
@@ -97,7 +102,7 @@ impl Delivery {
         // After a gap, the lab does not know whether a restore has removed a key.
         let is_known = |key| !store.has_gap || store.now(key).is_some_and(|now| now.revision > 0);
         let all = self.missing.iter().map(|(key, since)| (key.as_str(), *since));
-        all.filter(move |(key, _)| self.counts(key, store) && is_known(key))
+        all.filter(move |(key, since)| self.counts(key, *since, store) && is_known(key))
     }
 
     /// The event with which the copy learned that a key does not exist.
@@ -132,7 +137,7 @@ impl Delivery {
         let content = content.map(|(value, revision)| (value.as_str(), *revision));
         if content == store.now(key).and_then(Version::content)
             && let Some(since) = self.missing.remove(key)
-            && self.counts(key, store)
+            && self.counts(key, since, store)
         {
             let took = now.at_micros.saturating_sub(since.at_micros.max(self.healed_micros));
             self.longest_micros = self.longest_micros.max(took);
@@ -276,6 +281,7 @@ impl Delivery {
                 if !asked.filters.contains(&WatchFilter::NoDelete) {
                     self.with_deletions.insert(asked.keys.clone());
                 }
+                self.last_watch_seq.insert(asked.keys.clone(), now.seq);
                 self.watched.insert(asked.keys, true);
             }
             (WatchContent::Events(events), _) => {

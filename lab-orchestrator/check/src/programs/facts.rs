@@ -1,10 +1,10 @@
 //! Folds the events of a run into the facts about its programs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::{
     Call, CallEvent, Command, CopySettings, Coverage, Event, Fault, KeyRange, Link, MemberNo,
-    Numbered, OpId, Outcome, Process, ProgramEvent, THE_END, TxnOp, WatchContent,
+    Numbered, OpId, Outcome, Process, ProgramEvent, THE_END, TxnOp, WatchContent, key_family,
 };
 use lab_scenario::Program;
 
@@ -14,6 +14,7 @@ use super::delivery::Delivery;
 use super::exits::{Checks, Exits, Line, Signal};
 use super::locks::{Locks, Tenure};
 use super::mentions::{Mentions, adapt_prefix};
+use super::parallel_watches::{ParallelWatches, Shortfall};
 use super::roles::{Roles, is_resignation};
 use super::store::{Store, in_range};
 use super::writes::{Write, branch};
@@ -22,6 +23,9 @@ use crate::{Violation, seconds};
 
 /// Time that a change may be on its way at the end of a scenario, microseconds.
 const ON_ITS_WAY_MICROS: u64 = 2_000_000;
+
+/// etcd's error for an expired token. The wire has only this text.
+const EXPIRED_TOKEN: &str = "etcdserver: invalid auth token";
 
 /// Everything that the journal has shown about the programs of a scenario.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +53,7 @@ pub(super) struct CopyFacts {
     pub(super) checks: Checks,
     pub(super) contact: Contact,
     pub(super) delivery: Delivery,
+    parallel_watches: ParallelWatches,
     pub(super) mentions: Mentions,
     pub(super) is_output_cut: bool,
     open: BTreeMap<OpId, OpenCall>,
@@ -56,8 +61,8 @@ pub(super) struct CopyFacts {
     pub(super) last_answer: Option<Moment>,
     /// The last answer to a write.
     pub(super) last_write: Option<Moment>,
-    /// Whether a write was refused for its token, and none has succeeded since.
-    has_stale_token: bool,
+    /// The kinds of calls that were refused for their token, and have not succeeded since, in words.
+    with_stale_token: BTreeSet<String>,
     /// For each key whose put got no answer, the later answers that say something about the key.
     pub(super) answers_in_doubt: BTreeMap<String, Vec<Moment>>,
     /// The change that it lacked at the end of the last step.
@@ -90,7 +95,7 @@ impl ProgramFacts {
         self.copies.get(&copy).filter(|_| HAS_PROGRAMS)?.settings.as_ref()
     }
 
-    /// Whether the user has said that a key needs no lock.
+    /// Whether the user has taken a key out of the rules.
     pub(super) fn is_unguarded(&self, copy: MemberNo, key: &str) -> bool {
         let mut prefixes = self.settings(copy).into_iter().flat_map(|settings| &settings.unguarded);
         prefixes.any(|prefix| key.starts_with(prefix))
@@ -198,7 +203,8 @@ impl ProgramFacts {
     /// Describes the oldest change up to a time that a copy has not got.
     pub(super) fn oldest_missing(&self, copy: MemberNo, until_micros: u64) -> Option<Violation> {
         let missing = self.copies.get(&copy)?.delivery.missing(&self.store);
-        let missing = missing.filter(|(key, _)| !self.locks.is_claimed(key));
+        let missing =
+            missing.filter(|(key, _)| !self.locks.is_claimed(key) && !self.is_unguarded(copy, key));
         let (key, since) = missing.min_by_key(|(_, since)| since.seq)?;
         let state = match self.store.value(key) {
             Some(value) => format!("is `{value:.100}`"),
@@ -264,6 +270,9 @@ impl ProgramFacts {
     /// Returns whether another copy may lead now.
     fn observe_call(&mut self, no: MemberNo, event: &CallEvent, now: Moment) -> bool {
         let Some(copy) = self.copies.get_mut(&no) else { return false };
+        if copy.contact.first_met.is_some() {
+            copy.parallel_watches.count();
+        }
         copy.contact.observe(event, now);
         match event {
             CallEvent::Connected { .. } if self.end.is_none() => {
@@ -312,20 +321,24 @@ impl ProgramFacts {
                 if !matches!(outcome, Outcome::Info { .. }) {
                     copy.last_answer = Some(now);
                 }
+                copy.check_token(&call, outcome);
                 self.locks.answered(no, &call, outcome, now);
                 copy.answered(&call, (outcome, coverage), &self.store, [asked, now]);
             }
             CallEvent::WatchOpened { watch, request, .. } => {
-                copy.delivery.watch_opened(*watch, request)
+                copy.delivery.watch_opened(*watch, request);
+                copy.parallel_watches.opened(*watch, request);
             }
             CallEvent::WatchHeard { watch, response } => {
                 copy.delivery.watch_heard(*watch, &response.content, &self.store, now);
+                copy.parallel_watches.heard(*watch, response, &self.store);
                 if let WatchContent::Events(events) = &response.content {
                     events.iter().for_each(|event| copy.settle(&event.row.key, now));
                 }
             }
             CallEvent::WatchClosed { watch, by_program, .. } => {
                 copy.delivery.watch_closed(*watch, *by_program);
+                copy.parallel_watches.closed(*watch);
             }
             _ => {}
         }
@@ -335,21 +348,46 @@ impl ProgramFacts {
 
 impl CopyFacts {
     /// Names a part of the copy that has not recovered, although it may have missed no change.
-    pub(super) fn describe_stuck_part(&self, no: MemberNo) -> Option<String> {
+    pub(super) fn describe_stuck_part(&self, no: MemberNo, store: &Store) -> Option<String> {
         let watch = self.delivery.compacted.first().map(ToString::to_string).map(|keys| {
             format!("the watch of {no} on `{keys:.100}` was compacted, and it has not read these keys again")
         });
-        let writer = || format!("the last write of {no} had an expired token");
-        watch.or_else(|| self.has_stale_token.then(writer))
+        let worker = |Shortfall { key, reached, expected }| {
+            format!(
+                "{no} had {expected} watches on `{key:.100}` before the fault, and its value has \
+                 reached only {reached}. If each one fills its own cache, the others are stale"
+            )
+        };
+        let token = |kind| format!("the last {kind} by {no} had an expired token");
+        watch
+            .or_else(|| self.parallel_watches.shortfall(store).map(worker))
+            .or_else(|| self.with_stale_token.first().map(token))
+    }
+
+    /// Each kind of call can come from another client of the copy, with its own token.
+    fn check_token(&mut self, call: &Call, outcome: &Outcome) {
+        let kind = match call {
+            Call::LeaseGrant { .. } => "request for a lease".to_owned(),
+            Call::Txn { then, otherwise, .. } => {
+                let verb = if call.is_write() { "write" } else { "read" };
+                let key = then.iter().chain(otherwise).next().map_or("", |first| match first {
+                    TxnOp::Put { key, .. } => key,
+                    TxnOp::Range { keys } | TxnOp::Delete { keys } => &keys.key,
+                });
+                format!("{verb} of `{:.100}*`", key_family(key))
+            }
+            _ => return,
+        };
+        if outcome.is_ok() {
+            self.with_stale_token.remove(&kind);
+        } else if matches!(outcome, Outcome::Fail { error } if error.contains(EXPIRED_TOKEN)) {
+            self.with_stale_token.insert(kind);
+        }
     }
 
     fn write_returned(&mut self, write: &Write, now: Moment) {
         if write.outcome().is_some_and(Outcome::is_ok) {
             self.last_write = Some(now);
-            self.has_stale_token = false;
-        }
-        if let Some(Outcome::Fail { error }) = write.outcome() {
-            self.has_stale_token |= error.contains("etcdserver: invalid auth token");
         }
         for (key, ..) in write.puts() {
             if write.is_unknown() {

@@ -7,7 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_protocol::{Compare, CompareResult, CompareTarget, MemberNo, Outcome, TxnOp, TxnResult};
+use lab_protocol::{
+    CallFault, Compare, CompareResult, CompareTarget, MemberNo, Outcome, TxnOp, TxnResult,
+};
 
 use super::facts::ProgramFacts;
 use super::late_claims::Loss;
@@ -82,7 +84,11 @@ impl<'a> Fence<'a> {
         let with_standing = |applied: Applied<'a>| {
             let timeline = timelines.get(&applied.write.copy)?;
             let earlier = timeline.partition_point(|(from, _)| *from <= applied.revision);
-            Some((applied, timeline[..earlier].last().map_or(Standing::Free, |(_, it)| *it)))
+            let standing = match timeline[..earlier].last() {
+                Some((_, standing @ (Standing::Holds | Standing::Lost(..)))) => *standing,
+                Some((_, Standing::Free)) | None => after_release(&applied, &tenures),
+            };
+            Some((applied, standing))
         };
         let all = applied(&facts.writes, &facts.store).into_iter();
         let applied = Vec::from_iter(all.filter_map(with_standing));
@@ -227,6 +233,11 @@ impl<'a> Fence<'a> {
             let (Applied { write, .. }, _) =
                 self.applied.get(first).filter(|(it, _)| it.revision == end.revision)?;
             let Tenure { copy, key, .. } = tenure;
+            // The holder of another lock may take over the key, as a new leader does with an address.
+            let is_fence = |compare: &Compare| compare.key != *key && self.names_holder(compare);
+            if write.compare().iter().any(is_fence) || self.facts.is_unguarded(write.copy, key) {
+                return None;
+            }
             let mut comparisons = write.compare().iter().filter(|compare| compare.key == *key);
             let removal = format!(
                 "{} removed the key `{key:.100}` of {copy} in revision {}",
@@ -260,7 +271,11 @@ impl<'a> Fence<'a> {
             self.lost.iter().find(|(it, _)| it.held.is_some()).or(self.lost.first())
         else {
             return Finding::unknown(match self.tenures.first() {
-                Some(tenure) => format!("no copy has lost `{:.100}`", tenure.lock),
+                Some(tenure) => format!(
+                    "no copy has lost `{:.100}`. The fault must come while a copy holds it: let the \
+                     program keep its lock for longer",
+                    tenure.lock
+                ),
                 None => NO_LOCK.to_owned(),
             });
         };
@@ -543,6 +558,21 @@ fn lost_tenures<'a>(tenures: &[&'a Tenure], writes: &[&Write]) -> Vec<(&'a Tenur
     };
     let ended = tenures.iter().filter_map(|tenure| Some((*tenure, tenure.end?)));
     ended.filter(|(tenure, end)| !is_released(tenure, *end)).collect()
+}
+
+/// Returns the standing for a write of a copy without a lock. If a holder has sent it, and has released
+/// its lock while the lab held the write, it is as late as one after a loss.
+fn after_release<'a>(applied: &Applied<'_>, tenures: &[&'a Tenure]) -> Standing<'a> {
+    let Applied { write, revision, .. } = *applied;
+    let overtaken = |tenure: &&'a Tenure| {
+        let (held, end) = tenure.held.zip(tenure.end).filter(|_| tenure.copy == write.copy)?;
+        let is_from_holder = (held.at.seq..end.at.seq).contains(&write.invoked.seq);
+        (is_from_holder && end.revision < revision).then_some(Standing::Lost(tenure, end))
+    };
+    match write.fault {
+        Some(CallFault::HoldWrite) => tenures.iter().find_map(overtaken).unwrap_or(Standing::Free),
+        _ => Standing::Free,
+    }
 }
 
 /// Returns the standings of a copy, each with its first revision.

@@ -36,7 +36,12 @@ impl ProgramFacts {
         let all_do = |test: fn(&Delivery, &str) -> bool, key: &str| {
             copies.iter().all(|copy| test(&copy.delivery, key))
         };
-        for test in [Delivery::has_watched, Delivery::follows] {
+        // A program can read a situation's own keys once, and watch only some. Those of `--put` are
+        // all meant to be followed.
+        let own_keys = &self.programs[first.program].0.keys;
+        let are_put = first.settings.as_ref().is_some_and(|settings| settings.keys != *own_keys);
+        let tests = [Delivery::has_watched, Delivery::follows];
+        for test in tests.into_iter().skip(usize::from(are_put)) {
             let given = Vec::from_iter(given_keys(first).filter(|(key, _)| all_do(test, key)));
             if !given.is_empty() {
                 return given;
@@ -58,6 +63,15 @@ impl ProgramFacts {
             true => given_keys(first).collect(),
             false => seen,
         }
+    }
+
+    /// Returns a key that the lab may change, but has left as it is after an event.
+    pub(super) fn unchanged_key(&self, copy: MemberNo, after_seq: u64) -> Option<&str> {
+        let mut keys = given_keys(self.copies.get(&copy)?).map(|(key, _)| key);
+        let follows = |key| self.copies[&copy].delivery.follows(key);
+        keys.find(|key| {
+            follows(key) && self.store.now(key).is_some_and(|it| it.at.seq <= after_seq)
+        })
     }
 
     /// Says why the lab has no key to change for a copy.

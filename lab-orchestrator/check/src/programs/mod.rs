@@ -26,6 +26,7 @@ mod keys;
 mod late_claims;
 mod locks;
 mod mentions;
+mod parallel_watches;
 mod retries;
 mod roles;
 mod store;

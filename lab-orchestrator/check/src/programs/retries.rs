@@ -56,10 +56,12 @@ pub(super) fn judge(
     let mut unanswered = unanswered(facts, copies);
     let mut applied = applied(&facts.writes, &facts.store);
     applied.retain(|it| copies.contains(&it.write.copy) && !facts.locks.is_claimed(it.key));
+    let mut guarded = applied.clone();
+    guarded.retain(|it| !facts.is_unguarded(it.write.copy, it.key));
     // A transaction can store each value in two folders, so these are also judged one by one.
     let mut families: BTreeMap<String, Vec<Applied<'_>>> = BTreeMap::new();
-    applied.iter().for_each(|one| families.entry(key_family(one.key)).or_default().push(*one));
-    let repeats = families.values().chain([&applied]).filter_map(|it| applied_twice(facts, it));
+    guarded.iter().for_each(|one| families.entry(key_family(one.key)).or_default().push(*one));
+    let repeats = families.values().chain([&guarded]).filter_map(|it| applied_twice(facts, it));
     if let Some(finding) = repeats.max_by_key(|finding| finding.judgement) {
         return finding;
     }
@@ -144,12 +146,9 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
             .count()
     };
     let unique = by_value.values().filter(|puts| puts.len() == 1).count();
-    if unique < 2 {
-        return None;
-    }
     let families_with_repeats = |before_seq: u64| {
         let repeated = by_value.values().filter(|puts| answered(puts, before_seq) > 1).flatten();
-        BTreeSet::from_iter(repeated.map(|put| key_family(put.key)))
+        BTreeSet::from_iter(repeated.map(|put| field_family(put.key)))
     };
     // The retry of a whole batch also repeats answered puts, so only earlier repeats are usual ones.
     let first_doubt = facts.writes.iter().find(|write| write.is_unknown())?;
@@ -163,9 +162,9 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         let family = key_family(first.key);
         let is_removed = is_rolled_back(facts, first, second);
         let is_confirmed = has_answered_retry(facts, first, second) || has_gone_on(facts, first, second);
-        if with_repeats.contains(&family)
+        if with_repeats.contains(&field_family(first.key))
             || is_removed && !consumes(applied, &family)
-            || is_confirmed && family != key_family(second.key)
+            || has_answer_between(facts, first, second) && family != key_family(second.key)
         {
             return None;
         }
@@ -186,7 +185,7 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
              it stored the value again {harm} in revision {}",
             first.key, first.revision, second.revision
         );
-        if with_late_repeats.contains(&family) {
+        if with_late_repeats.contains(&field_family(first.key)) {
             return Some(Finding::unknown(format!(
                 "{why}. Since the fault it has also repeated answered puts, as the retry of a whole \
                  batch does. If these are different writes, give them different values"
@@ -204,8 +203,25 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
                  another client. If the two are different writes, give them different values"
             )));
         }
+        if unique < 2 {
+            return Some(Finding::unknown(format!(
+                "{why}. It has stored too few values to show whether it repeats them anyway. Let it \
+                 write more often, or name such keys with --unguarded"
+            )));
+        }
+        let why = format!("{why}. If two of its writes can have equal values, give --unguarded PREFIX");
         Some(Finding::invalid(why, [first.write.invoked.seq, second.write.invoked.seq]))
     })
+}
+
+/// Returns the family of a key, with the name of its field if each record has a folder. So the repeated
+/// values of `jobs/*/status` do not excuse those of `jobs/*/spec`.
+fn field_family(key: &str) -> String {
+    let family = key_family(key);
+    let field = key.rsplit('/').next().filter(|field| {
+        family.ends_with("*/") && !field.contains(|letter: char| letter.is_ascii_digit())
+    });
+    family + field.unwrap_or_default()
 }
 
 /// Whether the program deletes keys of a family whose puts have got an answer.
@@ -240,17 +256,22 @@ fn has_answered_retry(facts: &ProgramFacts, first: &Applied<'_>, second: &Applie
     first.key != second.key && writes_between(facts, first.write, second.write).any(is_retry)
 }
 
-/// Whether a copy has got an answer about its first key, and has stored other values beside it, before
-/// it used a second key.
-fn has_gone_on(facts: &ProgramFacts, first: &Applied<'_>, second: &Applied<'_>) -> bool {
+/// Whether a copy has got an answer about its first key before its second put.
+fn has_answer_between(facts: &ProgramFacts, first: &Applied<'_>, second: &Applied<'_>) -> bool {
     let calls = first.write.invoked.seq..second.write.invoked.seq;
     let answers =
         facts.copies.get(&first.write.copy).and_then(|it| it.answers_in_doubt.get(first.key));
+    answers.into_iter().flatten().any(|answer| calls.contains(&answer.seq))
+}
+
+/// Whether a copy has got an answer about its first key, and has stored other values beside it, before
+/// it used a second key.
+fn has_gone_on(facts: &ProgramFacts, first: &Applied<'_>, second: &Applied<'_>) -> bool {
     let is_next = |(key, value, _): (&str, &str, i64)| {
         key_family(key) == key_family(first.key) && first.put.is_some_and(|(it, _)| it != value)
     };
     first.key != second.key
-        && answers.into_iter().flatten().any(|answer| calls.contains(&answer.seq))
+        && has_answer_between(facts, first, second)
         && writes_between(facts, first.write, second.write).flat_map(Write::puts).any(is_next)
 }
 

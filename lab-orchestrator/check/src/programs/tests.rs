@@ -3,14 +3,14 @@
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    Answer, Call, CallEvent, ChangesSeen, ClientNo, Command, Compare, CompareResult, CompareTarget,
-    Coverage, Ended, Event, KeyRange, Link, LinkCondition, MemberNo, OpId, Outcome, Process,
-    ProgramEvent, Row, THE_END, TxnAnswer, TxnOp, TxnResult, WatchContent, WatchEvent,
+    Answer, Call, CallEvent, CallFault, ChangesSeen, ClientNo, Command, Compare, CompareResult,
+    CompareTarget, Coverage, Ended, Event, KeyRange, Link, LinkCondition, MemberNo, OpId, Outcome,
+    Process, ProgramEvent, Row, THE_END, TxnAnswer, TxnOp, TxnResult, WatchContent, WatchEvent,
     WatchEventKind, WatchFilter, WatchId, WatchRequest, WatchResponse,
 };
-use lab_scenario::{CallRule, LeaderWords, Program};
+use lab_scenario::{CallRule, KeyChange, LeaderWords, Program};
 
-use super::ProgramFacts;
+use super::{ProgramFacts, retries};
 use crate::script::Script;
 
 /// A journal, and the cluster that it describes.
@@ -20,6 +20,8 @@ struct Story {
     revision: i64,
     /// The change that a watch can deliver.
     last_change: Option<WatchEvent>,
+    /// The watch that the next parts are about.
+    watch: WatchId,
 }
 
 fn all_keys() -> KeyRange {
@@ -81,6 +83,10 @@ impl Story {
             copy,
             CallEvent::Invoked { op, member: MemberNo(1), method: "Txn".into(), call: Some(call) },
         );
+        if how == "held" {
+            self.calls(copy, CallEvent::Hit { fault: CallFault::HoldWrite, op: Some(op) });
+            self.of_copy(copy, "revokes lock");
+        }
         let succeeded = !matches!(how, "refused" | "weak" | "lost" | "expired");
         let result = match operation {
             TxnOp::Range { .. } => TxnResult::Range(self.rows.clone()),
@@ -128,7 +134,7 @@ impl Story {
 
     fn heard(&mut self, copy: MemberNo, content: WatchContent) {
         let response = WatchResponse { revision: self.revision, content };
-        self.calls(copy, CallEvent::WatchHeard { watch: WatchId(1), response });
+        self.calls(copy, CallEvent::WatchHeard { watch: self.watch, response });
     }
 
     /// Adds something that a copy does, or that happens to it.
@@ -158,7 +164,7 @@ impl Story {
             }
             ["connects"] => self.calls(copy, CallEvent::Connected { connection: 1, member }),
             ["closes"] => self.calls(copy, CallEvent::Disconnected { connection: 1 }),
-            [how @ ("reads" | "counts" | "lags")] => {
+            [how @ ("reads" | "counts" | "lags" | "expired")] => {
                 self.txn(copy, how, None, &TxnOp::Range { keys: all_keys() })
             }
             [how @ ("watches" | "filters" | "replays")] => {
@@ -169,8 +175,15 @@ impl Story {
                     prev_kv: false,
                     progress_notify: false,
                 };
-                self.calls(copy, CallEvent::WatchOpened { watch: WatchId(1), member, request });
+                self.calls(copy, CallEvent::WatchOpened { watch: self.watch, member, request });
                 self.heard(copy, WatchContent::Created);
+            }
+            ["cancels"] => {
+                let (watch, why) = (self.watch, String::new());
+                self.calls(copy, CallEvent::WatchClosed { watch, why, by_program: true });
+            }
+            ["evicts", key] => {
+                self.txn(copy, "", Some("lock"), &TxnOp::Delete { keys: KeyRange::one(key) })
             }
             ["compacted"] => {
                 self.heard(copy, WatchContent::Compacted { compact_revision: self.revision })
@@ -198,6 +211,7 @@ impl Story {
             ["frees", key] => {
                 self.txn(copy, "", Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
             }
+            ["polls", key] => self.txn(copy, "", None, &TxnOp::Range { keys: KeyRange::one(key) }),
             ["probes", key] => {
                 self.txn(copy, "counts", None, &TxnOp::Range { keys: KeyRange::one(key) })
             }
@@ -218,11 +232,16 @@ impl Story {
     }
 }
 
-/// Returns the facts of a story. Each part is `wait`, `lab KEY VALUE`, `crash` or `down` for the
-/// member, or begins with the number of a copy.
+/// Returns the facts of a story. Each part is `wait`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
+/// `down` for the member, or begins with the number of a copy.
 fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
-    let mut story =
-        Story { script: Script::new(1), rows: Vec::new(), revision: 1, last_change: None };
+    let mut story = Story {
+        script: Script::new(1),
+        rows: Vec::new(),
+        revision: 1,
+        last_change: None,
+        watch: WatchId(1),
+    };
     for copy in (101..101 + copies).map(MemberNo) {
         story.add(Event::Program { copy, event: ProgramEvent::Planned("app".into()) });
         story.add(Event::Program { copy, event: ProgramEvent::Configured(Box::default()) });
@@ -231,6 +250,7 @@ fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
         match Vec::from_iter(part.split(' '))[..] {
             ["wait"] => story.script = story.script.wait(3_000),
             ["crash"] => story.script = story.script.asked(Command::Crash { member: MemberNo(1) }),
+            ["watch", number] => story.watch = WatchId(number.parse().unwrap()),
             ["down"] => story.script = story.script.down(1),
             ["lab", key, value] => {
                 let call = Call::Put { key: key.into(), value: value.into() };
@@ -452,6 +472,11 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
     let after_loss = |rest: &str| {
         format!("1 puts s/1 a, 2 puts s/2 a, 1 takes lock, lab lock -, 2 takes lock, {rest}")
     };
+    let with_address = |removal: &str| {
+        format!(
+            "1 takes lock, 1 takes address, lab lock -, 2 takes lock, 1 refused x, {removal}, 2 takes address"
+        )
+    };
     check(
         "locks",
         2,
@@ -459,6 +484,9 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             (&after_loss("1 refused result"), Valid),
             (&after_loss("1 refused result, 1 puts s/1 b"), Valid),
             (&after_loss("1 puts result a"), Invalid),
+            (&after_loss("1 refused x, 2 held result a"), Invalid),
+            (&with_address("2 evicts address"), Valid),
+            (&with_address("2 deletes address"), Invalid),
             (&after_loss("1 unanswered result a"), Invalid),
             (&after_loss("1 deletes lock"), Invalid),
             (&after_loss("1 refused x, 1 abandons lock"), Unknown),
@@ -552,9 +580,72 @@ fn a_copy_with_a_stuck_watch_or_token_is_not_in_sync() {
         ("1 watches, 1 compacted, 1 reads", true),
         ("1 reads, 1 expired x 1, 1 reads", false),
         ("1 reads, 1 expired x 1, 1 puts x 1", true),
+        ("1 reads, 1 expired, 1 puts x 1", false),
+        ("1 reads, 1 expired, 1 reads", true),
+        ("1 reads, 1 expired a/x 1, 1 puts b/x 1", false),
     ] {
         assert_eq!(facts_of(text, 1, true).holds(&in_sync, &first, 0), expected, "{text}");
     }
+}
+
+/// A missed change did not count in the pause between two watches.
+#[test]
+fn a_range_that_is_watched_again_was_not_given_up() {
+    let (in_sync, first) = ("p1 in sync".parse().unwrap(), [MemberNo(101)].into());
+    for (rest, expected) in [("1 cancels", true), ("1 cancels, 1 watches, 1 cancels", false)] {
+        let text = format!("1 watches, 2 puts k/1 a, {rest}");
+        assert_eq!(facts_of(&text, 2, true).holds(&in_sync, &first, 0), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_change_of_an_unguarded_key_need_not_arrive() {
+    let (copy, mut facts) = (MemberNo(101), facts_of("1 watches, lab k/1 a", 1, true));
+    assert!(facts.oldest_missing(copy, u64::MAX).is_some());
+    let settings = facts.copies.get_mut(&copy).and_then(|it| it.settings.as_mut()).unwrap();
+    settings.unguarded.push("k/".into());
+    assert!(facts.oldest_missing(copy, u64::MAX).is_none());
+}
+
+/// One worker that had recovered hid the dead watches of the others.
+#[test]
+fn a_copy_is_in_sync_only_with_as_many_watches_as_before_the_fault() {
+    let (in_sync, first) = ("p1 in sync".parse().unwrap(), [MemberNo(101)].into());
+    for (rest, expected) in [
+        ("lab k/1 a, 1 hears", false),
+        ("lab k/1 a, 1 hears, watch 1, 1 hears", true),
+        ("watch 3, 1 watches, lab k/1 a, 1 hears", false),
+        ("lab k/1 a, 1 reads, watch 3, 1 watches", false),
+        ("lab k/1 a, 1 hears, 1 reads, watch 3, 1 watches", true),
+        ("lab k/1 a, 1 hears, 1 reads, watch 3, 1 watches, lab k/1 b, 1 hears", false),
+    ] {
+        let text = format!("1 connects, 1 watches, watch 2, 1 watches, 1 cut, {rest}");
+        assert_eq!(facts_of(&text, 1, true).holds(&in_sync, &first, 0), expected, "{text}");
+    }
+}
+
+/// A key that the program only polls was left out beside a watched one.
+#[test]
+fn each_followed_key_of_the_user_can_be_changed() {
+    let copy = MemberNo(101);
+    let mut facts = facts_of("lab k/1 a, lab polled 1, 1 watches, 1 polls polled", 1, true);
+    let given = [("k/1", vec!["a".into()]), ("polled", vec!["1".into(), "2".into()])];
+    let settings = facts.copies.get_mut(&copy).and_then(|it| it.settings.as_mut()).unwrap();
+    settings.keys = given.map(|(key, values)| (key.to_owned(), values)).into();
+    let change = facts.next_change(&[copy].into(), KeyChange::Change);
+    assert_eq!(change, Ok(Call::Put { key: "polled".into(), value: "2".into() }));
+    assert_eq!(facts.unchanged_key(copy, u64::MAX), Some("k/1"));
+    assert_eq!(facts.unchanged_key(copy, 0), None);
+}
+
+#[test]
+fn unguarded_keys_may_repeat_a_value() {
+    let text = "1 puts k/1 a, 1 puts k/2 b, 1 unanswered k/3 c, 1 puts k/4 c, 1 reads";
+    let (copy, mut facts) = (MemberNo(101), facts_of(text, 1, true));
+    assert_eq!(retries::judge(&facts, &[copy], None).judgement, Invalid);
+    let settings = facts.copies.get_mut(&copy).and_then(|it| it.settings.as_mut()).unwrap();
+    settings.unguarded.push("k/".into());
+    assert_eq!(retries::judge(&facts, &[copy], None).judgement, Valid);
 }
 
 #[test]
@@ -588,6 +679,8 @@ fn a_write_without_an_answer_is_not_applied_twice() {
         &[
             (&later("1 unanswered k/3 c, 1 puts k/3 c"), Valid),
             (&later("1 unanswered k/3 c, 1 reads"), Valid),
+            (&later("1 unanswered k/3 c, 1 reads, 1 puts done/3 c"), Valid),
+            ("1 unanswered k/1 a, 1 reads, 1 puts k/2 a, 1 puts k/3 b", Unknown),
             (
                 &later("1 puts k/3 c, 1 unanswered k/4 d, 1 reads, 1 puts k/5 c, 1 puts k/6 d"),
                 Unknown,
@@ -597,6 +690,12 @@ fn a_write_without_an_answer_is_not_applied_twice() {
             (&later("1 unanswered k/3 c, 1 reads, 1 puts k/4 d, 1 puts k/5 c"), Unknown),
             (&later("1 unanswered k/3 c, 1 unanswered k/3 c, 1 puts k/4 c"), Invalid),
             (&later("1 unanswered k/3 c, 1 counts"), Unknown),
+            (
+                &later(
+                    "1 puts j/1/state n, 1 puts j/2/state n, 1 unanswered j/3/spec c, 1 puts j/4/spec c",
+                ),
+                Invalid,
+            ),
             (&later("1 puts up/1 ok, 1 puts up/1 ok, 1 unanswered k/3 c, 1 puts k/4 c"), Invalid),
             (&later("1 unanswered k/3 c, 1 deletes k/3, 1 puts k/4 c"), Valid),
             (&later("1 unanswered k/3 c, 1 refused k/3 c, 1 puts k/4 c"), Unknown),

@@ -5,7 +5,6 @@ use lab_scenario::CallRule;
 
 use super::conditions::OUTPUT_CUT;
 use super::facts::{CopyFacts, ProgramFacts};
-use super::store::Store;
 use super::{fence, retries};
 use crate::{Finding, seconds};
 
@@ -75,7 +74,7 @@ impl ProgramFacts {
             let (guards, finding) = match rule {
                 CallRule::Watches => (
                     "each change of a followed key arrives, or the key is read again",
-                    each(&|no, copy| watches(no, copy, &self.store, evidence(has_lines))),
+                    each(&|no, copy| watches(self, no, copy, evidence(has_lines))),
                 ),
                 CallRule::Locks => (
                     "no write of a copy that has lost its lock is applied",
@@ -112,7 +111,13 @@ impl ProgramFacts {
 }
 
 /// The rule `watches` for one copy. `evidence` names lines or a check that show its use of the keys.
-fn watches(no: MemberNo, copy: &CopyFacts, store: &Store, evidence: Option<&str>) -> Finding {
+fn watches(
+    facts: &ProgramFacts,
+    no: MemberNo,
+    copy: &CopyFacts,
+    evidence: Option<&str>,
+) -> Finding {
+    let store = &facts.store;
     let CopyFacts { contact, delivery, missed, .. } = copy;
     let is_tested = delivery
         .last_arrived
@@ -124,11 +129,14 @@ fn watches(no: MemberNo, copy: &CopyFacts, store: &Store, evidence: Option<&str>
             seconds(at.at_micros)
         ));
     }
-    let untested = delivery.untested(store, contact.first_met.map_or(0, |fault| fault.seq));
-    let with_limit = |evidence: String| match untested.map(ToString::to_string) {
-        Some(keys) => format!(
-            "{evidence}; its watch on `{keys:.100}` was not tested: run again with --put for only such keys"
-        ),
+    let fault_seq = contact.first_met.map_or(0, |fault| fault.seq);
+    let watch = delivery.untested(store, fault_seq).map(ToString::to_string);
+    let key = || Some(format!("`{:.100}`", facts.unchanged_key(no, fault_seq)?));
+    let untested = watch.map(|keys| format!("its watch on `{keys:.100}`")).or_else(key);
+    let with_limit = |evidence: String| match &untested {
+        Some(keys) => {
+            format!("{evidence}; {keys} was not tested: run again with --put for only such keys")
+        }
         None => evidence,
     };
     match (contact.describe_unread().filter(|_| missed.is_some() || !is_tested), evidence, missed) {
