@@ -45,6 +45,25 @@ const FEW_FRAMES: &str = "{
     };
 }";
 
+/// Keeps the ids of the timers without a delay that have not run yet in `dueTimers`. Yew continues
+/// long work in such a timer.
+const DUE_TIMERS: &str = "{
+    const [later, clear] = [setTimeout.bind(window), clearTimeout.bind(window)];
+    const due = window.dueTimers = new Set();
+    window.clearTimeout = id => { due.delete(id); clear(id); };
+    window.setTimeout = (call, millis, ...rest) => {
+        if (millis !== 0) return later(call, millis, ...rest);
+        const id = later(() => { due.delete(id); call(...rest); });
+        due.add(id);
+        return id;
+    };
+}";
+
+/// Waits until the page has rendered all that it has begun.
+const RENDERED: &str = "(async () => {
+    while (window.dueTimers?.size) await new Promise(done => setTimeout(done, 1));
+})()";
+
 /// Scrolls to an element and waits until it has not moved for two frames, but not longer than 30
 /// frames. Returns its middle, and sets `clickArrived` to `false`. A click on the element sets it
 /// to `true`.
@@ -115,7 +134,7 @@ impl Chromium {
             devtools.call(events, json!({})).await?;
         }
         if std::env::var_os("RAFTLAB_LONG").is_none() {
-            let script = json!({ "source": FEW_FRAMES });
+            let script = json!({ "source": format!("{FEW_FRAMES}{DUE_TIMERS}") });
             devtools.call("Page.addScriptToEvaluateOnNewDocument", script).await?;
         }
         Ok(Tab { devtools, console_errors })
@@ -296,7 +315,10 @@ impl Tab {
         for event in events {
             answers.push(self.devtools.send(method, event).await?);
         }
-        try_join_all(answers).await.map(drop)
+        try_join_all(answers).await?;
+        // This fails if the input has opened another page.
+        self.value(RENDERED).await.ok();
+        Ok(())
     }
 
     /// Clicks the element with this selector.

@@ -92,23 +92,17 @@ impl LabPage {
         Ok(())
     }
 
-    /// The member that is shown as leader, such as `m2`.
+    /// Waits until a member is shown as leader, and returns its name, such as `m2`.
     pub(crate) async fn leader(&self) -> Result<String> {
-        let leader = self.tab.text(&leader_other_than("")).await?;
-        anyhow::ensure!(
-            !leader.is_empty(),
-            "find a leader among: {}",
-            self.tab.text(&rows_as_text(MEMBERS)).await?
-        );
-        Ok(leader)
+        self.wait_for_other_leader("").await
     }
 
     /// Waits until a member other than `old` is shown as leader.
     pub(crate) async fn wait_for_other_leader(&self, old: &str) -> Result<String> {
-        let condition = format!("{} !== ''", leader_other_than(old));
+        let condition = format!("(window.shownLeader = {}) !== ''", leader_other_than(old));
         let what = format!("a leader other than {old} is shown");
         self.tab.wait(&what, &condition, &rows_as_text(MEMBERS), TIMEOUT).await?;
-        self.tab.text(&leader_other_than(old)).await
+        self.tab.text("window.shownLeader").await
     }
 
     /// An expression for the role that the page shows for a member.

@@ -49,7 +49,7 @@ pub(super) async fn branches(environment: &Environment) -> Result<()> {
     tab.wait("the address is copied", copied, TEXT, TIMEOUT).await?;
     press_key(tab, "Escape").await?;
     // A button that gets the focus from the closing dialog would take the next key.
-    let is_closed = "!document.querySelector('#copy-address')?.checkVisibility()";
+    let is_closed = "document.activeElement.id === 'open-menu'";
     tab.wait("the dialog is closed", is_closed, TEXT, TIMEOUT).await?;
     run_until(tab, 4.0).await?;
     ensure!(address_at(tab, 35).await? == address, "see that the branch repeats the original");

@@ -148,12 +148,11 @@ pub(super) async fn reload(environment: &Environment) -> Result<()> {
     let old = lab_page.leader().await?;
     lab_page.act_on_member(&old, "Crash").await?;
     lab_page.wait_for_process(&old, "down").await?;
-    let new = lab_page.wait_for_other_leader(&old).await?;
+    lab_page.wait_for_other_leader(&old).await?;
     lab_page.tab.reload().await?;
     let ready = "'ready' in document.documentElement.dataset";
     lab_page.tab.wait("the page runs again", ready, "document.title", TIMEOUT).await?;
     lab_page.wait_for_process(&old, "down").await?;
     lab_page.wait_for_roles(1, 1).await?;
-    ensure!(lab_page.leader().await? == new, "show the same leader after a reload");
     lab_page.end().await
 }

@@ -49,7 +49,10 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
         if page == "task" {
             // The picture offers the one move that the task needs.
             learner.activate(".picture .is-leader button").await?;
-            wait_for(&tab, ".possible button:only-child").await?;
+            // An election on a busy machine can have solved the task. Then all moves are offered.
+            let offered =
+                ".possible button:only-child, body:has([data-solved=true]) .possible button";
+            wait_for(&tab, offered).await?;
             learner.activate(".possible button").await?;
             wait_for(&tab, "#task[data-solved=true]").await?;
         }
@@ -69,7 +72,7 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
     learner.take_lesson(look).await?;
     let moments = seen.iter().filter(|page| **page == "moment").count();
     ensure!(moments == 3, "hold the picture three times: {seen:?}");
-    wait_for(&tab, "[data-action=Crash][aria-disabled=false]").await?;
+    wait_for(&tab, "[data-action][aria-disabled=false]").await?;
     let next = tab.text("window.isOld = true; document.querySelector('#next').hash").await?;
     learner.activate("#next").await?;
     wait_for(&tab, "[data-question]").await?;

@@ -103,6 +103,7 @@ pub(super) async fn keyboard(environment: &Environment) -> Result<()> {
     lab_page.wait_enabled("Promote").await?;
     lab_page.tab.press(&newcomer, "v").await?;
     lab_page.wait_for_quorum("4,3,0").await?;
+    lab_page.wait_for_role("m4", "follower").await?;
     lab_page.wait_enabled("Make leader").await?;
     lab_page.tab.press(&newcomer, "t").await?;
     lab_page.wait_for_role("m4", "leader").await?;

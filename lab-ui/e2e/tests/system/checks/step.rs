@@ -5,6 +5,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
+use testkit::eventually;
 
 use crate::accessible::axe_source;
 use crate::checks::recovery::check_appearance;
@@ -14,6 +15,17 @@ use crate::lab_page::{LabPage, TIMEOUT};
 
 /// The text of the step mode's panel.
 const PANEL: &str = "document.querySelector('.step').innerText";
+
+/// Delivers the first messages of each link, and is true if none is left. The panel lists only the
+/// oldest ones, so those of the workload could hide later ones.
+const DELIVER_ALL: &str = "(held => {
+    const delivered = window.delivered ??= new Set();
+    for (const message of held.filter(one => !delivered.has(one.dataset.held))) {
+        delivered.add(message.dataset.held);
+        message.querySelector('button').click();
+    }
+    return held.length === 0;
+})([...document.querySelectorAll('[data-held]:nth-child(-n+3)')])";
 
 /// All events of one kind.
 fn of_kind<'a>(events: &'a [Value], kind: &str) -> Vec<&'a Value> {
@@ -41,14 +53,19 @@ pub(super) async fn step(environment: &Environment) -> Result<()> {
     click_step(&lab_page, "mode").await?;
     let on = "document.querySelector('[data-step=mode]').ariaPressed === 'true'";
     wait_for_panel(&lab_page, "time stands still", on).await?;
+    wait_for_panel(&lab_page, "all messages are delivered", DELIVER_ALL).await?;
 
-    // Wait for the next status report, because the last one can be older than the step mode. Each
-    // member reports its status every second.
-    lab_page.tab.value("new Promise(done => setTimeout(() => done(true), 1500))").await?;
+    // The first report can have been on its way when the time stopped.
+    let stopped = last_event(&lab_page).await?;
+    let ticks = eventually("two reports of the follower", async || {
+        let journal = events(&lab_page, stopped).await.ok()?;
+        let reports = of_kind(&journal, "Status").into_iter();
+        let mut own = reports.filter(|report| format!("m{}", report["member"]) == follower);
+        own.nth(1)?["status"]["election_elapsed_ticks"].as_u64()
+    })
+    .await;
     // One tick moves the follower's election timer by one.
     let passed = format!("document.querySelector('[data-ticks={follower}]').innerText");
-    let before = lab_page.tab.text(&passed).await?;
-    let ticks: u32 = before.split(' ').next().unwrap_or_default().parse()?;
     let began = last_event(&lab_page).await?;
     click_step(&lab_page, &format!("Tick {follower}")).await?;
     let one_more = format!("{passed}.startsWith('{} of ')", ticks + 1);

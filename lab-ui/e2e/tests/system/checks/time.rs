@@ -157,7 +157,10 @@ async fn go_back(tab: &Tab, environment: &Environment, name: &str) -> Result<()>
     let elected = format!("{LEADER} === '{new}' && {is_past}");
     tab.wait("the next event is the election", &elected, TEXT, TIMEOUT).await?;
     tab.click(".past-sign button").await?;
-    let as_now = format!("{PAGE_STATE} === {}", serde_json::to_string(&live)?);
+    // On a busy machine, the present can have another election.
+    let has_news =
+        format!("!({is_past}) && JSON.parse({PAGE_STATE}).story.length > ({live}).story.length");
+    let as_now = format!("{PAGE_STATE} === {} || {has_news}", serde_json::to_string(&live)?);
     tab.wait("the page shows the present state", &as_now, PAGE_STATE, TIMEOUT).await?;
 
     // A click on the tape or on a time in the story also shows that moment.
