@@ -135,22 +135,32 @@ impl PuzzlePage {
 
     /// Renders the harm beside the same game with the rule on.
     fn render_pair(&self, twin: &Twin) -> Html {
-        let card = |title, story: &[Piece], board: &Board, class| {
+        let card = |[title, caption]: [&str; 2], story: &[Piece], board: &Board, class| {
             let ring = tag("div", class, vec![render_ring(board, Controls::default())]);
             let below = vec![render_logs(board), render_lines(&board.clients)];
-            let parts =
-                vec![text("h3", "", title), render_lines(story), ring, tag("div", "", below)];
+            let parts = vec![
+                text("h3", "", title),
+                render_lines(story),
+                text("p", "sub picture-title", caption),
+                ring,
+                tag("div", "", below),
+            ];
             tag("div", "card", parts)
         };
         let with_rule = self.twin_film.board(&twin.frames, &twin.board);
         let cards = vec![
             card(
-                "Rule off: that move in words, then your final picture",
+                ["Rule off: that move", "The picture at the end of your game:"],
                 &twin.story_with_rule_off,
                 &self.view.board,
                 "",
             ),
-            card("Rule on: that move", &with_rule.story, with_rule, self.twin_film.class()),
+            card(
+                ["Rule on: that move", "The picture after that move:"],
+                &with_rule.story,
+                with_rule,
+                self.twin_film.class(),
+            ),
         ];
         let title =
             self.view.moves.get(twin.move_number.wrapping_sub(1)).map(|one| {
