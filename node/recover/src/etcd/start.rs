@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use node_restore::bolt::Reader;
 use node_restore::bolt::schema;
+use node_restore::directory::FIRST_TERM;
 use node_restore::report::{
     Circumstances, Damage, Fit, History, Misfit, Repair, Terms, Trust, ValueSum,
 };
@@ -416,7 +417,8 @@ impl Search<'_> {
         start.keys = keys;
         // Each restore writes the same index, so only the keys can show a database of another one.
         let has_later_put = newest_put.is_some_and(|put| log.traces.puts.may_have(as_row(&put)));
-        if log.traces.evidence.is_restored && start.stored <= log.start && has_later_put {
+        let is_unused = log.terms.term_at(start.stored) == Some(FIRST_TERM);
+        if log.traces.evidence.is_restored && is_unused && has_later_put {
             start.trust = start.trust.min(Trust::Unproven);
             start.damage.push(Damage::blocking(format!(
                 "database of another restore: {name} has applied no entry, but has a value of the \
