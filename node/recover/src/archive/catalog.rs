@@ -96,9 +96,9 @@ impl Catalog {
     pub fn earlier_histories(&self, replaced: &BTreeSet<BackupName>) -> Vec<EarlierHistory> {
         let pairs = self.snapshots.iter().zip(self.snapshots.iter().skip(1));
         let ends = pairs.filter_map(|(&snapshot, next)| {
-            let chain = self.chain_of(snapshot);
+            let chain = self.chain_around(snapshot);
             let revision = self.last_revision(snapshot);
-            let is_same_chain = chain.is_some() && chain == self.chain_of(*next);
+            let is_same_chain = chain.is_some() && chain == self.chain_around(*next);
             let went_back = !is_same_chain && next.revision < revision;
             (went_back || replaced.contains(&snapshot))
                 .then_some(EarlierHistory { snapshot, revision })
@@ -108,7 +108,7 @@ impl Catalog {
 
     /// Returns the revision of a snapshot, or the last one of its chain.
     pub fn last_revision(&self, snapshot: BackupName) -> i64 {
-        let end = self.chain_of(snapshot).and_then(|chain| self.end(chain));
+        let end = self.chain_around(snapshot).and_then(|chain| self.end(chain));
         end.map_or(snapshot.revision, |end| end.revision)
     }
 
@@ -116,6 +116,18 @@ impl Catalog {
     fn chain_of(&self, snapshot: BackupName) -> Option<Timestamp> {
         let base = self.files.iter().find(|file| file.part == ChainPart::Base(snapshot.at));
         base.map(|base| base.chain)
+    }
+
+    /// Like [`Self::chain_of`], but also for a snapshot without a base that a chain has passed. The
+    /// recorder was stopped before it could write that base.
+    fn chain_around(&self, snapshot: BackupName) -> Option<Timestamp> {
+        self.chain_of(snapshot).or_else(|| {
+            let chain = self.chains().into_iter().rfind(|chain| *chain < snapshot.at)?;
+            let (first, end) = (self.chain(chain).next()?, self.end(chain)?);
+            let has_passed = (first.revision..=end.revision).contains(&snapshot.revision)
+                && snapshot.at.as_second() < end.at.as_second();
+            has_passed.then_some(chain)
+        })
     }
 
     /// Returns for each interruption after a chain the first snapshot that has passed a revision.
@@ -169,7 +181,7 @@ impl Catalog {
 
     /// Keeps only one snapshot, and the chain that it belongs to with its other snapshots.
     pub fn keep_history_of(&mut self, snapshot: BackupName) {
-        let chain = self.chain_of(snapshot);
+        let chain = self.chain_around(snapshot);
         let others = chain.into_iter().flat_map(|chain| self.bases(chain));
         self.snapshots = others.map(|(other, _)| other).chain([snapshot]).collect();
         self.files.retain(|file| Some(file.chain) == chain);
@@ -258,9 +270,18 @@ impl Catalog {
         let alone = self.snapshots.iter().rfind(|it| it.at <= at && self.chain_of(**it).is_none());
         let chain = self.by_chain(|base| base.at <= at).pop();
         match (alone, chain) {
-            (alone, Some((end, starts))) if alone.is_none_or(|it| it.at <= end.at) => starts,
+            (Some(alone), Some((end, starts))) if !self.is_newer(*alone, end, at) => starts,
+            (None, Some((_, starts))) => starts,
             (alone, _) => alone.map(|snapshot| (*snapshot, None)).into_iter().collect(),
         }
+    }
+
+    /// Whether a snapshot is newer than the state that the chain with this `end` has at a time. A
+    /// recorder that is catching up writes old changes after the snapshot.
+    fn is_newer(&self, snapshot: BackupName, end: ChainFile, at: Timestamp) -> bool {
+        let later_pieces = self.chain(end.chain).filter(|it| it.number().is_some() && it.at >= at);
+        let reached = later_pieces.map(|piece| piece.revision).min().unwrap_or(end.revision);
+        snapshot.at > end.at || snapshot.at > end.chain && snapshot.revision > reached
     }
 }
 
@@ -272,4 +293,57 @@ pub(super) fn several_histories(revision: i64, snapshots: &[BackupName]) -> Reco
          these files instead of the directory: {}",
         names.join(", ")
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).expect("a time")
+    }
+
+    /// Returns a chain that begins at the second 10 with the revision 20, and has pieces at the
+    /// seconds 30 and 40 with the revisions 200 and 300. Beside it is a snapshot without a base.
+    fn chain_and_snapshot(second: i64, revision: i64) -> (Catalog, BackupName) {
+        let file =
+            |part, second, revision| ChainFile { chain: at(10), part, at: at(second), revision };
+        let files = [
+            file(ChainPart::Base(at(10)), 10, 20),
+            file(ChainPart::Piece(1), 30, 200),
+            file(ChainPart::Piece(2), 40, 300),
+        ];
+        let alone = BackupName { at: at(second), revision };
+        let snapshots = [BackupName { at: at(10), revision: 20 }, alone];
+        (Catalog { snapshots: snapshots.into(), files: files.into(), ..Catalog::default() }, alone)
+    }
+
+    #[test]
+    fn a_snapshot_is_used_if_the_chain_has_not_reached_it() {
+        for (second, revision, when, is_used) in [
+            (25, 9_000, When::Newest, true),
+            (25, 250, When::Newest, false),
+            (25, 250, When::Time(at(28)), true),
+            (25, 150, When::Time(at(28)), false),
+            (25, 9_000, When::Time(at(24)), false),
+            // An earlier history, and a later one.
+            (5, 9_000, When::Newest, false),
+            (50, 2, When::Newest, true),
+        ] {
+            let (catalog, alone) = chain_and_snapshot(second, revision);
+            let starts = catalog.starts(when).expect("a moment");
+            assert_eq!(starts[0].0 == alone, is_used, "{alone} for {when}");
+        }
+    }
+
+    #[test]
+    fn a_snapshot_that_the_chain_has_passed_begins_no_other_history() {
+        for (second, revision, expected) in
+            [(25, 150, None), (25, 2, Some(300)), (40, 150, Some(300))]
+        {
+            let (catalog, alone) = chain_and_snapshot(second, revision);
+            let earlier = catalog.earlier_histories(&BTreeSet::new());
+            assert_eq!(earlier.first().map(|history| history.revision), expected, "{alone}");
+        }
+    }
 }

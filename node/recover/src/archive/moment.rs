@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::Path;
 
 use etcd_api::mvccpb::KeyValue;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use node_restore::bolt::schema::{self, Lease};
 use node_restore::bolt::{Pair, WriteError};
 use node_restore::report::{Agreement, Alarm, History};
@@ -24,6 +24,10 @@ use crate::error::{At as _, RecoveryError, Result};
 use crate::progress::Meter;
 use crate::refuse;
 use crate::spool::Spool;
+
+/// Time by which the state in a snapshot can be newer than its name: the name has whole seconds, and
+/// the member is checked before the download.
+const NAME_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// A checked moment of a backup.
 pub struct BackupMoment {
@@ -94,8 +98,8 @@ impl BackupMoment {
                     moment.warnings.extend(errors);
                     if let Some(base) = base {
                         moment.add_pieces(archive, catalog, base, when, meter)?;
-                    } else if matches!(when, When::Time(_)) {
-                        moment.warnings.push(format!("no changes were recorded after {snapshot}"));
+                    } else if let When::Time(at) = when {
+                        moment.warnings.push(warning_without_pieces(snapshot, at));
                     }
                     if matches!(when, When::Revision(_)) {
                         moment.compare_with_later(archive, catalog, (snapshot, base), meter)?;
@@ -443,6 +447,18 @@ impl BackupMoment {
         keys.end_run()?;
         Ok(keys)
     }
+}
+
+/// Returns the warning for a time at which only a snapshot shows the keys.
+fn warning_without_pieces(snapshot: BackupName, at: Timestamp) -> String {
+    let warning = format!("no changes were recorded after {snapshot}");
+    if at.duration_since(snapshot.at) >= NAME_TOLERANCE {
+        return warning;
+    }
+    format!(
+        "{warning}. It was taken a moment after the time in its name, so it can have changes from \
+         after {at}"
+    )
 }
 
 impl Amendment for BackupMoment {

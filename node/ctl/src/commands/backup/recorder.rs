@@ -99,6 +99,7 @@ impl<'a> Recorder<'a> {
                     let text = format!("the chain ends at revision {revision}: {why}");
                     self.shared.report("chainEnded", &text);
                     self.has_chain = false;
+                    self.forget_snapshot_of_chain();
                     if why == ChainEnd::OtherChanges {
                         self.announce_other_history();
                     }
@@ -106,6 +107,16 @@ impl<'a> Recorder<'a> {
             }
             self.shared.context.client.disconnect().await;
             sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Keeps the next chain from beginning with a snapshot of the history that has just ended.
+    fn forget_snapshot_of_chain(&self) {
+        let Some(snapshot) = self.shared.new_snapshot.get() else { return };
+        let catalog = Catalog::read(&self.store).unwrap_or_default();
+        let Some(end) = catalog.end(self.chain.borrow().id) else { return };
+        if snapshot.received <= end.at && snapshot.name.revision <= end.revision {
+            self.forget(snapshot);
         }
     }
 
