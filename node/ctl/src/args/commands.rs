@@ -453,7 +453,7 @@ pub(crate) struct Save {
     #[cfg(feature = "program")]
     #[arg(long)]
     pub(crate) salvage: bool,
-    /// Refuse a directory that is not of the member with this hexadecimal id
+    /// Refuse a directory that is not of the member with this hexadecimal id, and replace no file
     #[cfg(feature = "program")]
     #[arg(long, value_name = "ID", value_parser = |id: &str| u64::from_str_radix(id, 16),
           conflicts_with = "salvage")]

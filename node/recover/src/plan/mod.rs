@@ -17,7 +17,7 @@ mod report_file;
 mod survivor;
 
 pub use assumptions::{Assumption, Finding, Verdict};
-pub use report_file::ReportFile;
+pub use report_file::{ReportFile, ReportedBackup};
 pub use survivor::{Obstacle, Survivor, SurvivorContent, Unusable};
 
 use node_restore::bolt::schema::Member;

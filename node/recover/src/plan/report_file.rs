@@ -42,6 +42,52 @@ pub struct ReportFile {
     pub database: Option<SnapshotFacts>,
     /// Its path; `None` for the usual one.
     pub database_path: Option<String>,
+    /// The content of the flag `--backup`. It can have writes that the directory lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<ReportedBackup>,
+}
+
+/// A snapshot or a moment of a backup, on the machine of a report.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ReportedBackup {
+    path: String,
+    /// The arguments that name it to a restore.
+    arguments: Vec<String>,
+    /// `None` if there is an `error`.
+    facts: Option<SnapshotFacts>,
+    /// The verified SHA-256; a copied database has none.
+    hash: Option<[u8; 32]>,
+    error: Option<String>,
+}
+
+impl ReportedBackup {
+    /// Returns `None` for a member's directory, which needs a report of its own.
+    pub fn of(Survivor { path, arguments, content, .. }: Survivor) -> Option<Self> {
+        let backup = Self { path, arguments, ..Self::default() };
+        match content {
+            SurvivorContent::Snapshot(facts) => {
+                Some(Self { hash: facts.hash, facts: Some(*facts), ..backup })
+            }
+            SurvivorContent::Unusable(unusable) => {
+                Some(Self { error: Some(unusable.why), ..backup })
+            }
+            SurvivorContent::Directory(_) => None,
+        }
+    }
+
+    fn into_survivor(self, host: Option<String>) -> Survivor {
+        let Self { path, arguments, facts, hash, error } = self;
+        let content = match facts {
+            Some(facts) => SurvivorContent::Snapshot(Box::new(SnapshotFacts { hash, ..facts })),
+            None => SurvivorContent::Unusable(Unusable {
+                why: error.unwrap_or_default(),
+                obstacle: Obstacle::Damage,
+                log: None,
+            }),
+        };
+        Survivor { host, arguments, ..Survivor::new(path, content) }
+    }
 }
 
 impl ReportFile {
@@ -60,7 +106,7 @@ impl ReportFile {
         Ok(file)
     }
 
-    /// Returns the directory, and before it its database if only that is usable.
+    /// Returns the directory, before it its database if only that is usable, and after it its backups.
     pub fn survivors(self) -> Vec<Survivor> {
         let host = Some(self.host).filter(|host| !host.is_empty());
         let usual = || node_restore::directory::database(Path::new(&self.path));
@@ -69,6 +115,8 @@ impl ReportFile {
             host: host.clone(),
             ..Survivor::new(database_path, SurvivorContent::Snapshot(Box::new(facts)))
         });
+        let backups = self.backups.into_iter().map(|backup| backup.into_survivor(host.clone()));
+        let backups: Vec<_> = backups.collect();
         let content = match self.member {
             Some(report) => SurvivorContent::Directory(Box::new(report)),
             None => SurvivorContent::Unusable(Unusable {
@@ -89,6 +137,6 @@ impl ReportFile {
                 .arguments
                 .extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
-        database.into_iter().chain([directory]).collect()
+        database.into_iter().chain([directory]).chain(backups).collect()
     }
 }

@@ -31,12 +31,29 @@ pub(crate) async fn save(context: &Context, args: &Save) -> Result<(), Failure> 
         return snapshot::save_from_cluster(context, args).await;
     };
     let write = async |part: &Path| {
+        refuse_to_replace(args)?;
         let work = LongWork::begin()?;
         let saved = write_file(Path::new(data_dir), args, part, &work.meter);
         print_error(&work.end(saved.map_err(|failure| failed(failure.text)))?);
         Ok(())
     };
     snapshot::save_with(context, args, write).await
+}
+
+/// Fails if the snapshot would replace its own backup, or with `--member` any file. A plan prints that
+/// flag for another machine, whose files it has not seen.
+fn refuse_to_replace(args: &Save) -> Result<(), Failure> {
+    let existing = |path: &Path| path.canonicalize().ok().filter(|path| path.is_file());
+    let Some(name) = args.file.words.first().map(Path::new) else { return Ok(()) };
+    let Some(file) = existing(name).filter(|_| !name.starts_with("/dev")) else { return Ok(()) };
+    let is_backup = args.directory.backup.as_deref().and_then(existing) == Some(file);
+    if is_backup || args.member.is_some() {
+        return Err(failed(format!(
+            "{} exists, and can be the only copy of some keys: rename it, or save to another name",
+            name.display()
+        )));
+    }
+    Ok(())
 }
 
 /// Writes the snapshot to the file `part`, and syncs the file. Returns a description of its content.

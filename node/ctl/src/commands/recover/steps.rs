@@ -5,6 +5,7 @@ use std::path::Path;
 
 use node_recover::plan::{RecoveryPlan, SurvivorContent};
 use node_restore::bolt::schema::Member;
+use node_restore::report::Report;
 use serde_json::{Value, json};
 
 use crate::quote::shell_word;
@@ -67,10 +68,17 @@ impl NewCluster {
         let arguments = format!("{dot}{}", arguments.join(" "));
         let (source, revision) = match &choice.content {
             SurvivorContent::Directory(report) => {
-                let guard = choice.host.iter().map(|_| format!(" --member {:x}", report.member));
-                let flags = arguments + &guard.collect::<String>();
-                new.commands.push(format!("raft-ctl snapshot save --data-dir {flags} {word}.db"));
-                (format!("{word}.db"), report.revision)
+                let Report { member, revision, .. } = **report;
+                let (flags, file) = match choice.host {
+                    None => (arguments, format!("{word}.db")),
+                    // The files of other machines are unknown, so the name says what this one has.
+                    Some(_) => (
+                        format!("{arguments} --member {member:x}"),
+                        format!("{word}-{:x}-rev-{revision}.db", member >> 40),
+                    ),
+                };
+                new.commands.push(format!("raft-ctl snapshot save --data-dir {flags} {file}"));
+                (file, revision)
             }
             SurvivorContent::Snapshot(facts) if facts.hash.is_some() => (arguments, facts.revision),
             SurvivorContent::Snapshot(facts) => (arguments + " --skip-hash-check", facts.revision),

@@ -5,7 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use node_recover::archive::{Archive as _, BackupMoment, BackupName, Catalog, DOUBTFUL, When};
-use node_recover::plan::{Obstacle, ReportFile, Survivor, SurvivorContent, Unusable};
+use node_recover::plan::{
+    Obstacle, ReportFile, ReportedBackup, Survivor, SurvivorContent, Unusable,
+};
 use node_recover::{At as _, Meter, SnapshotFacts};
 use node_restore::report::{Report, Trust};
 
@@ -37,10 +39,14 @@ pub(super) fn print_report(
     let flags = DirectoryFlags { wal_dir, backup, identity, disputed: flags.disputed.clone() };
     let backups = Vec::from_iter(flags.backup.clone());
     let file = read_directory(&absolute(dir), &flags, &backups, &work.meter);
+    let of_backup = read_all(&[], &flags, &work.meter).unwrap_or_else(|error| {
+        backups.iter().map(|backup| unusable(backup, error.text.clone())).collect()
+    });
     work.hide();
     work.check()?;
+    let backups = of_backup.into_iter().filter_map(ReportedBackup::of).collect();
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let file = ReportFile { host: host.trim().to_owned(), ..file };
+    let file = ReportFile { host: host.trim().to_owned(), backups, ..file };
     print(format!("{}\n", serde_json::json!(file)))?;
     file.error.map_or(Ok(()), |why| Err(Failure::error(why)))
 }
@@ -80,6 +86,8 @@ pub(super) fn read_all(
     let is_backup = |it: &&Survivor| it.snapshot().is_some_and(|facts| facts.hash.is_some());
     let mut snapshots: Vec<_> = by_path.iter().flatten().filter(is_backup).collect();
     snapshots.sort_by_key(|survivor| survivor.snapshot().map(|facts| -facts.revision));
+    // The backup of a report is on another machine.
+    snapshots.retain(|survivor| survivor.host.is_none() || Path::new(&survivor.path).exists());
     let snapshots = snapshots.iter().map(|survivor| PathBuf::from(&survivor.arguments[0]));
     let backups: Vec<_> = flags.backup.clone().into_iter().chain(snapshots).collect();
     for at in directories {

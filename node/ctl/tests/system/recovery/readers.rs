@@ -127,6 +127,34 @@ async fn a_plan_names_the_data_that_it_has_not_read() {
     }
 }
 
+/// The report left out a backup with newer writes, and the plan's command replaced that file.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_a_report_counts_and_is_never_replaced() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    while group.put(1, "order", "1").await < 9 {}
+    group.ctl("snapshot save rescued.db");
+    group.crash(1);
+    group.shell("rm -r m1.etcd; mkdir laptop");
+    group.start(1);
+    group.put(1, "heartbeat", "1").await;
+    group.crash(1);
+    let plan = |flags: &str| -> serde_json::Value {
+        group.shell(&format!("raft-ctl recover report m1.etcd {flags} > laptop/1.json"));
+        let text = group.shell("cd laptop; raft-ctl recover plan -w json 1.json");
+        serde_json::from_str(&text).unwrap()
+    };
+
+    let with_backup = plan("--backup rescued.db");
+    assert_eq!(with_backup["hasEveryAcknowledgedWrite"], false);
+    assert_has(&group.shell(with_backup["commands"][0].as_str().unwrap()), "up to revision 9");
+
+    group.shell(plan("")["commands"][0].as_str().unwrap());
+    for flags in ["--member 7", "--backup ./rescued.db"] {
+        group.refuses(&format!("snapshot save --data-dir m1.etcd {flags} rescued.db"), "exists");
+    }
+    assert_eq!(group.json("snapshot status rescued.db")["revision"], 9);
+}
+
 /// The plan called the whole directory unusable.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_newest_backup_does_not_hide_the_older_ones() {
