@@ -27,6 +27,12 @@ const UNREAD_METHODS: [(&str, Unreadable); 4] = [
     ("/v3electionpb.Election/Observe", Unreadable("the leader of an election")),
 ];
 
+/// Methods whose request has a password.
+const METHODS_WITH_PASSWORD: [&str; 3] = ["Authenticate", "UserAdd", "UserChangePassword"];
+
+/// Start of etcd's fixed error texts. Other errors, such as a JSON parser's, can quote the request.
+const FIXED_ERROR_START: &str = "etcdserver: ";
+
 /// The events of one connection that have not been taken yet.
 #[derive(Debug)]
 pub(crate) struct Reports {
@@ -245,7 +251,7 @@ impl Exchange {
             other => Status::unknown(format!("HTTP status {other}")),
         });
         if status.code() != Code::Ok {
-            return self.end(&meaning::failure(&status), false, reports);
+            return self.end(&meaning::failure(&self.without_password(status)), false, reports);
         }
         // A stream can end before all its requests have an answer.
         if self.bodies.member.is_some() {
@@ -253,6 +259,15 @@ impl Exchange {
         }
         let answer = Answer { revision: 0, term: 0, value: None, number: 0 };
         self.end(&Outcome::Ok(answer), false, reports);
+    }
+
+    /// Replaces the text of an error that could quote a password by the description of its code.
+    fn without_password(&self, status: Status) -> Status {
+        let has_password = METHODS_WITH_PASSWORD.contains(&self.name.as_str());
+        if has_password && !status.message().starts_with(FIXED_ERROR_START) {
+            return Status::new(status.code(), status.code().description());
+        }
+        status
     }
 
     /// Reports that the open requests get no answer, and that the watches have ended.

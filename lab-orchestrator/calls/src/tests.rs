@@ -186,6 +186,23 @@ fn passwords_and_tokens_are_in_no_event() {
 }
 
 #[test]
+fn an_error_that_quotes_a_password_is_not_recorded() {
+    let events_after = |path: &str, error: &str| {
+        let mut wire = Wire::new(64);
+        wire.passes(Program, &post(path, r#"{"name":"a","password":987654}"#));
+        let body = format!(r#"{{"error":"{error}","code":3,"message":"{error}"}}"#);
+        wire.passes(Member, &chunked(400, &[&body]));
+        format!("{:?}", wire.events())
+    };
+    for path in ["auth/authenticate", "auth/user/add", "auth/user/changepw"] {
+        let events = events_after(path, "invalid type: integer 987654");
+        assert!(events.contains("Fail") && !events.contains("987654"), "{events}");
+    }
+    let refusal = "etcdserver: authentication failed, invalid user ID or password";
+    assert!(events_after("auth/authenticate", refusal).contains(refusal));
+}
+
+#[test]
 fn only_a_list_of_members_gets_the_addresses_of_the_links() {
     let members = r#"{"members":[{"clientURLs":["http://127.0.0.1:23791"]}]}"#;
     for (path, has_link) in [("cluster/member/list", true), ("maintenance/status", false)] {
