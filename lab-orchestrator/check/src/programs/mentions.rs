@@ -29,6 +29,12 @@ const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
 const FAILURE: [&str; 8] =
     ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
+/// Beginnings of words by which a program says that it does not use a value.
+const DISMISSAL: [&str; 3] = ["ignor", "skip", "discard"];
+
+/// Number of the words before a key that can dismiss its value.
+const DISMISSAL_WORDS: usize = 4;
+
 /// Names of fields whose value can report a failure.
 const RESULT_FIELDS: [&str; 3] = ["status", "result", "outcome"];
 
@@ -43,6 +49,8 @@ struct Mention {
     earlier_seq: u64,
     /// Whether a word before the key reports a failure.
     is_failure: bool,
+    /// Whether a word before the key says that the value is not used.
+    is_dismissed: bool,
     /// Whether a word in the line reports a deletion.
     is_deletion: bool,
     /// Whether nothing follows the key in its own line.
@@ -167,6 +175,22 @@ fn reports(text: &str, words: &[&str]) -> bool {
         .any(|(at, _)| begins_with(&text[at..], words))
 }
 
+/// Whether the words right before a key say that its value is not used, as `ignoring old update` does.
+fn dismisses(before_key: &str) -> bool {
+    let clause = before_key.rsplit([',', ';', '.', '/']).next().unwrap_or_default();
+    let words = clause.split_whitespace().rev().take(DISMISSAL_WORDS);
+    words.filter(|word| !word.contains(['=', '_'])).any(|word| {
+        let word = word.trim_start_matches(|it: char| !it.is_alphanumeric()).to_lowercase();
+        DISMISSAL.iter().any(|start| word.starts_with(start))
+    })
+}
+
+/// Whether a line cannot tell two values apart, because the lab has kept only their equal beginnings.
+fn look_alike(one: &str, other: &str) -> bool {
+    let start = |value| beginning_of_cut_value(value).unwrap_or(value);
+    start(one) == start(other)
+}
+
 /// Whether the first word after a value, or a field such as `status`, reports a failure. Another word
 /// can be about an earlier try.
 fn fails_after(rest: &str, value: &str) -> bool {
@@ -189,13 +213,12 @@ impl Mentions {
         let has_deletion = || !is_ending && reports(&text, &DELETION);
         let mut is_deletion = None;
         for (at, _) in text.match_indices(prefix) {
+            let before = &text[text.floor_char_boundary(at.saturating_sub(200))..at];
             let mention = Mention {
                 newest: line.clone(),
                 earlier_seq: 0,
-                is_failure: reports(
-                    &text[text.floor_char_boundary(at.saturating_sub(200))..at],
-                    &FAILURE,
-                ),
+                is_failure: reports(before, &FAILURE),
+                is_dismissed: dismisses(before),
                 is_deletion: *is_deletion.get_or_insert_with(has_deletion),
                 is_bare: false,
             };
@@ -208,7 +231,11 @@ impl Mentions {
         }
     }
 
-    fn insert(&mut self, text: String, mention: Mention) {
+    fn insert(&mut self, mut text: String, mention: Mention) {
+        // A dismissed repetition must not replace the line that has used the value.
+        if mention.is_dismissed {
+            text.push('\n');
+        }
         let earlier_seq = self.all.get(&text).map_or(0, |earlier| earlier.newest.at.seq);
         self.all.insert(text, Mention { earlier_seq, ..mention });
     }
@@ -281,10 +308,15 @@ impl Mentions {
         let Some(&(last_rest, last)) = mentions.first() else {
             return Err((format!("{stored}, but {copy} never printed this key"), Vec::new()));
         };
-        let statement = mentions.iter().find(is_statement);
-        let is_stated = value.is_empty()
-            || statement
-                .map_or(!known.prints_all, |it| stated(it.0, prefix, &values) == Some(value));
+        // For a writer, a skipped key is one that it has found stored.
+        let is_used = |(_, mention): &&(&str, &Mention)| {
+            !mention.is_dismissed || known.written.contains_key(key)
+        };
+        let statement = mentions.iter().filter(is_used).find(is_statement);
+        let has_value = |(rest, _): &(&str, &Mention)| {
+            stated(rest, prefix, &values).is_some_and(|stated| look_alike(stated, value))
+        };
+        let is_stated = value.is_empty() || statement.map_or(!known.prints_all, has_value);
         let stating = statement.map_or(last, |(_, mention)| mention);
         let (mention, reason) = match known.unanswered.get(key) {
             Some(false) if !is_stated => {

@@ -155,16 +155,18 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
     let with_repeats = families_with_repeats(first_doubt.invoked.seq);
     let with_late_repeats = families_with_repeats(u64::MAX);
     // A library can retry under the same key, before its caller retries under a new one.
-    let mut pairs =
-        by_value.iter().flat_map(|(of, puts)| puts.windows(2).map(move |pair| (of, pair)));
-    pairs.find_map(|((copy, value), pair)| {
+    let pairs = by_value.iter().flat_map(|(of, puts)| puts.windows(2).map(move |pair| (of, pair)));
+    let findings = pairs.filter_map(|((copy, value), pair)| {
         let (first, second) = (pair.first().filter(|it| it.write.is_unknown())?, pair.get(1)?);
         let family = key_family(first.key);
         let is_removed = is_rolled_back(facts, first, second);
-        let is_confirmed = has_answered_retry(facts, first, second) || has_gone_on(facts, first, second);
+        // This is the next step of the same work, if answered puts are copied to other folders too.
+        let is_elsewhere = has_answer_between(facts, first, second) && family != key_family(second.key);
+        let is_confirmed =
+            is_elsewhere || has_answered_retry(facts, first, second) || has_gone_on(facts, first, second);
         if with_repeats.contains(&field_family(first.key))
             || is_removed && !consumes(applied, &family)
-            || has_answer_between(facts, first, second) && family != key_family(second.key)
+            || is_elsewhere && with_late_repeats.contains(&field_family(first.key))
         {
             return None;
         }
@@ -211,7 +213,8 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         }
         let why = format!("{why}. If two of its writes can have equal values, give --unguarded PREFIX");
         Some(Finding::invalid(why, [first.write.invoked.seq, second.write.invoked.seq]))
-    })
+    });
+    findings.reduce(|worst, next| if next.judgement > worst.judgement { next } else { worst })
 }
 
 /// Returns the family of a key, with the name of its field if each record has a folder. So the repeated

@@ -358,6 +358,7 @@ fn at_most_one_copy_says_that_it_leads() {
 
 #[test]
 fn lines_agree_with_the_keys_in_both_directions() {
+    let long = "host-".repeat(60);
     check(
         "sees",
         1,
@@ -372,6 +373,12 @@ fn lines_agree_with_the_keys_in_both_directions() {
             ("lab k/1 1, lab k/2 1, 1 says k/1=0 k/2=1", Invalid),
             ("lab k/1 a, 1 says k/1 a, 1 says k/apply.go:42 applied a", Valid),
             ("lab k/1 a, 1 says ready", Invalid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says ignoring stale update k/1=b", Invalid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1=b, 1 says skipped old event k/1=a", Valid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says cache discarded; loaded k/1=b", Valid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says skipped=2 k/1=b", Valid),
+            (&format!("lab k/1 {long}a, lab k/1 {long}b, 1 says k/1={long}b"), Valid),
+            (&format!("lab k/1 {long}b, lab k/1 {long}a, 1 says k/1={long}a"), Valid),
             ("lab k/1 a, 1 says k/1 a, 1 says k/2 a", Invalid),
             ("lab k/1 a, lab k/2 b, 1 reads, lab k/2 -, 1 reads, 1 says k/1 a k/2 b", Valid),
             ("lab k/1 a, lab k/2 b, lab k/2 -, 1 reads, 1 says k/1 a k/2 b, 1 says k/2 b", Invalid),
@@ -679,7 +686,8 @@ fn a_write_without_an_answer_is_not_applied_twice() {
         &[
             (&later("1 unanswered k/3 c, 1 puts k/3 c"), Valid),
             (&later("1 unanswered k/3 c, 1 reads"), Valid),
-            (&later("1 unanswered k/3 c, 1 reads, 1 puts done/3 c"), Valid),
+            (&later("1 unanswered k/3 c, 1 reads, 1 puts west/3 c"), Unknown),
+            (&later("1 unanswered k/3 c, 1 reads, 1 puts done/3 c, 1 puts done/2 b"), Valid),
             ("1 unanswered k/1 a, 1 reads, 1 puts k/2 a, 1 puts k/3 b", Unknown),
             (
                 &later("1 puts k/3 c, 1 unanswered k/4 d, 1 reads, 1 puts k/5 c, 1 puts k/6 d"),
@@ -699,7 +707,10 @@ fn a_write_without_an_answer_is_not_applied_twice() {
             (&later("1 puts up/1 ok, 1 puts up/1 ok, 1 unanswered k/3 c, 1 puts k/4 c"), Invalid),
             (&later("1 unanswered k/3 c, 1 deletes k/3, 1 puts k/4 c"), Valid),
             (&later("1 unanswered k/3 c, 1 refused k/3 c, 1 puts k/4 c"), Unknown),
-            (&later("1 unanswered k/3 c, 1 refused k/3 c, 1 puts done/3 c"), Valid),
+            (
+                &later("1 unanswered k/3 c, 1 refused k/3 c, 1 puts done/3 c, 1 puts done/2 b"),
+                Valid,
+            ),
             (&later("1 puts out/1 a, 1 puts out/2 b, 1 unanswered k/3 c, 1 puts k/4 c"), Invalid),
             (&later("1 deletes k/1, 1 unanswered k/3 c, 1 deletes k/3, 1 puts k/4 c"), Unknown),
             (
