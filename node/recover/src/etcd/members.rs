@@ -6,7 +6,7 @@
 //! The log also has the additions that etcd has refused, such as that of a second learner. The
 //! database shows which of them it has accepted, and only an accepted member publishes its name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -101,12 +101,19 @@ fn is_removed_after(log: &Log, member: u64, index: u64) -> bool {
     })
 }
 
-/// Whether the log adds or removes any member from an index on. A new URL does not count.
-pub(super) fn are_changed_from(log: &Log, index: u64) -> bool {
-    log.member_changes.iter().filter(|entry| entry.index >= index).any(|entry| {
-        !ConfChange::decode(entry.data.as_deref().unwrap_or_default())
-            .is_ok_and(|change| change.kind == UPDATE)
-    })
+/// Whether the member of a report was the only voter at an index: the log adds each other voter from
+/// there on, and removes no member.
+pub(super) fn was_only_voter_at(log: &Log, report: &Report, index: u64) -> bool {
+    let mut voters = BTreeSet::from_iter(report.voters.iter().flatten().copied());
+    for entry in log.member_changes.iter().filter(|entry| entry.index >= index) {
+        match ConfChange::decode(entry.data.as_deref().unwrap_or_default()) {
+            Ok(ConfChange { kind: REMOVE, .. }) | Err(_) => return false,
+            Ok(_) if entry.term <= FIRST_TERM => return false,
+            Ok(ConfChange { kind: ADD_VOTER, member, .. }) => _ = voters.remove(&member),
+            Ok(_) => {}
+        }
+    }
+    voters == [report.member].into()
 }
 
 /// Whether the log adds this member after the entry `stored`, or removes it.
@@ -179,7 +186,9 @@ mod tests {
         let stored = vec![member(1, "http://a"), member(2, "http://b")];
         describe(&mut report, &log, Some(&snap), stored).unwrap();
         assert_eq!(report.members, [member(1, "http://c"), member(3, "http://b")]);
-        assert!(are_changed_from(&log, 12) && !are_changed_from(&log, 13));
+        report.member = 1;
+        let was_alone = [11, 12, 13].map(|index| was_only_voter_at(&log, &report, index));
+        assert_eq!(was_alone, [false, true, false]);
     }
 
     #[test]

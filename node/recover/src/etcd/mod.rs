@@ -19,6 +19,7 @@
 //! Source: `etcd-io/etcd server/etcdserver/{apply,apply_auth,server}.go`, `server/auth/store.go`
 //! and `server/wal/decoder.go` of 3.5.
 
+mod alarms;
 mod frames;
 mod guards;
 mod keys;

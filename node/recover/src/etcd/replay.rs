@@ -14,6 +14,7 @@ use pb::alarm_request::AlarmAction;
 use pb::request_op::Request as Operation;
 use prost::Message as _;
 
+use super::alarms::{AlarmId, Disarmed};
 use super::keys::Keys;
 use super::ranges::End;
 use super::request::{Caller, KeyRequest, Request, UserRequest, operations};
@@ -40,8 +41,11 @@ pub(super) struct Replay {
     keys: Keys,
     users: Users,
     leases: BTreeMap<i64, Lease>,
-    /// Kind and member of each alarm.
-    alarms: BTreeSet<(i32, u64)>,
+    alarms: BTreeSet<AlarmId>,
+    /// Those of them that the database lacks.
+    restored_alarms: Vec<Disarmed>,
+    /// Such an alarm, if a request was refused during it.
+    pub(super) refusing_restored_alarm: Option<Disarmed>,
     /// Whether both kinds of alarm were active since the last time without one. Which of them etcd
     /// then obeys depends on their order, and on its restarts.
     has_mixed_alarms: bool,
@@ -70,6 +74,8 @@ impl Replay {
             users: Users::load(database, version)?,
             leases: database.leases()?,
             alarms: database.alarms()?.iter().map(|alarm| (alarm.kind, alarm.member)).collect(),
+            restored_alarms: Vec::new(),
+            refusing_restored_alarm: None,
             has_mixed_alarms: false,
             refused_at: None,
             compacted: database.meta.compacted().unwrap_or(-1),
@@ -78,6 +84,14 @@ impl Replay {
             has_dispute: false,
             revoked: BTreeMap::new(),
         })
+    }
+
+    /// Raises the alarms again that etcd 3.4 has removed from its database without a new index.
+    pub(super) fn restore_alarms(&mut self, disarmed_later: impl Iterator<Item = Disarmed>) {
+        if self.version < "3.5" {
+            let is_missing = |disarmed: &Disarmed| self.alarms.insert(disarmed.alarm);
+            self.restored_alarms = disarmed_later.filter(is_missing).collect();
+        }
     }
 
     /// The revision after the requests so far.
@@ -129,7 +143,11 @@ impl Replay {
             ),
         };
         match request {
-            _ if !is_applied && !self.alarms.is_empty() => self.refused_at = Some(self.revision()),
+            _ if !is_applied && !self.alarms.is_empty() => {
+                self.refused_at = Some(self.revision());
+                let restored = self.restored_alarms.iter().min_by_key(|alarm| alarm.is_proven);
+                self.refusing_restored_alarm = self.refusing_restored_alarm.or(restored.copied());
+            }
             _ if !is_applied => {}
             Request::Users(request) => self.users.apply(request),
             Request::Keys(request) => self.perform(request)?,
@@ -166,7 +184,8 @@ impl Replay {
             KeyRequest::Alarm(it) => match it.action() {
                 AlarmAction::Activate => self.alarms.extend([(it.alarm, it.member_id)]),
                 AlarmAction::Deactivate => {
-                    self.alarms.retain(|old| *old != (it.alarm, it.member_id))
+                    self.alarms.remove(&(it.alarm, it.member_id));
+                    self.restored_alarms.retain(|old| old.alarm != (it.alarm, it.member_id));
                 }
                 AlarmAction::Get => {}
             },

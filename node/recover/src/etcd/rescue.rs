@@ -160,6 +160,7 @@ impl Rescue {
         evidence.has_voted_without_log &= !self.has_joined_few_voters(log)?;
 
         let mut replay = Replay::new(&database, keys, version, self.disputed)?;
+        replay.restore_alarms(log.traces.alarms.disarmed_after(stored));
         log.entries(stored, last, meter, &mut |entry| {
             let index = entry.index;
             let is_new_term = report.log.term_at(index - 1) != Some(entry.term);
@@ -176,6 +177,16 @@ impl Rescue {
             }
             Ok(())
         })?;
+        if let Some(alarm) = replay.refusing_restored_alarm {
+            report.damage.push(Damage::blocking(format!(
+                "disarmed alarm: {} lacks an alarm that has refused later entries, so a start of etcd \
+                 3.4 would apply them; they are left out",
+                database.name
+            )));
+            if !alarm.is_proven {
+                evidence.trust = evidence.trust.min(Trust::Unproven);
+            }
+        }
         if self.keep_history {
             replay.keep_history(&database);
         }
@@ -312,11 +323,10 @@ fn evidence_of_log(log: &Log, report: &Report, database: &Database) -> Result<Ev
     evidence.entries.thin();
     evidence.is_log_new |= log.terms.last_term() <= FIRST_TERM;
     // Only `--force-new-cluster` replaces entries of the only voter.
-    let is_alone_since =
-        |index: &u64| report.voters == [[report.member]] && !members::are_changed_from(log, *index);
     let was_alone = |(_, voter): &(u64, u64)| log.is_whole() && *voter == report.member;
     let before_additions = log.traces.replaced_with_one_voter.filter(was_alone);
-    let replaced = log.traces.replaced_at.filter(is_alone_since);
+    let replaced =
+        log.traces.replaced_at.filter(|index| members::was_only_voter_at(log, report, *index));
     evidence.forced_at =
         evidence.forced_at.or(replaced).or(before_additions.map(|(index, _)| index));
     let published = log.traces.published.iter().map(|(id, (_, term))| (*id, *term));

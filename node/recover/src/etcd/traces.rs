@@ -10,6 +10,7 @@ use node_restore::directory::wire::{ADD_VOTER, ConfChange, Entry, HardState};
 use node_restore::report::{Evidence, LoggedPuts};
 use prost::Message as _;
 
+use super::alarms::AlarmChanges;
 use super::guards::Guards;
 use super::request::{self, KeyRequest, Request};
 
@@ -39,6 +40,7 @@ pub(super) struct Traces {
     pub(super) guards: Guards,
     /// Whether an alarm was raised or disarmed.
     pub(super) has_alarm: bool,
+    pub(super) alarms: AlarmChanges,
     /// The newest name and client URLs of each member, with the term of its first start.
     pub(super) published: BTreeMap<u64, (Member, u64)>,
     /// Index from which entries were last replaced.
@@ -110,6 +112,7 @@ impl Traces {
         }
         self.puts.truncate(index);
         self.guards.truncate(index);
+        self.alarms.truncate(index);
     }
 
     /// Drops all entries. The checksums up to `committed` stay, because each other log must have
@@ -117,6 +120,7 @@ impl Traces {
     pub(super) fn restart(&mut self, committed: u64) {
         self.evidence.truncate(committed + 1);
         self.puts.truncate(0);
+        self.alarms.truncate(0);
         self.guards.truncate(0);
     }
 
@@ -170,6 +174,8 @@ impl Traces {
             self.guards.add_txn(index, txn);
         } else if let KeyRequest::Compact(compact) = request {
             self.guards.add_compaction(index, compact.revision);
+        } else if let KeyRequest::Alarm(alarm) = request {
+            self.alarms.add(index, alarm);
         }
         for put in request.puts() {
             let has_condition = put.lease != 0 || put.ignore_lease || put.ignore_value;

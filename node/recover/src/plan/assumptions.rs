@@ -611,13 +611,16 @@ impl<'a> Checks<'a> {
             ));
         }
         let text = "each directory is the last state of its member, not an older copy or a new \
-                    beginning on empty disks, and has all that its disk had synced. Its database and its log \
-                    were not put together from different copies, backups or restores. Its member never \
-                    went on with an empty or older database, and if its database \
-                    is lost, its log was never deleted. No directory that is \
-                    unusable or not here was emptied, restored or forced to go on alone, also not that \
-                    of a member which was replaced since. No force, restore or emptied directory is older \
-                    than these logs. No client uses the v2 API, whose keys a restore leaves out";
+                    beginning on empty disks, and has all that its disk had synced. Each write was \
+                    synced before its answer: that is not so with --unsafe-no-fsync, nor on the \
+                    only voter of an etcd before 3.4.21 or 3.5.5. A directory's database and its \
+                    log were not put together from different copies, backups or restores. Its \
+                    member never went on with an empty or older database, and if its database is \
+                    lost, its log was never deleted. No directory that is unusable or not here was \
+                    emptied, restored or forced to go on alone, also not that of a member which \
+                    was replaced since. No force, restore or emptied directory is older than these \
+                    logs, and no only voter was forced before a member was removed. No client uses \
+                    the v2 API, whose keys a restore leaves out";
         (Verdict::Assumed, text.to_owned())
     }
 }

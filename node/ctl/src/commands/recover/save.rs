@@ -30,8 +30,8 @@ pub(crate) async fn save(context: &Context, args: &Save) -> Result<(), Failure> 
         }
         return snapshot::save_from_cluster(context, args).await;
     };
+    refuse_to_replace(args)?;
     let write = async |part: &Path| {
-        refuse_to_replace(args)?;
         let work = LongWork::begin()?;
         let saved = write_file(Path::new(data_dir), args, part, &work.meter);
         print_error(&work.end(saved.map_err(|failure| failed(failure.text)))?);
@@ -45,15 +45,19 @@ pub(crate) async fn save(context: &Context, args: &Save) -> Result<(), Failure> 
 fn refuse_to_replace(args: &Save) -> Result<(), Failure> {
     let existing = |path: &Path| path.canonicalize().ok().filter(|path| path.is_file());
     let Some(name) = args.file.words.first().map(Path::new) else { return Ok(()) };
-    let Some(file) = existing(name).filter(|_| !name.starts_with("/dev")) else { return Ok(()) };
-    let is_backup = args.directory.backup.as_deref().and_then(existing) == Some(file);
-    if is_backup || args.member.is_some() {
-        return Err(failed(format!(
-            "{} exists, and can be the only copy of some keys: rename it, or save to another name",
-            name.display()
-        )));
-    }
-    Ok(())
+    let backup = args.directory.backup.as_deref().and_then(existing);
+    let is_backup = |path: &Path| backup.is_some() && existing(path) == backup;
+    let part = name.with_added_extension("part");
+    let is_file = existing(name).is_some() && !name.starts_with("/dev");
+    let replaced = match is_backup(name) || is_file && args.member.is_some() {
+        true => name,
+        false if is_backup(&part) => &part,
+        false => return Ok(()),
+    };
+    Err(failed(format!(
+        "{} exists, and can be the only copy of some keys: rename it, or save to another name",
+        replaced.display()
+    )))
 }
 
 /// Writes the snapshot to the file `part`, and syncs the file. Returns a description of its content.

@@ -152,7 +152,9 @@ async fn the_backup_of_a_report_counts_and_is_never_replaced() {
     for flags in ["--member 7", "--backup ./rescued.db"] {
         group.refuses(&format!("snapshot save --data-dir m1.etcd {flags} rescued.db"), "exists");
     }
-    assert_eq!(group.json("snapshot status rescued.db")["revision"], 9);
+    group.shell("mv rescued.db new.db.part");
+    group.refuses("snapshot save --data-dir m1.etcd --backup new.db.part new.db", "exists");
+    assert_eq!(group.json("snapshot status new.db.part")["revision"], 9);
 }
 
 /// The plan called the whole directory unusable.

@@ -426,6 +426,28 @@ mod with_etcd {
         assert_eq!(group.json("recover plan m1.etcd")["hasEveryAcknowledgedWrite"], false);
     }
 
+    /// etcd 3.4 removes the alarm from its database, but keeps the index of the deletion before it.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_backup_after_a_disarmed_alarm_gets_no_refused_write() {
+        let mut group = Group::started(&etcd(), 1, "").await;
+        group.ctl("snapshot save stored.db");
+        for flags in ["--quota-backend-bytes=1", ""] {
+            group.crash(1);
+            group.start_with(1, &group.path("m1.etcd"), flags);
+            group.read(0).await;
+            group.refuses("put refused 1", "space exceeded");
+        }
+        group.ctl("del first");
+        group.refuses("put refused 2", "space exceeded");
+        group.shell("raft-ctl alarm disarm; raft-ctl snapshot save disarmed.db");
+        pay(&group, 2).await;
+        let expected = group.read(0).await.kvs;
+        group.crash(1);
+        fs::copy(group.path("disarmed.db"), group.path("m1.etcd").join(DATABASE)).unwrap();
+        follow(&mut group, "m1.etcd");
+        assert_eq!(group.read(0).await.kvs, expected);
+    }
+
     /// Its oldest value is also in the new log, which once hid all others.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_foreign_database_with_more_keys_than_the_log_is_named() {
