@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 
 use super::kubernetes::Controller;
+use super::samples::CallKind;
 use crate::workload::Connection;
 
 /// Time to live of the leases, in seconds: longer than any measurement.
@@ -40,6 +41,15 @@ pub(super) enum Kind {
     Kubernetes,
 }
 
+/// How an answered call counts in the figures of its load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Counted {
+    No,
+    Yes,
+    /// It also counts in the figures of this kind.
+    As(CallKind),
+}
+
 /// A client on one connection.
 pub(super) struct Client {
     connection: Connection,
@@ -57,9 +67,8 @@ impl Client {
         Self { connection, kv, keys: keys.max(1), value, keep_alives: None, controller }
     }
 
-    /// Makes the call with this number; the numbers of a load begin at 0. Returns whether the call
-    /// is measured.
-    pub(super) async fn call(&mut self, kind: Kind, number: u64) -> Result<bool> {
+    /// Makes the call with this number; the numbers of a load begin at 0.
+    pub(super) async fn call(&mut self, kind: Kind, number: u64) -> Result<Counted> {
         let random = scatter(number);
         let (chosen, percent) = (random % self.keys, scatter(random) % 100);
         match kind {
@@ -69,10 +78,11 @@ impl Client {
                 self.range(chosen, false).await?;
             }
             Kind::RangeBesidePuts if percent < 90 => self.range(chosen, false).await?,
-            Kind::Put | Kind::Mixed { .. } | Kind::RangeBesidePuts => {
+            Kind::RangeBesidePuts => {
                 self.kv.put(self.put(chosen)).await?;
-                return Ok(kind != Kind::RangeBesidePuts);
+                return Ok(Counted::No);
             }
+            Kind::Put | Kind::Mixed { .. } => _ = self.kv.put(self.put(chosen)).await?,
             Kind::Fill { first, per_call: 1 } => _ = self.kv.put(self.put(first + number)).await?,
             Kind::Fill { first, per_call } => {
                 let first = first + number * per_call;
@@ -89,9 +99,12 @@ impl Client {
                 let request = LeaseRevokeRequest { id: lease(number) };
                 self.connection.leases().lease_revoke(request).await?;
             }
-            Kind::Kubernetes => self.controller.call(&self.connection, &self.value, random).await?,
+            Kind::Kubernetes => {
+                let called = self.controller.call(&self.connection, &self.value, random).await?;
+                return Ok(Counted::As(called));
+            }
         }
-        Ok(true)
+        Ok(Counted::Yes)
     }
 
     fn put(&self, number: u64) -> PutRequest {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use http::Uri;
@@ -11,6 +12,7 @@ use serde::Serialize;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
+use super::distance::Relay;
 use super::limits::disk_bytes;
 use crate::supervisor::{Launch, Order, Output, ProcessEvent, Reservation, Supervisor, reserve};
 
@@ -56,6 +58,8 @@ pub(super) struct Program {
     pub(super) members: u8,
     /// A command that runs the program in its own process; empty for none.
     pub(super) wrapper: Vec<OsString>,
+    /// Time that is added to each round trip between two members.
+    pub(super) round_trip: Option<Duration>,
 }
 
 /// Running members. Dropping this value kills the members and waits until they have ended.
@@ -67,6 +71,8 @@ pub(super) struct Cluster {
     members: Vec<Member>,
     supervisor: Option<Supervisor>,
     data: Option<TempDir>,
+    /// One for each member, if the members are far apart.
+    _relays: Vec<Relay>,
     /// Keeps other labs from the ports of a member that is starting or down.
     _reservation: Reservation,
 }
@@ -83,7 +89,14 @@ struct Member {
 impl Program {
     /// Three members without TLS.
     pub(super) fn new(side: Side, path: PathBuf) -> Self {
-        Self { side, path, tls_flags: Vec::new(), members: 3, wrapper: Vec::new() }
+        Self {
+            side,
+            path,
+            tls_flags: Vec::new(),
+            members: 3,
+            wrapper: Vec::new(),
+            round_trip: None,
+        }
     }
 
     /// Starts the members with empty data directories below `root`.
@@ -97,18 +110,20 @@ impl Program {
         let (process_events, events) = mpsc::channel(PROCESS_EVENTS_CAPACITY);
         let supervisor = Supervisor::start(process_events).context("start the supervisor")?;
         let scheme = if self.tls_flags.is_empty() { "http" } else { "https" };
+        let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
+        let mut advertised_ports: Vec<_> = ports.iter().map(|ports| ports.peer).collect();
+        let relays = self.redirect_to_relays(&mut advertised_ports).await?;
         let peers: Vec<_> = (1..=self.members)
-            .zip(ports)
-            .map(|(number, ports)| format!("m{number}={scheme}://127.0.0.1:{}", ports.peer))
+            .zip(&advertised_ports)
+            .map(|(number, port)| format!("m{number}={}", url(*port)))
             .collect();
         let token = data.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
         let mut command = [&self.wrapper[..], &[self.path.clone().into()]].concat();
         let program = command.remove(0).into();
         let mut endpoints = Vec::new();
         let mut members = Vec::new();
-        for (number, ports) in (1..=self.members).zip(ports) {
-            let client = format!("{scheme}://127.0.0.1:{}", ports.client);
-            let peer = format!("{scheme}://127.0.0.1:{}", ports.peer);
+        for ((number, ports), advertised) in (1..=self.members).zip(ports).zip(advertised_ports) {
+            let client = url(ports.client);
             let mut args = command.clone();
             args.extend(self.tls_flags.iter().map(Into::into));
             let mut flag = |name: &str, value: &str| {
@@ -119,8 +134,8 @@ impl Program {
             flag("--data-dir", &data.path().join(format!("m{number}")).to_string_lossy());
             flag("--listen-client-urls", &client);
             flag("--advertise-client-urls", &client);
-            flag("--listen-peer-urls", &peer);
-            flag("--initial-advertise-peer-urls", &peer);
+            flag("--listen-peer-urls", &url(ports.peer));
+            flag("--initial-advertise-peer-urls", &url(advertised));
             flag("--initial-cluster", &peers.join(","));
             flag("--initial-cluster-token", &token);
             flag("--initial-cluster-state", "new");
@@ -138,12 +153,30 @@ impl Program {
             members.push(Member { number, args, output, is_started: false });
             endpoints.push(client.parse().context("write an address")?);
         }
-        let (supervisor, data) = (Some(supervisor), Some(data));
-        let _reservation = reservation;
-        let mut cluster =
-            Cluster { endpoints, events, program, members, supervisor, data, _reservation };
+        let mut cluster = Cluster {
+            endpoints,
+            events,
+            program,
+            members,
+            supervisor: Some(supervisor),
+            data: Some(data),
+            _relays: relays,
+            _reservation: reservation,
+        };
         cluster.start_ended_members().await;
         Ok(cluster)
+    }
+
+    /// If the members are far apart, replaces each peer port by that of a new relay to it.
+    async fn redirect_to_relays(&self, peer_ports: &mut [u16]) -> Result<Vec<Relay>> {
+        let Some(round_trip) = self.round_trip else { return Ok(Vec::new()) };
+        let mut relays = Vec::new();
+        for port in peer_ports {
+            let relay = Relay::start(*port, round_trip).await.context("start a relay")?;
+            *port = relay.port;
+            relays.push(relay);
+        }
+        Ok(relays)
     }
 }
 

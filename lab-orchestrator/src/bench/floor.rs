@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use super::load::Load;
 use super::samples::Figures;
 use super::target::Target;
-use crate::workload::Credentials;
+use crate::workload::Dialler;
 
 /// Measures a load of ranges on a new server, which has a thread of its own.
-pub(super) async fn measure(load: Load) -> Result<Figures> {
+pub(super) async fn measure(load: Load, dialler: &Dialler) -> Result<Figures> {
     let listener = TcpListener::bind("127.0.0.1:0").await.context("listen on loopback")?;
     let endpoint = format!("http://{}", listener.local_addr()?).parse()?;
     let (listener, stop) = (listener.into_std()?, CancellationToken::new());
@@ -25,7 +25,7 @@ pub(super) async fn measure(load: Load) -> Result<Figures> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(stop.run_until_cancelled(serve(listener))).unwrap_or(Ok(()))
     });
-    let target = Target::at(vec![endpoint], &Credentials::default());
+    let target = Target::at(vec![endpoint], dialler);
     let figures = load.measure(&target).await;
     target.end().await;
     drop(running);

@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use super::client::Kind;
 use super::kubernetes::{OBJECT_BYTES, OBJECTS};
 use super::limits::memory_bytes;
-use super::load::Load;
+use super::load::{Length, Load};
 use super::results::Results;
 use super::samples::Figures;
 use super::target::Target;
@@ -17,6 +17,9 @@ use super::watches::{self, Watchers};
 
 /// Rate of the puts in an open loop, per second.
 const OPEN_LOOP_RATE: u32 = 1_000;
+
+/// Shortest duration of a measurement between far members, in round trips.
+const MIN_ROUND_TRIPS: u32 = 20;
 
 /// One round on new clusters.
 pub(super) struct Round<'a> {
@@ -77,6 +80,19 @@ impl Round<'_> {
         self.closed(&name, Kind::RangeBesidePuts, 16).await
     }
 
+    pub(super) async fn far_members(&mut self, round_trip: Duration) -> Result<()> {
+        self.load.keys = self.load.keys.min(1_000);
+        self.load.length = Length::Time(self.time.max(MIN_ROUND_TRIPS * round_trip));
+        self.fill().await?;
+        let distance = format!("round trip {} ms", round_trip.as_millis());
+        let clients = self.load.clients;
+        for (name, kind) in [("put", Kind::Put), ("linearizable range", Kind::Range)] {
+            self.closed(&format!("{name}, 1 client to the leader, {distance}"), kind, 1).await?;
+            self.closed(&format!("{name}, {clients} clients, {distance}"), kind, clients).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn watches(&mut self) -> Result<()> {
         let (load, time) = (self.load, self.time);
         let latency = async |target: &Target| watches::latency(target, load, time).await;
@@ -102,8 +118,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Each member has one watcher of all objects, like an API server.
-    pub(super) async fn kubernetes(&mut self) -> Result<()> {
+    /// Each member has one watcher of all objects, like an API server. `suffix` ends the row's name.
+    pub(super) async fn kubernetes(&mut self, suffix: &str) -> Result<()> {
         let load = Load { kind: Kind::Kubernetes, value_bytes: OBJECT_BYTES.1, ..self.load };
         let measure = async |target: &Target| {
             let (key, range_end) = (OBJECTS.0.into(), OBJECTS.1.into());
@@ -119,8 +135,8 @@ impl Round<'_> {
                 Err(error) = compact_often(target), if target.cluster.is_some() => Err(error),
             }
         };
-        self.each(&format!("reads, writes and lists, {} clients", load.clients), false, measure)
-            .await
+        let name = format!("reads, writes and lists, {} clients{suffix}", load.clients);
+        self.each(&name, false, measure).await
     }
 
     async fn fill(&self) -> Result<()> {

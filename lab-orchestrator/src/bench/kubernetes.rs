@@ -12,6 +12,7 @@ use etcd_api::etcdserverpb::{
     TxnRequest, request_op::Request,
 };
 
+use super::samples::CallKind;
 use crate::workload::Connection;
 
 /// Start and end of the range with all objects.
@@ -44,14 +45,14 @@ impl Controller {
         connection: &Connection,
         content: &Bytes,
         random: u64,
-    ) -> Result<()> {
+    ) -> Result<CallKind> {
         let draw = |part: u32, count: usize| usize::from((random >> (16 * part)) as u16) % count;
         let object = draw(0, NAMESPACE_OBJECTS);
         let key = Bytes::from(format!("{}{}/{object}", OBJECTS.0, self.namespace));
         let read = RangeRequest { key: key.clone(), ..RangeRequest::default() };
         match draw(1, 100) {
-            0 => return self.list(connection).await,
-            1..=50 => return Ok(connection.kv().range(read).await.map(drop)?),
+            0 => return self.list(connection).await.map(|()| CallKind::List),
+            1..=50 => return Ok(connection.kv().range(read).await.map(|_| CallKind::Read)?),
             _ => {}
         }
         if self.lease == 0 {
@@ -78,7 +79,7 @@ impl Controller {
             connection.kv().txn(TxnRequest { compare, success, failure }).await?.into_inner();
         ensure!(done.succeeded, "write an object that another client has changed");
         self.revisions[object] = if deletes { 0 } else { done.header.unwrap_or_default().revision };
-        Ok(())
+        Ok(CallKind::Write)
     }
 
     async fn list(&self, connection: &Connection) -> Result<()> {

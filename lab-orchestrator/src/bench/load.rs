@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::client::{Client, Kind};
+use super::client::{Client, Counted, Kind};
 use super::limits::Cores;
 use super::samples::{Figures, Samples};
 use super::target::Target;
@@ -119,7 +119,8 @@ impl Load {
             let now = Instant::now();
             match (answer.context("get an answer").flatten(), self.length) {
                 (_, Length::Time(time)) if now > began + time => return Ok(samples),
-                (Ok(true), _) if now >= began => samples.add(now - sent),
+                (Ok(Counted::Yes), _) if now >= began => samples.add(now - sent),
+                (Ok(Counted::As(kind)), _) if now >= began => samples.add_of_kind(kind, now - sent),
                 (Ok(_), _) => {}
                 (Err(error), Length::Calls(_)) => return Err(error),
                 (Err(_), Length::Time(_)) => {

@@ -19,6 +19,7 @@
 mod client;
 mod cluster;
 mod curves;
+mod distance;
 mod floor;
 mod groups;
 mod kubernetes;
@@ -30,6 +31,7 @@ mod recovery;
 mod results;
 mod run;
 mod samples;
+mod setup;
 mod table;
 mod target;
 mod tls;

@@ -17,7 +17,7 @@ use super::load::Load;
 use super::results::Results;
 use super::target::{Target, find_leader, first_put};
 use crate::supervisor::Order;
-use crate::workload::{Connection, Credentials, Dialler};
+use crate::workload::{Connection, Dialler};
 
 /// Time limit for a cluster to acknowledge a put.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -34,7 +34,7 @@ const AFTER_KILL: &str = "first put after the leader's death";
 /// The conditions that all measurements share.
 pub(super) struct Recovery<'a> {
     pub(super) programs: &'a [Program],
-    pub(super) credentials: &'a Credentials,
+    pub(super) dialler: &'a Dialler,
     /// Directory for the members' data.
     pub(super) root: &'a Path,
     pub(super) results: &'a mut Results,
@@ -62,7 +62,7 @@ impl Recovery<'_> {
         let filling = load.calls(Kind::Fill { first: 0, per_call: 1 }, load.keys);
         for number in 1..=count {
             for program in in_turns(self.programs, number) {
-                let mut target = Target::start(program, self.credentials, self.root).await?;
+                let mut target = Target::start(program, self.dialler, self.root).await?;
                 filling.observe(&target).await.context("fill the cluster with keys")?;
                 let cluster = target.cluster.as_mut().context("find the members")?;
                 for (name, order) in
@@ -158,7 +158,7 @@ impl Recovery<'_> {
     async fn kill_leader_and_put(&self, cluster: &mut Cluster) -> Result<Instant> {
         self.wait_for_each_member(cluster).await?;
         let leader = self.leader(cluster).await?;
-        let dialler = Dialler::new(self.credentials.clone());
+        let dialler = self.dialler.sibling();
         let follower = &cluster.endpoints[(leader + 1) % cluster.endpoints.len()];
         let connection = dialler.dial(follower).await.context("connect to a follower")?;
         // As under load, the followers have heard from the leader a moment before its death.
@@ -185,7 +185,7 @@ impl Recovery<'_> {
 
     /// Returns the position of the leader among the members.
     async fn leader(&self, cluster: &Cluster) -> Result<usize> {
-        let leader = find_leader(&cluster.endpoints, self.credentials).await?;
+        let leader = find_leader(&cluster.endpoints, self.dialler.credentials()).await?;
         let leader = cluster.endpoints.iter().position(|endpoint| *endpoint == leader);
         leader.context("find the leader among the members")
     }
@@ -198,7 +198,7 @@ impl Recovery<'_> {
     }
 
     async fn wait_for_put(&self, cluster: &Cluster, endpoints: &[Uri]) -> Result<()> {
-        let acknowledged = first_put(endpoints, self.credentials, DEADLINE).await;
+        let acknowledged = first_put(endpoints, self.dialler.credentials(), DEADLINE).await;
         acknowledged.with_context(|| format!("start the members:\n{}", cluster.last_lines()))
     }
 }

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use super::cluster::Side;
-use super::samples::{Figures, median};
+use super::samples::{CallKind, Figures, median};
 
 /// A part of the benchmark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
@@ -20,10 +20,13 @@ pub(super) enum Group {
     Watches,
     /// Grants, keep-alives and revokes.
     Leases,
-    /// Transactions on objects of 2 to 20 kB, with leases, lists, watches and compactions.
+    /// Transactions on objects of 2 to 20 kB, with leases, lists, watches and compactions; also
+    /// with TLS.
     Kubernetes,
     /// Puts and reads with a delayed fsync. Needs strace.
     CloudDisk,
+    /// Puts and reads with a long round trip between the members.
+    FarMembers,
     /// One member with many keys: filling, compaction, defragmentation and a crash.
     Large,
     /// Starts, restarts, snapshots and deaths of the leader.
@@ -40,6 +43,7 @@ impl Group {
             Self::Leases => "Leases",
             Self::Kubernetes => "A load like Kubernetes",
             Self::CloudDisk => "A cloud disk",
+            Self::FarMembers => "Members far apart",
             Self::Large => "A large state",
             Self::Recovery => "Recovery",
             Self::Floor => "The floor",
@@ -60,6 +64,8 @@ pub(super) struct Results {
     pub(super) cores: usize,
     /// Whether the clients used TLS.
     pub(super) tls: bool,
+    /// Whether the clients were tonic's own, with their default settings.
+    pub(super) plain_clients: bool,
     /// Times of a small durable append on this disk, measured before each round.
     pub(super) fsync: Vec<Figures>,
     /// Size of a value, bytes.
@@ -156,6 +162,15 @@ impl Results {
         self.add(side, name, "p99, ms", p99);
         if let Some(micros) = figures.member_micros().filter(|_| !by_latency) {
             self.add(side, name, "processor, µs", micros);
+        }
+        for (kind, of_kind) in &figures.by_kind {
+            let (median_unit, p99_unit) = match kind {
+                CallKind::Read => ("reads: p50, ms", "reads: p99, ms"),
+                CallKind::Write => ("writes: p50, ms", "writes: p99, ms"),
+                CallKind::List => ("lists: p50, ms", "lists: p99, ms"),
+            };
+            self.add(side, name, median_unit, of_kind.p50_millis);
+            self.add(side, name, p99_unit, of_kind.p99_millis);
         }
         if errors > 0 {
             self.note(format!("{errors} calls to {word} failed in a round of: {name}."));

@@ -4,22 +4,22 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 
 use super::client::Kind;
-use super::cluster::{Program, Side, find_in_path, in_turns};
+use super::cluster::{Program, Side, find_in_path};
 use super::groups::Round;
 use super::limits::fsync_figures;
 use super::load::{Length, Load};
 use super::recovery::Recovery;
 use super::results::{Group, Results};
+use super::setup::Setup;
 use super::table::summary;
 use super::target::Target;
-use super::tls::{BenchCertificates, separate_http_flag};
 use super::{floor, large, page};
 use crate::cli::{ClusterAccess, CredentialFlags, Signalled, signalled};
-use crate::workload::Credentials;
+use crate::workload::{Credentials, Dialler};
 
 /// The program to compare with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -32,7 +32,7 @@ pub(super) enum Comparison {
 ///
 /// Without --endpoints it starts three of our members (and with --against three of the other
 /// side) on loopback, without a lab in between, on one disk, and ends them afterwards. All groups
-/// beside etcd take about a quarter of an hour; --only chooses some.
+/// beside etcd take about twenty minutes; --only chooses some.
 #[derive(Clone, Debug, Args)]
 pub struct BenchArgs {
     /// Measure the cluster at these endpoints instead, such as http://127.0.0.1:2379. Separate
@@ -45,6 +45,10 @@ pub struct BenchArgs {
     /// Start the members with TLS and client certificates, for clients and for peers.
     #[arg(long, conflicts_with = "endpoints")]
     tls: bool,
+    /// Use tonic's own clients with its default settings, as an ordinary program does. Otherwise
+    /// the clients batch their writes, and so leave more of the cores to the members.
+    #[arg(long)]
+    plain_clients: bool,
     /// Measure only these groups. By default all, and with --endpoints only calls.
     #[arg(long, value_delimiter = ',', value_name = "GROUP", ignore_case = true)]
     only: Vec<Group>,
@@ -73,6 +77,10 @@ pub struct BenchArgs {
     /// Delay of each fsync in the group cloud-disk, milliseconds.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=100))]
     fsync_millis: u32,
+    /// Round trips between two members in the group far-members, milliseconds.
+    #[arg(long, value_delimiter = ',', default_value = "30,150", value_name = "MILLIS",
+        value_parser = clap::value_parser!(u64).range(1..=500))]
+    round_trip_millis: Vec<u64>,
     /// Number of starts for measuring the time to the first put; 0 skips this measurement.
     #[arg(long, default_value_t = 10)]
     starts: u32,
@@ -113,6 +121,7 @@ pub async fn bench(args: BenchArgs) -> Result<ExitCode> {
     let mut results = Results {
         cores: std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
         tls: args.tls,
+        plain_clients: args.plain_clients,
         value_bytes: args.value_bytes as usize,
         ..Results::default()
     };
@@ -151,13 +160,17 @@ impl BenchArgs {
             true => is_own || *group == Group::Calls,
             false => self.only.contains(group),
         });
-        let needs_own = [Group::CloudDisk, Group::Large, Group::Recovery];
+        let needs_own = [Group::CloudDisk, Group::FarMembers, Group::Large, Group::Recovery];
         ensure!(
             is_own || !groups.iter().any(|group| needs_own.contains(group)),
-            "measure cloud-disk, large or recovery with --endpoints: these groups start and kill \
-             their own members; leave them out of --only"
+            "measure cloud-disk, far-members, large or recovery with --endpoints: these groups \
+             start their own members; leave them out of --only"
         );
         Ok(groups)
+    }
+
+    fn dialler(&self, credentials: Credentials) -> Dialler {
+        if self.plain_clients { Dialler::plain(credentials) } else { Dialler::new(credentials) }
     }
 
     /// The puts of many clients.
@@ -178,9 +191,9 @@ impl BenchArgs {
 /// The conditions that all groups share.
 struct Benchmark<'a> {
     args: &'a BenchArgs,
-    /// Empty with `--endpoints`.
-    programs: Vec<Program>,
-    access: ClusterAccess,
+    setup: Setup,
+    /// The same with TLS, for Kubernetes' load. `None` with `--tls` and with `--endpoints`.
+    with_tls: Option<Setup>,
     /// Directory for the members' data.
     root: &'a Path,
 }
@@ -192,27 +205,27 @@ async fn measure_all(
 ) -> Result<()> {
     let root = args.dir.as_ref().map_or_else(tempfile::tempdir, tempfile::tempdir_in);
     let root = root.context("make a directory for the members' data")?;
-    let (programs, access) = match access {
-        Some(access) => {
-            results.tls = access.endpoints.iter().all(|url| url.scheme_str() == Some("https"));
-            (Vec::new(), access)
-        }
-        None => {
-            let certificates = args.tls.then(|| BenchCertificates::create(root.path()));
-            let certificates = certificates.transpose().context("make certificates")?;
-            let credentials =
-                certificates.as_ref().map_or_else(Credentials::default, |it| it.credentials());
-            let access = ClusterAccess { endpoints: Vec::new(), credentials };
-            (programs(args, certificates.as_ref())?, access)
+    let groups = args.groups()?;
+    let dialler = |credentials| args.dialler(credentials);
+    let (setup, with_tls) = if let Some(access) = access {
+        results.tls = access.endpoints.iter().all(|url| url.scheme_str() == Some("https"));
+        (Setup::of_running(access, dialler), None)
+    } else {
+        let with_etcd = args.against == Some(Comparison::Etcd);
+        let plaintext = Setup::find_programs(args.node.as_deref(), with_etcd, dialler)?;
+        let needs_tls = args.tls || groups.contains(&Group::Kubernetes);
+        match needs_tls.then(|| plaintext.with_tls(root.path(), dialler)).transpose()? {
+            Some(with_tls) if args.tls => (with_tls, None),
+            with_tls => (plaintext, with_tls),
         }
     };
-    for etcd in programs.iter().filter(|program| program.side == Side::Etcd) {
+    for etcd in setup.programs.iter().filter(|program| program.side == Side::Etcd) {
         let version = std::process::Command::new(&etcd.path).arg("--version").output()?.stdout;
         let version = String::from_utf8_lossy(&version);
         results.note(format!("{}.", version.lines().next().unwrap_or("etcd names no version")));
     }
-    let benchmark = Benchmark { args, programs, access, root: root.path() };
-    for group in args.groups()? {
+    let benchmark = Benchmark { args, setup, with_tls, root: root.path() };
+    for group in groups {
         results.group = group;
         // The parts of this group have their own numbers of rounds.
         let rounds = if group == Group::Recovery { 1 } else { args.rounds };
@@ -227,18 +240,21 @@ async fn measure_all(
 impl Benchmark<'_> {
     async fn round(&self, group: Group, round: u32, results: &mut Results) -> Result<()> {
         let (args, load) = (self.args, self.args.load());
-        let mut programs: Vec<_> = in_turns(&self.programs, round).into_iter().cloned().collect();
+        let mut setup = self.setup.in_turns(round);
         match group {
             Group::Calls => {
-                if !programs.is_empty() {
+                if !setup.programs.is_empty() {
                     results.fsync.push(fsync_figures(self.root).context("measure the disk")?);
                 }
-                self.on(&programs, results, async |it| it.calls().await).await
+                self.on(&setup, results, async |it| it.calls().await).await
             }
-            Group::Watches => self.on(&programs, results, async |it| it.watches().await).await,
-            Group::Leases => self.on(&programs, results, async |it| it.leases().await).await,
+            Group::Watches => self.on(&setup, results, async |it| it.watches().await).await,
+            Group::Leases => self.on(&setup, results, async |it| it.leases().await).await,
             Group::Kubernetes => {
-                self.on(&programs, results, async |it| it.kubernetes().await).await
+                self.on(&setup, results, async |it| it.kubernetes("").await).await?;
+                let Some(with_tls) = &self.with_tls else { return Ok(()) };
+                let with_tls = with_tls.in_turns(round);
+                self.on(&with_tls, results, async |it| it.kubernetes(", TLS").await).await
             }
             Group::CloudDisk => {
                 let Some(wrapper) = delaying_fsync(args.fsync_millis) else {
@@ -247,30 +263,42 @@ impl Benchmark<'_> {
                     results.note(format!("Left out: the cloud disk, because {why}."));
                     return Ok(());
                 };
-                programs.iter_mut().for_each(|program| program.wrapper = wrapper.clone());
-                self.on(&programs, results, async |it| it.cloud_disk(args.fsync_millis).await).await
+                setup.programs.iter_mut().for_each(|program| program.wrapper = wrapper.clone());
+                self.on(&setup, results, async |it| it.cloud_disk(args.fsync_millis).await).await
+            }
+            Group::FarMembers => {
+                for round_trip in args.round_trip_millis.iter().copied().map(Duration::from_millis)
+                {
+                    for program in &mut setup.programs {
+                        program.round_trip = Some(round_trip);
+                    }
+                    self.on(&setup, results, async |it| it.far_members(round_trip).await).await?;
+                }
+                Ok(())
             }
             Group::Large => {
                 let load = Load { keys: args.large_keys, value_bytes: 1_000, ..load };
-                for program in programs {
-                    let mut target = self.start(&Program { members: 1, ..program }).await?;
+                for program in setup.programs {
+                    let program = Program { members: 1, ..program };
+                    let mut target = Target::start(&program, &setup.dialler, self.root).await?;
                     Box::pin(large::measure(&mut target, load, results)).await?;
                     target.end().await;
                 }
                 Ok(())
             }
             Group::Recovery => {
-                let (credentials, root) = (&self.access.credentials, self.root);
-                let mut recovery = Recovery { programs: &programs, credentials, root, results };
+                let Setup { programs, dialler, .. } = &setup;
+                let mut recovery = Recovery { programs, dialler, root: self.root, results };
                 recovery.starts(args.starts).await?;
                 let load = Load { keys: args.restart_keys.unwrap_or(load.keys), ..load };
                 recovery.restarts(args.restarts.unwrap_or(args.rounds), load).await?;
                 recovery.leader_kills(args.leader_kills.unwrap_or(10 * args.rounds)).await
             }
             Group::Floor => {
+                let dialler = args.dialler(Credentials::default());
                 for clients in [1, load.clients] {
-                    let figures =
-                        floor::measure(Load { kind: Kind::Range, clients, ..load }).await?;
+                    let ranges = Load { kind: Kind::Range, clients, ..load };
+                    let figures = floor::measure(ranges, &dialler).await?;
                     let name = format!("a gRPC server that does nothing, clients: {clients}");
                     results.add_load(Side::Machine, &name, clients == 1, figures);
                 }
@@ -281,24 +309,19 @@ impl Benchmark<'_> {
         }
     }
 
-    async fn start(&self, program: &Program) -> Result<Target> {
-        Target::start(program, &self.access.credentials, self.root).await
-    }
-
     /// Measures new clusters of the programs, or else the cluster at the endpoints.
     async fn on(
         &self,
-        programs: &[Program],
+        Setup { programs, endpoints, dialler }: &Setup,
         results: &mut Results,
         measure: impl AsyncFnOnce(&mut Round<'_>) -> Result<()>,
     ) -> Result<()> {
         let mut targets = Vec::new();
         for program in programs {
-            targets.push(self.start(program).await?);
+            targets.push(Target::start(program, dialler, self.root).await?);
         }
         if programs.is_empty() {
-            let ClusterAccess { endpoints, credentials } = &self.access;
-            targets.push(Target::at(endpoints.clone(), credentials).with_leader_first().await?);
+            targets.push(Target::at(endpoints.clone(), dialler).with_leader_first().await?);
         }
         let (load, time) = (self.args.load(), Duration::from_secs(self.args.seconds));
         let measured = measure(&mut Round { targets: &targets, load, time, results }).await;
@@ -321,32 +344,4 @@ fn delaying_fsync(millis: u32) -> Option<Vec<std::ffi::OsString>> {
     let tried = std::process::Command::new(&strace).args(flags.split(' ')).arg("true").output();
     let works = tried.is_ok_and(|tried| tried.status.success() && tried.stderr.is_empty());
     works.then(|| [strace.into()].into_iter().chain(flags.split(' ').map(Into::into)).collect())
-}
-
-/// Finds the programs to measure.
-fn programs(args: &BenchArgs, certificates: Option<&BenchCertificates>) -> Result<Vec<Program>> {
-    let ours = match &args.node {
-        Some(path) => path.clone(),
-        None => std::env::current_exe().context("find this program")?.with_file_name("raft-node"),
-    };
-    if !ours.is_file() {
-        bail!(
-            "find our node at {}; build it (cargo build --release) or give --node",
-            ours.display()
-        );
-    }
-    let mut tls_flags = certificates.map(BenchCertificates::member_flags).unwrap_or_default();
-    let mut programs =
-        vec![Program { tls_flags: tls_flags.clone(), ..Program::new(Side::Ours, ours) }];
-    if args.against == Some(Comparison::Etcd) {
-        let Some(path) = find_in_path("etcd") else {
-            bail!("find `etcd` in PATH; install it (Debian: etcd-server) or leave --against away");
-        };
-        if let Some(flag) = certificates.and_then(|_| separate_http_flag(&path)) {
-            eprintln!("etcd gets {flag}, so that its port for gRPC serves nothing else");
-            tls_flags.push(flag);
-        }
-        programs.push(Program { tls_flags, ..Program::new(Side::Etcd, path) });
-    }
-    Ok(programs)
 }

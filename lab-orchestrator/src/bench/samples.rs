@@ -1,11 +1,26 @@
 //! The latency samples of a benchmark, and their exact percentiles.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use serde::Serialize;
+
+/// A kind of call whose latency is also reported alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum CallKind {
+    Read,
+    Write,
+    /// All pages of a list.
+    List,
+}
 
 /// Latencies of one or many clients, microseconds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Samples {
     micros: Vec<u32>,
+    /// The samples that have a kind, once more.
+    by_kind: BTreeMap<CallKind, Samples>,
     /// Number of calls without an answer or with an error.
     pub(super) errors: u64,
 }
@@ -32,6 +47,9 @@ pub(super) struct Figures {
     pub(super) client_cores: Option<f64>,
     /// Number of idle cores. Other programs used the cores that are not in these three numbers.
     pub(super) idle_cores: Option<f64>,
+    /// The figures of each kind of call, if the load tells them apart.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) by_kind: BTreeMap<CallKind, Figures>,
 }
 
 impl Figures {
@@ -43,21 +61,31 @@ impl Figures {
 
 impl Samples {
     pub(super) fn with_capacity(samples: usize) -> Self {
-        Self { micros: Vec::with_capacity(samples), errors: 0 }
+        Self { micros: Vec::with_capacity(samples), ..Self::default() }
     }
 
-    pub(super) fn add(&mut self, took: std::time::Duration) {
+    pub(super) fn add(&mut self, took: Duration) {
         self.micros.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
+    }
+
+    pub(super) fn add_of_kind(&mut self, kind: CallKind, took: Duration) {
+        self.add(took);
+        self.by_kind.entry(kind).or_default().add(took);
     }
 
     pub(super) fn merge(&mut self, other: Self) {
         self.micros.extend(other.micros);
+        for (kind, samples) in other.by_kind {
+            self.by_kind.entry(kind).or_default().merge(samples);
+        }
         self.errors += other.errors;
     }
 
     /// Computes the figures. `seconds` is the time in which the samples were taken.
     pub(super) fn figures(mut self, seconds: f64) -> Figures {
         self.micros.sort_unstable();
+        let kinds = self.by_kind.into_iter();
+        let by_kind = kinds.map(|(kind, samples)| (kind, samples.figures(seconds))).collect();
         let millis = |share: f64| percentile(&self.micros, share).unwrap_or(f64::NAN) / 1000.0;
         Figures {
             per_second: self.micros.len() as f64 / seconds,
@@ -69,6 +97,7 @@ impl Samples {
             member_cores: None,
             client_cores: None,
             idle_cores: None,
+            by_kind,
         }
     }
 }
@@ -104,6 +133,20 @@ mod tests {
         }
         assert_eq!(percentile(&[7], 0.5), Some(7.0));
         assert_eq!(percentile(&[], 0.5), None);
+    }
+
+    #[test]
+    fn a_sample_counts_for_its_kind_and_for_all() {
+        let mut all = Samples::default();
+        for (kind, millis) in [(CallKind::Read, 1), (CallKind::List, 9), (CallKind::Read, 2)] {
+            let mut of_client = Samples::default();
+            of_client.add_of_kind(kind, Duration::from_millis(millis));
+            all.merge(of_client);
+        }
+        let figures = all.figures(1.0);
+        let slowest = figures.by_kind.iter().map(|(kind, figures)| (*kind, figures.max_millis));
+        assert_eq!(Vec::from_iter(slowest), [(CallKind::Read, 2.0), (CallKind::List, 9.0)]);
+        assert_eq!((figures.answers, figures.p50_millis), (3, 2.0));
     }
 
     #[test]

@@ -19,7 +19,12 @@ pub(super) fn conditions(results: &Results) -> Vec<String> {
     let first = format!(
         "Medians, with the lowest and the highest round in brackets; {cores} cores, {tls} TLS."
     );
-    [first].into_iter().chain(results.notes.iter().cloned()).collect()
+    let clients = if results.plain_clients {
+        "The clients are tonic's own, with its default settings."
+    } else {
+        "The clients batch their writes to a connection."
+    };
+    [first, clients.into()].into_iter().chain(results.notes.iter().cloned()).collect()
 }
 
 fn group_table(rows: &[Row]) -> String {

@@ -37,25 +37,21 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Returns the target for servers that run already.
-    pub(super) fn at(endpoints: Vec<Uri>, credentials: &Credentials) -> Self {
-        let dialler = Dialler::new(credentials.clone());
+    /// Returns the target for servers that run already. It connects with the settings of `dialler`.
+    pub(super) fn at(endpoints: Vec<Uri>, dialler: &Dialler) -> Self {
+        let dialler = dialler.sibling();
         Self { side: Side::Endpoints, endpoints, pids: Vec::new(), cluster: None, dialler }
     }
 
     /// Starts the members of a program, and waits until they have a leader.
-    pub(super) async fn start(
-        program: &Program,
-        credentials: &Credentials,
-        root: &Path,
-    ) -> Result<Self> {
+    pub(super) async fn start(program: &Program, dialler: &Dialler, root: &Path) -> Result<Self> {
         let mut cluster = program.start(root).await?;
         let (side, pids) = (program.side, cluster.pids().await?);
-        let target = Self::at(cluster.endpoints.clone(), credentials).with_leader_first().await;
+        let target = Self::at(cluster.endpoints.clone(), dialler).with_leader_first().await;
         let target =
             target.with_context(|| format!("start {}:\n{}", side.word(), cluster.last_lines()))?;
         for endpoint in target.endpoints.chunks(1) {
-            first_put(endpoint, credentials, LEADER_DEADLINE).await?;
+            first_put(endpoint, dialler.credentials(), LEADER_DEADLINE).await?;
         }
         Ok(Self { side, pids, cluster: Some(cluster), ..target })
     }

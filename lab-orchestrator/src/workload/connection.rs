@@ -3,7 +3,7 @@
 //!
 //! tonic's own channel reconnects by itself and does not report it. The lab's clients report their
 //! reconnections, and the benchmark needs as little overhead as possible, so both use hyper's
-//! connection directly.
+//! connection directly. Only a [plain](Dialler::plain) dialler opens tonic's channels.
 //!
 //! An `https://` address is dialled with TLS. With a user, each connection logs in at its first call
 //! and renews its token when a member refuses it.
@@ -51,13 +51,16 @@ pub struct Dialler {
     tasks: TaskTracker,
     ending: CancellationToken,
     credentials: Arc<Credentials>,
+    /// Whether it opens tonic's own channels.
+    is_plain: bool,
 }
 
 /// A connection to a member. Cheap to clone; requests of all clones share it.
 #[derive(Clone)]
 pub struct Connection {
-    sender: http2::SendRequest<Body>,
-    /// Sends through `sender`, and adds the user's token.
+    /// `None` for a channel of tonic.
+    sender: Option<http2::SendRequest<Body>>,
+    /// Sends the requests, and adds the user's token.
     calls: UserConnection,
     origin: Uri,
     /// Id of the cluster that answered last, from the header of its answer; 0 before the first
@@ -207,9 +210,15 @@ impl Dialler {
         Self { credentials: Arc::new(credentials), ..Self::default() }
     }
 
-    /// Returns a dialler with the same credentials, and with its own connections.
+    /// Returns a dialler that opens tonic's own channels with their default settings, as an ordinary
+    /// program does. They do not batch their writes, and reconnect by themselves.
+    pub fn plain(credentials: Credentials) -> Self {
+        Self { is_plain: true, ..Self::new(credentials) }
+    }
+
+    /// Returns a dialler with the same settings, and with its own connections.
     pub fn sibling(&self) -> Self {
-        Self { credentials: self.credentials.clone(), ..Self::default() }
+        Self { credentials: self.credentials.clone(), is_plain: self.is_plain, ..Self::default() }
     }
 
     /// The credentials of its connections.
@@ -225,6 +234,9 @@ impl Dialler {
             return Err(DialError::Address(origin.to_string()));
         };
         let at = format!("{host}:{port}");
+        if self.is_plain {
+            return Box::pin(self.open_channel(origin, at)).await;
+        }
         let connect_error = |source| DialError::Connect { at: at.clone(), source };
         let stream = match tokio::time::timeout(DIAL_TIMEOUT, TcpStream::connect(&at)).await {
             Ok(stream) => stream.map_err(connect_error)?,
@@ -232,6 +244,18 @@ impl Dialler {
         };
         stream.set_nodelay(true).map_err(connect_error)?;
         self.dial_over(origin, stream).await
+    }
+
+    async fn open_channel(&self, origin: &Uri, at: String) -> Result<Connection, DialError> {
+        let channel = match node_tls::channel(&origin.to_string(), &self.credentials.tls).await {
+            Ok(channel) => channel,
+            Err(ConnectError::Unreachable(why)) => {
+                return Err(DialError::Connect { at, source: io::Error::other(why) });
+            }
+            Err(source) => return Err(DialError::Tls { at, source }),
+        };
+        let calls = UserConnection::over_channel(channel, self.credentials.user.clone());
+        Ok(Connection { sender: None, calls, origin: origin.clone(), cluster: Arc::default() })
     }
 
     /// Opens a connection to `origin` over an existing byte stream.
@@ -269,6 +293,7 @@ impl Dialler {
             let sender = sender.clone();
             move |request| Box::pin(send(sender.clone(), request))
         });
+        let sender = Some(sender);
         Ok(Connection { sender, calls, origin: origin.clone(), cluster: Arc::default() })
     }
 
@@ -289,7 +314,7 @@ impl fmt::Debug for Connection {
 impl Connection {
     /// Whether the connection is known to be gone.
     pub fn is_closed(&self) -> bool {
-        self.sender.is_closed()
+        self.sender.as_ref().is_some_and(http2::SendRequest::is_closed)
     }
 
     /// A client of the key-value service on this connection.

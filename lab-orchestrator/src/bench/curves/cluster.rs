@@ -16,7 +16,7 @@ use crate::bench::samples::Figures;
 use crate::bench::target::Target;
 use crate::lab::{Lab, LabPlan};
 use crate::session::Session;
-use crate::workload::Credentials;
+use crate::workload::Dialler;
 
 /// Number of members of each cluster.
 const MEMBERS: u8 = 3;
@@ -76,7 +76,7 @@ impl LoadedCluster {
     }
 
     pub(super) async fn observe(&self, load: Load) -> Result<Figures> {
-        let target = Target::at(self.endpoints.clone(), &Credentials::default());
+        let target = Target::at(self.endpoints.clone(), &Dialler::default());
         let figures = load.observe(&target).await;
         target.end().await;
         figures

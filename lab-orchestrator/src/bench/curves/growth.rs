@@ -14,7 +14,7 @@ use crate::bench::load::{Length, Load};
 use crate::bench::table::{format_table, number};
 use crate::bench::target::Target;
 use crate::bench::{large, watches};
-use crate::workload::Credentials;
+use crate::workload::Dialler;
 
 /// Size of a value in the curve of data: 5 million keys have 8 GB.
 const LARGE_VALUE_BYTES: usize = 1_600;
@@ -69,7 +69,7 @@ impl Growth {
                 Self::Clients | Self::Watchers | Self::Leases => 3,
             };
             let program = Program { members, ..Program::new(Side::Ours, settings.node.clone()) };
-            let mut target = Target::start(&program, &Credentials::default(), root.path()).await?;
+            let mut target = Target::start(&program, &Dialler::default(), root.path()).await?;
             for (previous, count) in [0].iter().chain(counts).zip(counts) {
                 settings.progress.show(&format!("{name}: {count} {unit}"));
                 let point = Box::pin(self.point(settings, &mut target, *previous, *count)).await;
