@@ -17,6 +17,7 @@
 
 mod connection;
 mod exchange;
+mod extent;
 mod http1;
 mod http2;
 mod meaning;

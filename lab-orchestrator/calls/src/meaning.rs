@@ -15,6 +15,7 @@ use lab_protocol::{
 };
 use tonic::{Code, Status};
 
+use crate::extent::Extent;
 use crate::part::Unreadable;
 
 /// Maximum number of rows in one event. With more, a recording could not be read again.
@@ -82,40 +83,6 @@ pub(crate) struct Request {
 pub(crate) struct Reads {
     then: Vec<Extent>,
     otherwise: Vec<Extent>,
-}
-
-/// The part of its range that the result of an operation shows.
-#[derive(Clone, Copy, Debug)]
-struct Extent {
-    /// If the answer is within its limit.
-    whole: Coverage,
-    /// If it has reached its limit.
-    limited: Coverage,
-}
-
-impl Extent {
-    fn of(operation: &wire::RequestOp) -> Self {
-        let Some(request_op::Request::RequestRange(range)) = &operation.request else {
-            return Self { whole: Coverage::All, limited: Coverage::All };
-        };
-        let filters = [
-            range.min_mod_revision,
-            range.max_mod_revision,
-            range.min_create_revision,
-            range.max_create_revision,
-        ];
-        let has_values = !range.keys_only && !range.count_only;
-        let some = if has_values { Coverage::SomeRows } else { Coverage::Nothing };
-        let whole = match (range.count_only || filters != [0; 4], has_values) {
-            (true, _) => some,
-            (false, true) => Coverage::All,
-            (false, false) => Coverage::KeysOnly,
-        };
-        let is_by_key = range.sort_target() == wire::range_request::SortTarget::Key
-            && range.sort_order() != wire::range_request::SortOrder::Descend;
-        let limited = if whole == Coverage::All && is_by_key { Coverage::ToLastRow } else { some };
-        Self { whole, limited }
-    }
 }
 
 pub(crate) fn decode<T: prost::Message + Default>(message: Bytes) -> Result<T, Unreadable> {
@@ -315,9 +282,10 @@ fn txn_answer(
         return Err(TOO_MANY_ROWS);
     }
     let extents = if response.succeeded { &reads.then } else { &reads.otherwise };
+    let revision = response.header.map_or(0, |header| header.revision);
     let of_result = |(result, extent): (&wire::ResponseOp, &Extent)| match &result.response {
-        Some(response_op::Response::ResponseRange(range)) if range.more => extent.limited,
-        _ => extent.whole,
+        Some(response_op::Response::ResponseRange(range)) => extent.coverage(revision, range.more),
+        _ => extent.coverage(revision, false),
     };
     let coverage = response.responses.iter().zip(extents).map(of_result).collect();
     let mut answer = lab_core::wire::txn_answer(response);

@@ -141,7 +141,7 @@ fn an_error_is_a_failure_or_an_unknown_outcome() {
 #[test]
 fn each_range_of_a_transaction_has_its_own_coverage() {
     let mut wire = Wire::new(100);
-    let ranges = r#"{"success":[{"request_range":{"key":"YQ==","min_mod_revision":2}},
+    let ranges = r#"{"success":[{"request_range":{"key":"YQ==","min_mod_revision":3}},
         {"request_range":{"key":"YQ==","keys_only":true}}]}"#;
     let results = r#"{"header":{},"succeeded":true,"responses":[{"response_range":{}},{"response_range":{}}]}"#;
     wire.passes(Program, &post("kv/txn", ranges));

@@ -106,6 +106,8 @@ pub enum Coverage {
     ToLastRow,
     /// All keys, without their values.
     KeysOnly,
+    /// All keys up to the last row, without their values.
+    KeysToLastRow,
     /// Only the rows in the answer, with their values. Other keys may exist.
     SomeRows,
     /// No value, and not all keys.

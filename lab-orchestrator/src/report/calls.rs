@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use lab_protocol::{
     Call, CallEvent, Compare, CompareResult, CompareTarget, MemberNo, OpId, Outcome, TxnOp,
-    TxnResult, WatchContent, WatchEventKind,
+    TxnResult, WatchContent, WatchEventKind, WatchFilter, WatchRequest,
 };
 
 /// Number of rows or changes that a line names.
@@ -33,12 +33,9 @@ impl CallLines {
             CallEvent::Returned { op, outcome, .. } => {
                 format!("#{} < {}", op.0, answer(self.open.remove(&(copy, *op)).flatten(), outcome))
             }
-            CallEvent::WatchOpened { watch, member, request } => match request.start_revision {
-                ..=0 => format!("#{} > {member} Watch {} from now", watch.0, request.keys),
-                from => {
-                    format!("#{} > {member} Watch {} from revision {from}", watch.0, request.keys)
-                }
-            },
+            CallEvent::WatchOpened { watch, member, request } => {
+                format!("#{} > {member} Watch {}", watch.0, watched(request))
+            }
             CallEvent::WatchHeard { watch, response } => {
                 format!("#{} < {}", watch.0, heard(&response.content, response.revision))
             }
@@ -134,6 +131,18 @@ fn answer(call: Option<Call>, outcome: &Outcome) -> String {
             format!("{start} in revision {}{results}", answer.revision)
         }
     }
+}
+
+fn watched(request: &WatchRequest) -> String {
+    let start = match request.start_revision {
+        ..=0 => "now".to_owned(),
+        revision => format!("revision {revision}"),
+    };
+    let filters = request.filters.iter().map(|filter| match filter {
+        WatchFilter::NoPut => ", without puts",
+        WatchFilter::NoDelete => ", without deletions",
+    });
+    format!("{} from {start}{}", request.keys, filters.collect::<String>())
 }
 
 fn heard(content: &WatchContent, revision: i64) -> String {

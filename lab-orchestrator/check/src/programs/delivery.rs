@@ -37,7 +37,7 @@ pub(super) struct Delivery {
     watched: BTreeMap<KeyRange, bool>,
     /// For each of them, the event with which its newest watch was created.
     last_watch_seq: BTreeMap<KeyRange, u64>,
-    /// The watched ranges for which a watch has asked for deletions.
+    /// The ranges for which a watch has asked for deletions.
     with_deletions: BTreeSet<KeyRange>,
     /// The watched ranges whose history was compacted, and which the copy has not read since.
     pub(super) compacted: BTreeSet<KeyRange>,
@@ -216,11 +216,9 @@ impl Delivery {
             match (operation, result) {
                 (TxnOp::Range { keys }, TxnResult::Range(rows)) => {
                     self.read(keys, rows, coverage, store, now);
-                    // A page of names, or the count of one key, shows a deletion too.
-                    let end = rows.last().map(|last| format!("{}\0", last.key));
-                    if coverage == Coverage::Nothing && (keys.end.is_none() || end.is_some()) {
-                        let shown = KeyRange { key: keys.key.clone(), end };
-                        self.receive_deletions(&shown, answer.revision, store, now);
+                    // The count of one key shows a deletion too.
+                    if coverage == Coverage::Nothing && keys.end.is_none() {
+                        self.receive_deletions(keys, answer.revision, store, now);
                     }
                 }
                 (TxnOp::Put { key, value, .. }, _) if self.follows(key) => {
@@ -235,17 +233,25 @@ impl Delivery {
     fn read(&mut self, keys: &KeyRange, rows: &[Row], part: Coverage, store: &Store, now: Moment) {
         let listed = match (part, rows.last()) {
             (Coverage::All | Coverage::KeysOnly, _) => Some(keys.clone()),
-            (Coverage::ToLastRow, Some(last)) if keys.contains(&last.key) => {
+            (Coverage::ToLastRow | Coverage::KeysToLastRow, Some(last))
+                if keys.contains(&last.key) =>
+            {
                 let end = keys.end.as_ref().map(|_| format!("{}\0", last.key));
                 Some(KeyRange { key: keys.key.clone(), end })
             }
-            (Coverage::ToLastRow | Coverage::SomeRows | Coverage::Nothing, _) => None,
+            (
+                Coverage::ToLastRow
+                | Coverage::KeysToLastRow
+                | Coverage::SomeRows
+                | Coverage::Nothing,
+                _,
+            ) => None,
         };
         if let Some(listed) = listed {
             let found = BTreeSet::from_iter(rows.iter().map(|row| row.key.as_str()));
             self.receive_absence(&listed, |key| found.contains(key), store, now);
         }
-        if matches!(part, Coverage::KeysOnly | Coverage::Nothing) {
+        if matches!(part, Coverage::KeysOnly | Coverage::KeysToLastRow | Coverage::Nothing) {
             return;
         }
         self.follow(keys);
@@ -268,18 +274,19 @@ impl Delivery {
         now: Moment,
     ) {
         match (content, self.watches.get(&watch).cloned()) {
-            // A watch without puts only waits for a deletion.
-            (WatchContent::Created, Some(asked))
-                if !asked.filters.contains(&WatchFilter::NoPut) =>
-            {
+            (WatchContent::Created, Some(asked)) => {
+                if !asked.filters.contains(&WatchFilter::NoDelete) {
+                    self.with_deletions.insert(asked.keys.clone());
+                }
+                // A watch without puts only waits for deletions, also for those of another watch's keys.
+                if asked.filters.contains(&WatchFilter::NoPut) {
+                    return;
+                }
                 self.follow(&asked.keys);
                 // The whole history follows. It has no event for a key that a restore has removed.
                 if asked.start_revision == 1 {
                     let has_event = |key: &str| store.now(key).is_some_and(|it| it.revision > 0);
                     self.receive_absence(&asked.keys, has_event, store, now);
-                }
-                if !asked.filters.contains(&WatchFilter::NoDelete) {
-                    self.with_deletions.insert(asked.keys.clone());
                 }
                 self.last_watch_seq.insert(asked.keys.clone(), now.seq);
                 self.watched.insert(asked.keys, true);

@@ -531,8 +531,8 @@ pub(super) const NO_LOCK: &str =
 const ADVICE: &str = "Compare the lock's key in the same transaction; if the key needs no lock, \
                       name it with --unguarded";
 
-const WEAK_COMPARISON: &str = "Its comparison also holds for the next holder. Compare the create \
-                               revision or the lease of the lock, or a value with $COPY in it";
+const WEAK_COMPARISON: &str = "Its comparison also holds without its lock. Compare for equality: the \
+                               create revision or the lease of the lock, or a value with $COPY in it";
 
 /// Returns the tenures that no call of their own copy has ended.
 fn lost_tenures<'a>(tenures: &[&'a Tenure], writes: &[&Write]) -> Vec<(&'a Tenure, Mark)> {

@@ -11,7 +11,7 @@ use lab_protocol::{Call, CallFault, MemberNo, Outcome, TxnOp, key_family};
 use super::facts::ProgramFacts;
 use super::store::Version;
 use super::writes::{Applied, Write, applied};
-use crate::{Finding, seconds};
+use crate::{Finding, Judgement, seconds};
 
 /// Number of keys of one family from which on a program counts as creating them.
 const MANY_KEYS: usize = 5;
@@ -55,7 +55,8 @@ pub(super) fn judge(
 ) -> Finding {
     let mut unanswered = unanswered(facts, copies);
     let mut applied = applied(&facts.writes, &facts.store);
-    applied.retain(|it| copies.contains(&it.write.copy) && !facts.locks.is_claimed(it.key));
+    applied.retain(|it| copies.contains(&it.write.copy));
+    let claims = Vec::from_iter(applied.extract_if(.., |it| facts.locks.is_claimed(it.key)));
     let mut guarded = applied.clone();
     guarded.retain(|it| !facts.is_unguarded(it.write.copy, it.key));
     // A transaction can store each value in two folders, so these are also judged one by one.
@@ -64,6 +65,9 @@ pub(super) fn judge(
     let repeats = families.values().chain([&guarded]).filter_map(|it| applied_twice(facts, it));
     if let Some(finding) = repeats.max_by_key(|finding| finding.judgement) {
         return finding;
+    }
+    if let Some(doubt) = repeated_claim(facts, claims) {
+        return doubt;
     }
     if unanswered.is_empty() {
         let mut own = facts.writes.iter().filter(|write| copies.contains(&write.copy));
@@ -116,6 +120,17 @@ pub(super) fn judge(
         recovery.unwrap_or_default(),
         rests_on.as_deref().unwrap_or("they do not show what the program told its users"),
     ))
+}
+
+/// Doubts a value that is repeated in keys which count as those of a lock. They can be records whose id
+/// is that of their lease.
+fn repeated_claim(facts: &ProgramFacts, mut claims: Vec<Applied<'_>>) -> Option<Finding> {
+    claims.retain(|it| !facts.is_unguarded(it.write.copy, it.key));
+    let repeat = applied_twice(facts, &claims).filter(|it| it.judgement == Judgement::Invalid)?;
+    let why = repeat.because;
+    Some(Finding::unknown(format!(
+        "{why}. These keys look like those of a lock, so this can be right"
+    )))
 }
 
 /// Returns a family of many new keys, if none of its writes was applied without an answer.

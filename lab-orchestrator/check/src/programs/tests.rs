@@ -112,7 +112,11 @@ impl Story {
                 results,
             })),
         };
-        let coverage = vec![if how == "counts" { Coverage::Nothing } else { Coverage::All }];
+        let coverage = vec![match how {
+            "counts" => Coverage::Nothing,
+            "pages" => Coverage::KeysToLastRow,
+            _ => Coverage::All,
+        }];
         self.calls(copy, CallEvent::Returned { op, outcome, coverage });
     }
 
@@ -164,14 +168,19 @@ impl Story {
             }
             ["connects"] => self.calls(copy, CallEvent::Connected { connection: 1, member }),
             ["closes"] => self.calls(copy, CallEvent::Disconnected { connection: 1 }),
-            [how @ ("reads" | "counts" | "lags" | "expired")] => {
+            [how @ ("reads" | "counts" | "pages" | "lags" | "expired")] => {
                 self.txn(copy, how, None, &TxnOp::Range { keys: all_keys() })
             }
-            [how @ ("watches" | "filters" | "replays")] => {
+            [how @ ("watches" | "filters" | "reaps" | "replays")] => {
+                let filters = match how {
+                    "filters" => vec![WatchFilter::NoDelete],
+                    "reaps" => vec![WatchFilter::NoPut],
+                    _ => Vec::new(),
+                };
                 let request = WatchRequest {
                     keys: all_keys(),
                     start_revision: i64::from(how == "replays"),
-                    filters: Vec::from_iter((how == "filters").then_some(WatchFilter::NoDelete)),
+                    filters,
                     prev_kv: false,
                     progress_notify: false,
                 };
@@ -198,6 +207,10 @@ impl Story {
             ["records", key, value] => self.txn(copy, "", Some(key), &put(key, value, 999)),
             ["retried", key, value] => {
                 self.txn(copy, "unanswered", Some(key), &put(key, value, 999))
+            }
+            ["submits", how, id, value] => {
+                let key = format!("jobs/{id}");
+                self.txn(copy, how, Some(&key), &put(&key, value, id.parse().unwrap()));
             }
             ["swaps", key] => self.txn(copy, "swaps", Some(key), &put(key, "", 990 + lease)),
             ["updates", key] => self.txn(copy, "swaps", Some(key), &put(key, "1", 0)),
@@ -462,11 +475,17 @@ fn each_change_arrives_or_is_read_again() {
             ("lab k/1 a, 1 watches, lab k/1 -, lab k/2 b, 1 hears", Invalid),
             ("lab k/1 a, 1 watches, lab k/1 -, lab k/2 b, 1 reads", Valid),
             ("lab k/1 a, 1 filters, lab k/1 -, lab k/2 b, 1 hears", Valid),
+            ("lab k/1 a, 1 reaps, watch 2, 1 filters, lab k/1 -, lab k/2 b, 1 hears", Invalid),
+            (
+                "lab k/1 a, 1 reaps, watch 2, 1 filters, lab k/2 b, 1 hears, lab k/1 -, watch 1, 1 hears",
+                Valid,
+            ),
             ("1 reads, lab k/1 a", Invalid),
             ("lab k/1 a, 1 reads, lab k/1 -, 1 probes k/1", Valid),
             ("lab k/1 a, 1 reads, lab k/1 -, 1 conflicts k/1", Valid),
-            ("lab k/1 a, lab k/2 b, 1 reads, lab k/1 -, 1 counts", Valid),
-            ("lab k/1 a, lab k/2 b, 1 reads, lab k/2 -, 1 counts", Invalid),
+            ("lab k/1 a, lab k/2 b, 1 reads, lab k/1 -, 1 pages", Valid),
+            ("lab k/1 a, lab k/2 b, 1 reads, lab k/1 -, 1 counts", Invalid),
+            ("lab k/1 a, lab k/2 b, 1 reads, lab k/2 -, 1 pages", Invalid),
             ("lab k/1 a, 1 reads, lab k/1 b, 1 probes k/1", Invalid),
             ("1 connects, 1 watches, lab k/1 a, 1 hears, 1 cut", Unknown),
             ("1 watches, lab other a", Unknown),
@@ -727,6 +746,11 @@ fn a_write_without_an_answer_is_not_applied_twice() {
             ),
             (&later("1 records r/a 1, 1 retried r/b 2, 1 records r/c 2"), Invalid),
             (&later("1 unanswered k/3 c, lab k/3 d, 1 puts k/3 c"), Invalid),
+            (
+                "1 submits ok 1 a, 1 submits ok 2 b, 1 submits unanswered 3 c, 1 submits ok 4 c, \
+                 1 unanswered n 1, 1 puts n 1",
+                Unknown,
+            ),
             (&later("1 puts k/5 a, 1 unanswered k/3 c, 1 puts k/4 c"), Unknown),
             (&later("1 unanswered k/3 1, 1 reads, 1 puts k/3 2"), Unknown),
             (&later("1 puts k/3 c"), Unknown),

@@ -74,7 +74,15 @@ impl ProgramFacts {
             let (guards, finding) = match rule {
                 CallRule::Watches => (
                     "each change of a followed key arrives, or the key is read again",
-                    each(&|no, copy| watches(self, no, copy, evidence(has_lines))),
+                    each(&|no, copy| {
+                        let lines_agree = !matches!(self.compare_lines(no, copy), Some(Err(_)));
+                        watches(
+                            self,
+                            no,
+                            copy,
+                            evidence(has_lines).filter(|_| lines_agree || !has_lines),
+                        )
+                    }),
                 ),
                 CallRule::Locks => (
                     "no write of a copy that has lost its lock is applied",
