@@ -162,9 +162,7 @@ fn describe_plan(plan: &RecoveryPlan, about_others: Vec<String>) -> (Vec<String>
     lines.push(String::new());
     lines.extend(about_others);
     lines.extend(advice(plan, &replacement));
-    lines.extend(plan.choice().host.iter().map(|host| {
-        format!("(The choice is on {host}. Begin there, and copy the file to the other machines.)")
-    }));
+    lines.extend(new_cluster.distribution_line(plan.choice().host.as_deref()));
     lines.extend(indented(&new_cluster.commands));
     lines.extend(new_cluster.start_lines());
     lines.push(format!(

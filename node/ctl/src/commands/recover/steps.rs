@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use node_recover::SnapshotFacts;
 use node_recover::plan::{RecoveryPlan, SurvivorContent};
 use node_restore::bolt::schema::Member;
 use node_restore::report::Report;
 use serde_json::{Value, json};
 
+use super::survivors::TO_REVISION;
 use crate::quote::shell_word;
+use crate::store::Store;
 
 /// A member of the new cluster.
 struct NewMember {
@@ -43,6 +46,15 @@ fn unlisted(plan: &RecoveryPlan) -> impl Iterator<Item = String> {
     })
 }
 
+/// Whether the choice is a file whose path probably names another one on the other machines: a member's
+/// database, or any file beside the reports of these machines.
+fn can_be_confused(plan: &RecoveryPlan, facts: &SnapshotFacts) -> bool {
+    let choice = plan.choice();
+    let is_moment = choice.arguments.iter().any(|word| word == TO_REVISION);
+    let has_reports = plan.ranked.iter().any(|survivor| survivor.host.is_some());
+    !is_moment && !Store::is_remote(choice.path.as_ref()) && (facts.hash.is_none() || has_reports)
+}
+
 impl NewCluster {
     pub(super) fn of(plan: &RecoveryPlan) -> Self {
         let (voters, mut left_out) = voters(plan.members());
@@ -63,12 +75,14 @@ impl NewCluster {
         let mut new = Self { commands: Vec::new(), members: members.collect(), left_out };
 
         let choice = plan.choice();
-        let dot = if choice.path.starts_with('-') { "./" } else { "" };
-        let arguments: Vec<_> = choice.arguments.iter().map(|word| shell_word(word)).collect();
-        let arguments = format!("{dot}{}", arguments.join(" "));
+        let mut words: Vec<_> = choice.arguments.iter().map(|word| shell_word(word)).collect();
+        if choice.path.starts_with('-') {
+            words[0].insert_str(0, "./");
+        }
         let (source, revision) = match &choice.content {
             SurvivorContent::Directory(report) => {
                 let Report { member, revision, .. } = **report;
+                let arguments = words.join(" ");
                 let (flags, file) = match choice.host {
                     None => (arguments, format!("{word}.db")),
                     // The files of other machines are unknown, so the name says what this one has.
@@ -80,8 +94,15 @@ impl NewCluster {
                 new.commands.push(format!("raft-ctl snapshot save --data-dir {flags} {file}"));
                 (file, revision)
             }
-            SurvivorContent::Snapshot(facts) if facts.hash.is_some() => (arguments, facts.revision),
-            SurvivorContent::Snapshot(facts) => (arguments + " --skip-hash-check", facts.revision),
+            SurvivorContent::Snapshot(facts) => {
+                if new.members.len() > 1 && can_be_confused(plan, facts) {
+                    let file = format!("{word}-{}-rev-{}.db", facts.index, facts.revision);
+                    new.commands.push(format!("cp -n {} {file}", words[0]));
+                    words[0] = file;
+                }
+                words.extend(facts.hash.is_none().then(|| "--skip-hash-check".to_owned()));
+                (words.join(" "), facts.revision)
+            }
             SurvivorContent::Unusable(_) => return new,
         };
         // The old ids depend on the old token, so this one differs from it.
@@ -104,6 +125,21 @@ impl NewCluster {
                  {cluster} --initial-cluster-token {token} --initial-advertise-peer-urls {urls}"
             ));
         }
+    }
+
+    /// Says how the same keys reach each machine. `host` is that of the choice, if it is another one.
+    pub(super) fn distribution_line(&self, host: Option<&str>) -> Option<String> {
+        let host_name = host.unwrap_or("this machine");
+        let line = match self.commands.len() > self.members.len() {
+            true => format!(
+                "(Run the first command only on {host_name}, and copy its file to the other machines.)"
+            ),
+            false => format!(
+                "(The choice is on {host_name}. Copy it to the other machines. If one has something else \
+                 at that path, keep it: copy to a new path, and put that into the command.)"
+            ),
+        };
+        (host.is_some() || self.members.len() > 1).then_some(line)
     }
 
     /// Says how the members are started.

@@ -21,6 +21,9 @@ use crate::store::Store;
 /// A larger file is not a report.
 const MAX_REPORT_BYTES: u64 = 4 << 20;
 
+/// The flag that names a moment of a backup among the arguments of a survivor.
+pub(super) const TO_REVISION: &str = "--to-revision";
+
 /// The extensions of snapshots and of archives.
 const FILES_OF_KEYS: [&str; 7] = ["db", "gz", "tgz", "tar", "xz", "zst", "zip"];
 
@@ -111,7 +114,19 @@ pub(super) fn left_out(paths: &[PathBuf], survivors: &[Survivor]) -> BTreeSet<Pa
         member_dir(entry).is_some() || is_file_of_keys && BackupName::parse(&name).is_none()
     };
     let entries = paths.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
-    entries.filter(|entry| can_have_keys(entry) && !is_read(entry)).collect()
+    let entries =
+        entries.filter(can_have_keys).chain(paths.iter().flat_map(|path| renamed_databases(path)));
+    entries.filter(|entry| !is_read(entry)).collect()
+}
+
+/// Returns the files such as `db.bak` beside the database of a member.
+fn renamed_databases(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = member_dir(path).and_then(|member| fs::read_dir(member.join("snap")).ok());
+    let is_renamed = |entry: &fs::DirEntry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        name.starts_with("db") && name != "db" && !name.starts_with("db.tmp")
+    };
+    entries.into_iter().flatten().flatten().filter(is_renamed).map(|entry| entry.path())
 }
 
 /// Reads a data directory. If it is damaged, tries to apply its log to each of the backups.
@@ -235,7 +250,7 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
         && source::earlier_histories(place, &catalog).is_empty();
     let arguments = |moment: &BackupMoment| {
         let source = if is_unique { &place.display().to_string() } else { moment.snapshot_name() };
-        vec![source.to_owned(), "--to-revision".to_owned(), moment.revision.to_string()]
+        vec![source.to_owned(), TO_REVISION.to_owned(), moment.revision.to_string()]
     };
     let mut survivors = Vec::new();
     if !catalog.snapshots.is_empty() || catalog.doubtful.is_empty() {

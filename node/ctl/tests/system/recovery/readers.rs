@@ -120,9 +120,9 @@ async fn a_plan_names_the_data_that_it_has_not_read() {
     let mut group = Group::started(&ours(), 1, "").await;
     group.crash(1);
     assert!(!group.ctl("recover plan m1.etcd").contains("was not read"));
-    group.shell("cd m1.etcd; cp -r member member.bak; touch tuesday.db.gz");
+    group.shell("cd m1.etcd; cp -r member member.bak; touch tuesday.db.gz member/snap/db.bak");
     let plan = group.ctl("recover plan m1.etcd");
-    for name in ["member.bak", "tuesday.db.gz"] {
+    for name in ["member.bak", "tuesday.db.gz", "member/snap/db.bak"] {
         assert_has(&plan, &format!("m1.etcd/{name} was not read"));
     }
 }
@@ -155,6 +155,21 @@ async fn the_backup_of_a_report_counts_and_is_never_replaced() {
     group.shell("mv rescued.db new.db.part");
     group.refuses("snapshot save --data-dir m1.etcd --backup new.db.part new.db", "exists");
     assert_eq!(group.json("snapshot status new.db.part")["revision"], 9);
+}
+
+/// Each restore named the path of the database, at which each machine has its own one.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_restores_of_a_database_read_a_copy_with_a_new_name() {
+    let mut group = Group::started(&ours(), 3, "").await;
+    group.shell("ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS%%,*} raft-ctl snapshot save all.db; head -c -32 all.db > db");
+    (1..=3).for_each(|member| group.crash(member));
+    let plan = group.json("recover plan db");
+    let commands =
+        Vec::from_iter(plan["commands"].as_array().unwrap().iter().flat_map(|it| it.as_str()));
+    let [copy, restores @ ..] = &commands[..] else { panic!("{plan:#}") };
+    group.shell(&format!("{copy}; rm db"));
+    assert_eq!(restores.len(), 3);
+    restores.iter().for_each(|restore| assert_has(&group.shell(restore), "restored rescued-"));
 }
 
 /// The plan called the whole directory unusable.
