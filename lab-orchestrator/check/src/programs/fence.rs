@@ -586,12 +586,14 @@ fn timeline<'a>(
     let mut changes = Vec::new();
     for &tenure in tenures.iter().filter(|tenure| tenure.copy == copy) {
         changes.extend(tenure.held.map(|held| (held.revision, 1, Standing::Free)));
-        // The transaction that releases a lock can still write other keys.
-        changes.extend(tenure.end.map(|end| {
-            let is_lost = lost.contains(&(&tenure.key, end.revision));
+        let Some(end) = tenure.end else { continue };
+        let is_lost = lost.contains(&(&tenure.key, end.revision));
+        // A copy that leaves a queue, as after a failed try, keeps its standing.
+        if is_lost || tenure.held.is_some() {
             let standing = if is_lost { Standing::Lost(tenure, end) } else { Standing::Free };
-            (end.revision + 1, -i64::from(tenure.held.is_some()), standing)
-        }));
+            // The transaction that releases a lock can still write other keys.
+            changes.push((end.revision + 1, -i64::from(tenure.held.is_some()), standing));
+        }
     }
     changes.sort_by_key(|(revision, change, _)| (*revision, *change));
     let mut held = 0;

@@ -510,6 +510,11 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             (&after_loss("1 refused result"), Valid),
             (&after_loss("1 refused result, 1 puts s/1 b"), Valid),
             (&after_loss("1 puts result a"), Invalid),
+            (
+                "1 takes q/65, 1 puts result a, lab q/65 -, 2 takes q/66, 1 refused x, \
+                 1 takes q/65, 1 frees q/65, 2 puts result b, 1 puts result c",
+                Invalid,
+            ),
             (&after_loss("1 refused x, 2 held result a"), Invalid),
             (&with_address("2 evicts address"), Valid),
             (&with_address("2 deletes address"), Invalid),
