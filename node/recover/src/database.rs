@@ -261,7 +261,14 @@ impl SnapshotFacts {
         if is_bumped { newest } else { self.revision }
     }
 
-    /// Whether it is a later state of the cluster of `older`, as far as the two files show that.
+    /// Whether a comparison has found the last writes of `older` in it.
+    pub fn has_last_writes_of(&self, older: &Self) -> bool {
+        let agreement = self.history.compare(&older.history, i64::MAX);
+        matches!(agreement, Agreement::UpTo(revision) if revision >= older.revision)
+    }
+
+    /// Whether it is probably a later state of the cluster of `older`. After a compaction, a cluster
+    /// whose members were emptied looks the same.
     pub fn continues(&self, older: &Self) -> bool {
         let ids = |facts: &Self| Vec::from_iter(facts.members.iter().map(|member| member.id));
         // A compaction can hide the comparison. But a force changes the members, and after a restore

@@ -101,6 +101,24 @@ fn a_member_without_a_quorum_gives_only_a_doubtful_file() {
     assert_eq!(members.files("doubtful"), [""; 0]);
 }
 
+/// Members that were emptied meanwhile look the same, and the file is then the only copy of its writes.
+#[test]
+fn a_doubtful_file_stays_if_a_compaction_hides_its_last_writes() {
+    let members = Members::new(2);
+    let _first = members.start(0, "first", "token");
+    let mut second = members.start(1, "second", "token");
+    members.wait_for_success("put key 1");
+    second.crash();
+    members.assert_backup_fails("", "cannot confirm");
+
+    let _second = members.start(1, "second", "token");
+    for line in ["put key 2", "put key 3", "compaction 4 --physical --command-timeout 60s"] {
+        members.wait_for_success(line);
+    }
+    members.assert_backup_succeeds("");
+    assert_eq!(members.files("doubtful").len(), 1);
+}
+
 #[test]
 fn a_learner_alone_gives_a_backup_with_a_warning() {
     let mut members = Members::new(1);

@@ -278,7 +278,14 @@ impl<'a> Checks<'a> {
             Agreement::Differs(_) | Agreement::Unknown => directory.report.revision <= 1,
         };
         let directories = self.ranking.histories.iter().flatten().filter(|it| !is_contained(it));
-        let snapshots = self.ranking.snapshots.iter().filter(|(_, it)| !snapshot.continues(it));
+        // A doubtful file is from an outage, after which a repair is likely.
+        let is_continued = |(at, facts): &&(usize, &SnapshotFacts)| match *at != self.ranking.choice
+            && self.survivors[*at].path.ends_with(DOUBTFUL)
+        {
+            true => snapshot.has_last_writes_of(facts),
+            false => snapshot.continues(facts),
+        };
+        let snapshots = self.ranking.snapshots.iter().filter(|other| !is_continued(other));
         let others = directories.map(|it| it.at).chain(snapshots.map(|(at, _)| *at));
         let labels = Vec::from_iter(others.map(|at| self.survivors[at].label()));
         (!labels.is_empty()).then(|| {

@@ -170,22 +170,32 @@ impl BackupDirectory {
         Ok(path)
     }
 
-    /// Removes the doubtful files that the new file at `path` continues. Any other one can be the only
-    /// copy of its writes. It stays, and after the next good backup it is not read again.
+    /// Removes the doubtful files whose last writes the new file at `path` has. Any other one can be the
+    /// only copy of its writes. It stays, and after the next good backup it is not read again.
+    ///
+    /// A doubted cluster can go on writing and compacting. Its files must not fill the disk, so a
+    /// doubtful file also replaces the one right before it that it probably continues.
     fn prune_doubtful(&self, new: BackupName, path: &Path) -> Result<(), String> {
         let last_good = self.good_backups()?.into_keys().rfind(|good| *good < new);
         let read = |path: &Path| SnapshotFacts::read(path, &Meter::default()).ok();
         let new_facts = LazyCell::new(|| read(path));
+        let entries = self.entries()?;
+        let doubtful = |found: &str| found.strip_suffix(DOUBTFUL).and_then(BackupName::parse);
+        let earlier =
+            entries.iter().filter_map(|(found, _)| doubtful(found)).filter(|old| *old < new);
+        let predecessor = earlier.max().filter(|_| path != self.path(new));
         let is_continued = |found: &str| {
             let both = new_facts.as_ref().zip(read(&self.dir.join(found)));
-            both.is_some_and(|(new, old)| new.continues(&old))
+            both.is_some_and(|(new, old)| {
+                new.has_last_writes_of(&old)
+                    || doubtful(found) == predecessor && new.continues(&old)
+            })
         };
         let is_candidate = |old: &BackupName| {
             Some(*old) > last_good && old.at < new.at && old.revision <= new.revision
         };
-        for (found, is_dir) in self.entries()? {
-            let name =
-                found.strip_suffix(DOUBTFUL).and_then(BackupName::parse).filter(is_candidate);
+        for (found, is_dir) in entries {
+            let name = doubtful(&found).filter(is_candidate);
             if !is_dir && name.is_some_and(|old| old.revision == 0 || is_continued(&found)) {
                 fs::remove_file(self.dir.join(&found))
                     .map_err(|error| self.failed("remove", &found, &error))?;
