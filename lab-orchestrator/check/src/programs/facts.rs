@@ -12,7 +12,7 @@ use super::HAS_PROGRAMS;
 use super::contact::{Contact, Disturbances};
 use super::delivery::Delivery;
 use super::exits::{Checks, Exits, Line, Signal};
-use super::locks::{Locks, Tenure};
+use super::locks::Locks;
 use super::mentions::{Mentions, adapt_prefix};
 use super::parallel_watches::{ParallelWatches, Shortfall};
 use super::roles::{Roles, is_resignation};
@@ -116,6 +116,7 @@ impl ProgramFacts {
         self.now_micros = now.at_micros;
         for (_, roles) in &mut self.programs {
             roles.find_two_leaders(now);
+            roles.find_elections(&self.locks, now);
             roles.find_late_leader(&self.locks, now);
         }
         let mut concerns_leader = false;
@@ -293,9 +294,8 @@ impl ProgramFacts {
                     fault: None,
                 };
                 self.locks.invoked(&write);
-                let is_release = |it: &Tenure| it.copy == no && it.is_ended_by(&write);
-                if write.puts().next().is_none() && self.locks.holders().any(is_release) {
-                    self.programs[copy.program].1.releases(no, now);
+                if write.puts().next().is_none() {
+                    self.programs[copy.program].1.releases(&write, &self.locks);
                 }
                 let is_claim = write.puts().any(|(.., lease)| lease != 0);
                 copy.open.insert(*op, OpenCall::Write(self.writes.len()));

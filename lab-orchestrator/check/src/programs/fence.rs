@@ -302,8 +302,8 @@ impl<'a> Fence<'a> {
         }
         if let Some((write, key)) = self.unfenced_deletion() {
             return Finding::unknown(format!(
-                "{} asked to delete `{key:.100}` without a comparison, and has lost its lock. That can \
-                 remove the next holder's key. {ADVICE}",
+                "{} asked to delete `{key:.100}` without comparing who holds the lock, and has lost it. \
+                 That can remove the next holder's key. {ADVICE}",
                 write.copy
             ));
         }
@@ -431,7 +431,7 @@ impl<'a> Fence<'a> {
         })
     }
 
-    /// Returns a plain deletion by a copy that has lost its lock, if it got no answer or found no key.
+    /// Returns an unfenced deletion by a copy that has lost its lock, if it got no answer or found no key.
     /// Such a deletion is not among the applied writes.
     fn unfenced_deletion(&self) -> Option<(&Write, &str)> {
         let is_at_risk = |write: &&&Write| {
@@ -442,12 +442,17 @@ impl<'a> Fence<'a> {
                     && tenure.began.seq < write.invoked.seq
                     && (write.is_unknown() || found_nothing)
             };
-            write.compare().is_empty() && self.lost.iter().any(is_late)
+            self.lost.iter().any(is_late)
         };
         self.writes.iter().filter(is_at_risk).find_map(|write| {
+            let names_holder = write.compare().iter().any(|compare| self.names_holder(compare));
             let needs_lock = |key: &str| match self.facts.locks.is_claimed(key) {
-                true => self.facts.locks.is_shared(key),
-                false => !self.free_keys.contains(key) && !self.facts.is_unguarded(write.copy, key),
+                true => self.facts.locks.is_shared(key) && !names_holder,
+                false => {
+                    write.compare().is_empty()
+                        && !self.free_keys.contains(key)
+                        && !self.facts.is_unguarded(write.copy, key)
+                }
             };
             write.operations().find_map(|operation| match operation {
                 TxnOp::Delete { keys } if needs_lock(&keys.key) => {

@@ -1,12 +1,13 @@
 //! The rule `one_leader`: the lines by which the copies of one program say that they lead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::{MemberNo, Process};
 use lab_scenario::{places_of, without_escapes};
 
 use super::exits::Line;
 use super::locks::{Locks, Tenure};
+use super::writes::Write;
 use crate::history::Moment;
 use crate::{Finding, Violation, seconds};
 
@@ -50,6 +51,11 @@ struct Claim {
     began: Moment,
     /// The time from which the claim counts, microseconds.
     from_micros: u64,
+    /// The locks that the copy had claimed when it began to lead. A lock that it takes only later, as
+    /// for one job, has not elected it.
+    elections: BTreeSet<String>,
+    /// The locks that it has asked to release since, each with that time in microseconds.
+    released: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -59,6 +65,8 @@ pub(super) struct Roles {
     beginnings: Vec<(MemberNo, Line)>,
     /// The first lines that ended a leadership.
     ends: Vec<Line>,
+    /// The locks that a copy has released, while it went on leading. They elect no leader.
+    job_locks: BTreeSet<String>,
     two_leaders: Option<Violation>,
     /// The first claim that has outlived its lock.
     late_leader: Option<Violation>,
@@ -85,18 +93,30 @@ impl Roles {
             if earlier.is_none() {
                 self.beginnings.push((copy, line.clone()));
             }
-            let began = earlier.map_or(line.at, |claim| claim.began);
-            self.claims
-                .insert(copy, Claim { line: line.clone(), began, from_micros: line.at.at_micros });
+            let began = earlier.as_ref().map_or(line.at, |claim| claim.began);
+            let (elections, released) =
+                earlier.map(|claim| (claim.elections, claim.released)).unwrap_or_default();
+            let from_micros = line.at.at_micros;
+            self.claims.insert(
+                copy,
+                Claim { line: line.clone(), began, from_micros, elections, released },
+            );
         } else if earlier.is_some() && self.ends.len() < MAX_QUOTED {
             self.ends.push(line.clone());
         }
     }
 
-    /// Gives a holder that asks to release its lock the time to say so.
-    pub(super) fn releases(&mut self, copy: MemberNo, now: Moment) {
-        if let Some(claim) = self.claims.get_mut(&copy) {
-            claim.from_micros = claim.from_micros.max(now.at_micros + WAKING_MICROS);
+    /// Gives a leader the time to say so, if a write releases all locks with which it began to lead.
+    pub(super) fn releases(&mut self, write: &Write, locks: &Locks) {
+        let Some(claim) = self.claims.get_mut(&write.copy) else { return };
+        let is_kept =
+            |tenure: &&Tenure| tenure.copy == write.copy && claim.elections.contains(&tenure.lock);
+        let held = Vec::from_iter(locks.holders().filter(is_kept));
+        for tenure in held.iter().filter(|tenure| tenure.is_ended_by(write)) {
+            claim.released.entry(tenure.lock.clone()).or_insert(write.invoked.at_micros);
+        }
+        if !held.is_empty() && held.iter().all(|tenure| tenure.is_ended_by(write)) {
+            claim.from_micros = claim.from_micros.max(write.invoked.at_micros + WAKING_MICROS);
         }
     }
 
@@ -125,17 +145,39 @@ impl Roles {
         }
     }
 
+    /// Learns the locks of the leaders. The lab can see the key of a lock after the line of its holder.
+    pub(super) fn find_elections(&mut self, locks: &Locks, now: Moment) {
+        for (copy, claim) in &mut self.claims {
+            let is_outlived =
+                |_: &String, at_micros: &mut u64| *at_micros + WAKING_MICROS <= now.at_micros;
+            self.job_locks.extend(claim.released.extract_if(.., is_outlived).map(|(lock, _)| lock));
+            for tenure in locks.open.iter().filter(|tenure| tenure.copy == *copy) {
+                if tenure.began.seq < claim.began.seq && !claim.elections.contains(&tenure.lock) {
+                    claim.elections.insert(tenure.lock.clone());
+                }
+            }
+            claim.elections.retain(|lock| !self.job_locks.contains(lock));
+        }
+    }
+
     /// Looks for a copy that still leads after its lock has ended. With a slow standby there are no two
     /// leaders then, but only by luck.
     pub(super) fn find_late_leader(&mut self, locks: &Locks, now: Moment) {
         let is_late = |(copy, claim): (&MemberNo, &Claim)| {
             // After a pause or its own release, only a second leader counts.
             let is_excused = claim.from_micros != claim.line.at.at_micros;
-            if is_excused || locks.holders().any(|tenure| tenure.copy == *copy) {
+            if is_excused
+                || claim.elections.is_empty()
+                || locks.holders().any(|tenure| tenure.copy == *copy)
+            {
                 return None;
             }
-            let is_own =
-                |it: &&Tenure| it.copy == *copy && it.held.is_some() && locks.is_lock(&it.lock);
+            let is_own = |it: &&Tenure| {
+                it.copy == *copy
+                    && it.held.is_some()
+                    && claim.elections.contains(&it.lock)
+                    && locks.is_lock(&it.lock)
+            };
             let tenure = locks.ended.iter().rfind(is_own)?;
             let end = tenure.end?.at;
             let is_overdue = end.at_micros + WAKING_MICROS < now.at_micros;
@@ -187,6 +229,7 @@ impl Roles {
                 tenure.copy == *copy
                     && tenure.began.seq < line.at.seq
                     && tenure.held.is_some()
+                    && !self.job_locks.contains(&tenure.lock)
                     && tenure.end.is_none_or(|end| line.at.seq < end.at.seq)
             };
             lock_of(beginning).and(tenures.iter().find(is_kept))

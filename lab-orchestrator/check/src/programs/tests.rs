@@ -69,7 +69,7 @@ impl Story {
     fn txn(&mut self, copy: MemberNo, how: &str, compared: Option<&str>, operation: &TxnOp) {
         let op = OpId(self.script.events.len() as u64);
         let target = match how {
-            "weak" | "releases" | "swaps" => CompareTarget::Version(1),
+            "weak" | "releases" | "swaps" | "drops" => CompareTarget::Version(1),
             _ => CompareTarget::CreateRevision(0),
         };
         let compare =
@@ -104,7 +104,7 @@ impl Story {
         let results = Vec::from_iter(succeeded.then_some(result));
         let outcome = match how {
             "expired" => Outcome::Fail { error: "etcdserver: invalid auth token".into() },
-            "lost" | "unanswered" => Outcome::Info { error: String::new() },
+            "lost" | "unanswered" | "drops" => Outcome::Info { error: String::new() },
             _ => Outcome::Txn(Box::new(TxnAnswer {
                 revision: self.revision - i64::from(how == "lags"),
                 term: 2,
@@ -218,8 +218,8 @@ impl Story {
             ["creates", key] => self.txn(copy, "", Some(key), &put(key, "1", 0)),
             ["grabs", key] => self.txn(copy, "", None, &put(key, "", lease)),
             ["leases", key] => self.txn(copy, "", None, &put(key, "", 999)),
-            ["releases", key] => {
-                self.txn(copy, "releases", Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
+            [how @ ("releases" | "drops"), key] => {
+                self.txn(copy, how, Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
             }
             ["frees", key] => {
                 self.txn(copy, "", Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
@@ -352,6 +352,19 @@ fn at_most_one_copy_says_that_it_leads() {
             ),
             ("1 takes lock, 1 says leads, lab lock -, wait, 1 says follows", Invalid),
             ("1 takes lock, 1 says leads, lab lock -, 1 says follows", Valid),
+            (
+                "1 takes lock, 1 says leads, 1 takes job, 1 frees job, lab lock -, wait, 1 says follows",
+                Invalid,
+            ),
+            (
+                "1 takes lock, 1 takes job, 1 says leads, 1 frees job, lab lock -, wait, 1 says follows",
+                Invalid,
+            ),
+            ("1 says leads, 1 takes job, 1 frees job, 1 says leads, wait, 1 says follows", Valid),
+            (
+                "1 takes job, 1 says leads, 1 frees job, 1 says leads, wait, 1 says follows, 2 says leads",
+                Valid,
+            ),
             ("1 takes lock, 1 says leads, 1 pause, lab lock -, wait, 1 up, 1 says follows", Valid),
             (
                 "1 takes l, 1 says leads, 1 deletes l, 2 takes l, 2 says leads, 1 says follows",
@@ -521,6 +534,7 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             (&after_loss("1 unanswered result a"), Invalid),
             (&after_loss("1 deletes lock"), Invalid),
             (&after_loss("1 refused x, 1 abandons lock"), Unknown),
+            (&after_loss("1 refused x, 1 drops lock"), Unknown),
             (&after_loss("1 refused x, 2 fenced address, 1 abandons address"), Unknown),
             (&after_loss("1 refused x, 1 abandons s/1"), Valid),
             (&after_loss("1 takes next, 1 under next result"), Unknown),
