@@ -389,9 +389,11 @@ impl Connection {
                     ..RangeRequest::default()
                 };
                 let answer = self.kv().range(request).await?.into_inner();
-                let value = answer.kvs.into_iter().next().map(|row| {
-                    (String::from_utf8_lossy(&row.value).into_owned(), row.mod_revision)
-                });
+                let value = answer
+                    .kvs
+                    .into_iter()
+                    .next()
+                    .map(|row| (lab_core::wire::text(&row.value), row.mod_revision));
                 self.answer_of(answer.header, value, answer.count)
             }
             Call::Delete { key } => {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{HashKvRequest, RangeRequest};
 use http::Uri;
+use lab_core::wire::text;
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{Event, MemberNo, ReadBack};
 use tokio::sync::mpsc;
@@ -212,7 +213,6 @@ async fn read_keys(dialler: &Dialler, origin: &Uri) -> Result<ReadKeys, String> 
     let mut kv = connect(dialler, origin).await?.kv().max_decoding_message_size(MAX_ANSWER_BYTES);
     let answer = kv.range(everything).await.map_err(|status| classify(&status).to_string())?;
     let answer = answer.into_inner();
-    let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let rows =
         answer.kvs.iter().map(|row| (text(&row.key), text(&row.value), row.mod_revision)).collect();
     let header = answer.header.unwrap_or_default();

@@ -173,6 +173,24 @@ fn grpc_with_a_password_is_read_and_stays_on_its_links() {
     assert!(!read_of_run(&folder, lab_protocol::recording::JOURNAL_FILE).contains(password));
 }
 
+/// A read-back wrote invalid bytes in another way than the watch, and so seemed to change the key.
+#[test]
+fn a_binary_value_is_the_same_in_a_read_back() {
+    let program = r#"
+        command = 'printf "\377\376" | raft-ctl --endpoints $M1 put k/raw && exec raft-ctl --endpoints $M1 watch --prefix k/ --rev 1'
+        rules = ["watches"]"#;
+    let actions = [
+        "wait until app in sync within 60s",
+        "end watch of app",
+        "wait until app hit within 60s",
+        "change key of app",
+        "wait until app in sync within 60s",
+        "read back",
+    ];
+    let line = format!("{RUN} --restart on-failure --put k/a=1 --put k/a=2");
+    expect(&scenario_with(program, &actions), &line, 0, "a watch stream ends");
+}
+
 #[test]
 fn a_held_write_arrives_after_its_program_has_ended() {
     let program = "command = 'until [ -e go ]; do sleep 0.1; done; raft-ctl --endpoints $M1 put k late'\n\

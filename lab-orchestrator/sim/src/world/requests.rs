@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::RangeRequest;
+use lab_core::wire::text;
 use lab_protocol::{Call, OpId, Outcome, ReadBack};
 use node_core::cluster::{Member as ClusterMember, MemberChange};
 use node_core::handle::{Handle, Refusal};
@@ -213,7 +214,6 @@ pub(super) fn read_back(running: &Running, member_index: usize) -> Result<ReadBa
         ..RangeRequest::default()
     };
     let answer = store.range(&everything).map_err(|error| error.to_string())?;
-    let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let rows =
         answer.kvs.iter().map(|row| (text(&row.key), text(&row.value), row.mod_revision)).collect();
     let revision = store.revision().0;
