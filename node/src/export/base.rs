@@ -156,8 +156,12 @@ pub(super) fn find(
     behind_log
 }
 
+/// Size of redb's cache for a member's own state, in bytes. An export reads each page once in a pass.
+/// A small cache reuses memory that the processor's cache still has.
+const READ_CACHE_BYTES: usize = 1 << 20;
+
 fn open_state(disk: &Arc<dyn Disk>, dir: &Path, log: &UsableLog) -> Result<Base, BaseError> {
-    let state = Arc::new(State::open(disk, dir, StateOptions::default())?);
+    let state = Arc::new(State::open(disk, dir, StateOptions::with_cache(READ_CACHE_BYTES))?);
     let Identity { cluster_id, member_id } = state.identity();
     if log
         .metadata

@@ -20,7 +20,9 @@ mod evidence;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::{self, IsTerminal as _, Write};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -131,7 +133,14 @@ pub fn run(arguments: &[OsString]) -> ExitCode {
         );
         return ExitCode::from(2);
     };
-    let out = &mut io::stdout().lock();
+    // `Stdout` would end a write at each line break of the binary data.
+    let out = &mut match io::stdout().as_fd().try_clone_to_owned() {
+        Ok(descriptor) => File::from(descriptor),
+        Err(error) => {
+            eprintln!("raft-node: failed to open the standard output: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
     let print_summary = |report: Report| eprintln!("{}", report.summary(request.committed_only));
     let result = match request.log_summary {
         true => write_log_summary(&request, out),
@@ -150,7 +159,12 @@ fn write_log_summary(request: &Request, out: &mut dyn Write) -> Result<(), Expor
     let disk = OverlayDisk::default();
     let directory = lock(&disk, &request.data_dir)?;
     let log = UsableLog::read(&disk, request.wal_dir.as_deref().unwrap_or(directory.wal_dir()))?;
-    Ok(serde_json::to_writer(out, &evidence::summarize(&log))?)
+    write_json(&evidence::summarize(&log), out)
+}
+
+/// Writes a value with one call, because `out` has no buffer.
+fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> Result<(), ExportError> {
+    Ok(out.write_all(&serde_json::to_vec(value)?).map_err(serde_json::Error::io)?)
 }
 
 /// Writes the snapshot or the report to `out`.
@@ -217,8 +231,8 @@ fn export(request: &Request, out: &mut dyn Write) -> Result<Report, ExportError>
     }
     report.evidence = Some(evidence);
     match request.report {
-        true => serde_json::to_writer(out, &report)?,
-        false => StateImage::new(shared.state.pin())?.write_with_hash(out)?,
+        true => write_json(&report, out)?,
+        false => StateImage::new_in_parallel(shared.state.pin())?.write_with_hash(out)?,
     }
     Ok(report)
 }
