@@ -27,7 +27,7 @@ const CONVERGE_TIMEOUT: Duration = Duration::from_secs(15);
 const DRILL_CONVERGE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Maximum time between two status reports of a member, also if nothing changes.
-const STATUS_AGE: Duration = Duration::from_secs(2);
+pub(crate) const STATUS_AGE: Duration = Duration::from_secs(2);
 
 /// Time between two updates of the goals that a person sees in a drill.
 const GOALS_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,6 +12,7 @@ use lab_scenario::{Action, KeyWrite, LinkTarget, MemberVerb, Span, Target, Verb}
 use lab_state::terminal::LineResult;
 
 use crate::runner::Runner;
+use crate::runner::STATUS_AGE;
 use crate::session::ActionError;
 use crate::target::resolve;
 
@@ -178,6 +179,10 @@ impl Runner<'_> {
     /// Runs a line in the lab's terminal. Repeats it, as a person would, while real etcd refuses to
     /// change its members because the voters have not been connected for long enough.
     async fn type_line(&mut self, line: &str, must_fail: bool) -> Result<(), ActionError> {
+        // The terminal takes `$M1_REVISION` from a status, which can be older than the last write.
+        if line.contains("_REVISION") {
+            self.session.wait_for_new_statuses(STATUS_AGE).await?;
+        }
         let healthy_by = self.session.now() + ETCD_HEALTHY_TIMEOUT;
         loop {
             let typed = self.type_once(line, must_fail).await;

@@ -137,6 +137,9 @@ impl ProgramFacts {
                 (Condition::Wrote(_), _) if copy.last_write.is_none() => {
                     doubt(format!("{no} has never written"))
                 }
+                (Condition::Wrote(_) | Condition::Served(_), _) if copy.exits.has_ended => {
+                    doubt(format!("{no} has ended, so it makes no more calls; give --restart"))
+                }
                 (Condition::Resigned(_), _) if roles.leads_since(no).is_some() => {
                     let why = format!("{no} still says that it leads");
                     Some(Unmet::Violated(roles.with_hint(why, &program.one_leader.as_ref()?.until)))

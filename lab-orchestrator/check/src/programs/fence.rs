@@ -315,6 +315,13 @@ impl<'a> Fence<'a> {
                 write.copy
             ));
         }
+        if let Some((write, key)) = refusal.filter(|(write, _)| !self.has_held(write)) {
+            return Finding::unknown(format!(
+                "{} has only waited for the lock, but tried to write `{key:.100}`. The write was \
+                 refused, yet the copy may take itself for the holder",
+                write.copy
+            ));
+        }
         let loss =
             format!("{} lost `{:.100}` at {}", first.copy, first.lock, seconds(end.at.at_micros));
         let refusal = refusal
@@ -360,6 +367,13 @@ impl<'a> Fence<'a> {
         ))
     }
 
+    /// Whether the copy of a write had held a lock before the answer to it.
+    fn has_held(&self, write: &Write) -> bool {
+        let answer_seq = write.returned.as_ref().map_or(u64::MAX, |(at, _)| at.seq);
+        let mut own = self.tenures.iter().filter(|tenure| tenure.copy == write.copy);
+        own.any(|tenure| tenure.held.is_some_and(|held| held.at.seq < answer_seq))
+    }
+
     /// Whether a comparison of a lock fails while another copy holds it.
     fn names_holder(&self, Compare { key, result, target }: &Compare) -> bool {
         let is_own = |value: &str| {
@@ -372,7 +386,8 @@ impl<'a> Fence<'a> {
             (CompareTarget::Version(version), CompareResult::Equal) => *version == 0,
             (CompareTarget::Value(value), CompareResult::Equal) => is_own(value),
             (CompareTarget::Version(_) | CompareTarget::Value(_), _) => false,
-            (_, result) => matches!(result, CompareResult::Equal | CompareResult::Less),
+            // `Less` also holds while no copy has the lock.
+            (_, result) => *result == CompareResult::Equal,
         }
     }
 
@@ -388,22 +403,10 @@ impl<'a> Fence<'a> {
     }
 
     /// Returns a holder's write that nothing ties to its lock. A comparison of another key, such as
-    /// one with a fencing token, counts only if the `refused` late write has compared that key too.
+    /// one with a fencing token, counts only if it is a token of the `refused` late write.
     fn unfenced_write(&self, refused: Option<&Write>) -> Option<&Applied<'a>> {
         let of_holders = self.applied.iter().filter(|(_, it)| matches!(it, Standing::Holds));
-        // A compare-and-swap is refused only once: the next one reads the key again.
-        let is_swap = |Compare { key, result, target }: &&Compare| {
-            *result == CompareResult::Equal
-                && matches!(
-                    target,
-                    CompareTarget::ModRevision(_)
-                        | CompareTarget::Version(_)
-                        | CompareTarget::Value(_)
-                )
-                && refused.is_some_and(|write| write.puts().any(|(written, ..)| written == key))
-        };
-        let compared = refused.map_or(&[][..], Write::compare).iter();
-        let proven = Vec::from_iter(compared.filter(|compare| !is_swap(compare)));
+        let proven = Vec::from_iter(refused.into_iter().flat_map(|write| self.tokens_of(write)));
         let is_fence = |compare: &Compare| {
             self.names_holder(compare) || proven.iter().any(|other| other.key == compare.key)
         };
@@ -412,6 +415,34 @@ impl<'a> Fence<'a> {
             !applied.write.compare().iter().any(is_fence)
                 && applied.put.is_none_or(|(_, lease)| !lock_leases.contains(&lease))
                 && self.guard(applied) != Guard::Free
+        })
+    }
+
+    /// Returns the comparisons of a refused write that can be fencing tokens: another copy has changed
+    /// their key, and the copy has not read a new operand for each write. Such a compare-and-swap is
+    /// refused only once.
+    fn tokens_of(&self, refused: &'a Write) -> impl Iterator<Item = &'a Compare> {
+        let copy = refused.copy;
+        refused.compare().iter().filter(move |compare| {
+            let Compare { key, result, target } = compare;
+            let is_swap = match target {
+                CompareTarget::ModRevision(_) | CompareTarget::Version(_) => true,
+                CompareTarget::Value(_) => *result == CompareResult::Equal,
+                CompareTarget::CreateRevision(_) | CompareTarget::Lease(_) => false,
+            };
+            let earlier = self
+                .writes
+                .iter()
+                .rev()
+                .filter(|it| it.copy == copy && it.invoked.seq < refused.invoked.seq);
+            let previous = earlier
+                .filter(|it| it.outcome().is_some_and(Outcome::is_ok))
+                .flat_map(|it| it.compare())
+                .find(|other| other.key == *key);
+            let writers = self.writers.get(key.as_str());
+            writers.is_some_and(|writers| writers.iter().any(|writer| *writer != copy))
+                && previous.is_none_or(|previous| previous == *compare)
+                && !(is_swap && refused.puts().any(|(written, ..)| written == key))
         })
     }
 

@@ -55,6 +55,8 @@ struct Mention {
     is_deletion: bool,
     /// Whether nothing follows the key in its own line.
     is_bare: bool,
+    /// Whether the key is the end of a longer path, such as that of a file.
+    is_in_path: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -221,6 +223,7 @@ impl Mentions {
                 is_dismissed: dismisses(before),
                 is_deletion: *is_deletion.get_or_insert_with(has_deletion),
                 is_bare: false,
+                is_in_path: before.ends_with(is_of_key),
             };
             let rest = String::from_iter(text[at..].chars().take(MAX_REST_CHARS.max(prefix.len())));
             let after_key = &rest[key_in(&rest, prefix).len()..];
@@ -362,7 +365,8 @@ impl Mentions {
         any_values: &BTreeSet<&str>,
     ) -> Result<(), Violation> {
         let mentions = self.of_key(key);
-        let Some((rest, Mention { newest, is_failure, .. })) = mentions.first() else {
+        let Some((rest, Mention { newest, is_failure, is_in_path: false, .. })) = mentions.first()
+        else {
             return Ok(());
         };
         // A stored key can have signs at which `key_in` ends.

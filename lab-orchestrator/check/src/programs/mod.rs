@@ -31,6 +31,8 @@ mod retries;
 mod roles;
 mod store;
 #[cfg(test)]
+mod story_for_tests;
+#[cfg(test)]
 mod tests;
 mod verdict;
 mod writes;

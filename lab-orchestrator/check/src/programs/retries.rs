@@ -16,6 +16,9 @@ use crate::{Finding, Judgement, seconds};
 /// Number of keys of one family from which on a program counts as creating them.
 const MANY_KEYS: usize = 5;
 
+/// Time from the first key of a family after which a second one counts as well, microseconds.
+const START_MICROS: u64 = 2_000_000;
+
 /// A write before the end of the scenario that got no answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unanswered<'a> {
@@ -78,7 +81,7 @@ pub(super) fn judge(
             false => "every put has got an answer",
         });
     }
-    if let Some(folder) = untested_family(&applied) {
+    if let Some(folder) = untested_family(&applied, &unanswered) {
         return Finding::unknown(format!(
             "it keeps creating keys below `{folder:.100}`, but no answer to such a write was lost. \
              Copy the situation, and lose more answers"
@@ -104,6 +107,11 @@ pub(super) fn judge(
             "{doubt}. The calls cannot show more: let it print its results, or give --check"
         ));
     }
+    let hit_families = BTreeSet::from_iter(unanswered.iter().map(|it| key_family(it.key)));
+    let missed =
+        applied.iter().find(|it| it.put.is_some() && !hit_families.contains(&key_family(it.key)));
+    let missed = missed
+        .map(|Applied { key, .. }| format!("; no fault has hit a write like that to `{key:.100}`"));
     unanswered.dedup_by_key(|it| it.write.invoked.seq);
     let lost =
         unanswered.iter().filter(|it| it.write.fault == Some(CallFault::LoseRequest)).count();
@@ -114,10 +122,11 @@ pub(super) fn judge(
     let rests_on = other_evidence.map(|it| format!("{it} show its results"));
     Finding::valid(format!(
         "writes without an answer: {}, of which the lab has dropped {lost}; the calls show none \
-         that was applied twice{}; {}. A retry under a new key with a new or a usual value looks like the \
+         that was applied twice{}{}; {}. A retry under a new key with a new or a usual value looks like the \
          next write, and one after the end of the run is not seen",
         unanswered.len(),
         recovery.unwrap_or_default(),
+        missed.unwrap_or_default(),
         rests_on.as_deref().unwrap_or("they do not show what the program told its users"),
     ))
 }
@@ -133,17 +142,24 @@ fn repeated_claim(facts: &ProgramFacts, mut claims: Vec<Applied<'_>>) -> Option<
     )))
 }
 
-/// Returns a family of many new keys, if none of its writes was applied without an answer.
-fn untested_family(applied: &[Applied<'_>]) -> Option<String> {
-    let mut keys: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
-    for Applied { key, .. } in applied.iter().filter(|it| it.put.is_some()) {
-        keys.entry(key_family(key)).or_default().insert(key);
+/// Returns a family in which the program creates many keys, or one key after the other, if no key of it
+/// was created without an answer.
+fn untested_family(applied: &[Applied<'_>], unanswered: &[Unanswered<'_>]) -> Option<String> {
+    let doubts = BTreeSet::from_iter(unanswered.iter().map(|it| it.write.invoked.seq));
+    let mut keys = BTreeSet::new();
+    let mut creations: BTreeMap<String, Vec<&Write>> = BTreeMap::new();
+    for Applied { key, write, .. } in applied.iter().filter(|it| it.put.is_some()) {
+        if keys.insert(*key) {
+            creations.entry(key_family(key)).or_default().push(write);
+        }
     }
-    keys.retain(|_, keys| keys.len() >= MANY_KEYS);
-    for Applied { key, .. } in applied.iter().filter(|it| it.write.is_unknown()) {
-        keys.remove(&key_family(key));
-    }
-    keys.into_keys().next()
+    creations.retain(|_, writes| {
+        let is_later =
+            |write: &&Write| write.invoked.at_micros >= writes[0].invoked.at_micros + START_MICROS;
+        (writes.len() >= MANY_KEYS || writes.iter().any(is_later))
+            && !writes.iter().any(|write| doubts.contains(&write.invoked.seq))
+    });
+    creations.into_keys().next()
 }
 
 fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Finding> {

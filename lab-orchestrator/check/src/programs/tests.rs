@@ -1,294 +1,11 @@
-//! Tests of the rules, with short stories of two copies.
+//! Tests of the rules, with short [stories](super::story_for_tests) of two copies.
 
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
-use lab_protocol::node_protocol::ClusterId;
-use lab_protocol::{
-    Answer, Call, CallEvent, CallFault, ChangesSeen, ClientNo, Command, Compare, CompareResult,
-    CompareTarget, Coverage, Ended, Event, KeyRange, Link, LinkCondition, MemberNo, OpId, Outcome,
-    Process, ProgramEvent, Row, THE_END, TxnAnswer, TxnOp, TxnResult, WatchContent, WatchEvent,
-    WatchEventKind, WatchFilter, WatchId, WatchRequest, WatchResponse,
-};
-use lab_scenario::{CallRule, KeyChange, LeaderWords, Program};
+use lab_protocol::{Call, MemberNo};
+use lab_scenario::KeyChange;
 
-use super::{ProgramFacts, retries};
-use crate::script::Script;
-
-/// A journal, and the cluster that it describes.
-struct Story {
-    script: Script,
-    rows: Vec<Row>,
-    revision: i64,
-    /// The change that a watch can deliver.
-    last_change: Option<WatchEvent>,
-    /// The watch that the next parts are about.
-    watch: WatchId,
-}
-
-fn all_keys() -> KeyRange {
-    KeyRange { key: "k/".into(), end: Some("k0".into()) }
-}
-
-impl Story {
-    fn add(&mut self, event: Event) {
-        self.script = self.script.clone().then(event);
-    }
-
-    fn calls(&mut self, copy: MemberNo, event: CallEvent) {
-        self.add(Event::Program { copy, event: ProgramEvent::Calls(Box::new(event)) });
-    }
-
-    /// Changes a key in the cluster. The value `-` deletes it.
-    fn change(&mut self, key: &str, value: &str, lease: i64) {
-        self.revision += 1;
-        let revision = self.revision;
-        let (key, value) = (key.to_owned(), value.to_owned());
-        let row = Row {
-            key,
-            value,
-            create_revision: revision,
-            mod_revision: revision,
-            version: 1,
-            lease,
-        };
-        self.rows.retain(|other| other.key != row.key);
-        let kind = if row.value == "-" { WatchEventKind::Delete } else { WatchEventKind::Put };
-        self.rows.extend((kind == WatchEventKind::Put).then(|| row.clone()));
-        self.last_change = Some(WatchEvent { kind, row, prev: None });
-        let unexplained = Vec::from_iter(self.last_change.clone());
-        let seen = ChangesSeen {
-            cluster: ClusterId(1),
-            first: revision,
-            last: revision,
-            unexplained,
-            compacted: None,
-        };
-        self.add(Event::ChangesSeen(Box::new(seen)));
-    }
-
-    /// Makes a transaction with one operation. `how` says what happens to it.
-    fn txn(&mut self, copy: MemberNo, how: &str, compared: Option<&str>, operation: &TxnOp) {
-        let op = OpId(self.script.events.len() as u64);
-        let target = match how {
-            "weak" | "releases" | "swaps" | "drops" => CompareTarget::Version(1),
-            _ => CompareTarget::CreateRevision(0),
-        };
-        let compare =
-            compared.map(|key| Compare { key: key.into(), result: CompareResult::Equal, target });
-        let call = Call::Txn {
-            compare: Vec::from_iter(compare),
-            then: vec![operation.clone()],
-            otherwise: vec![],
-        };
-        self.calls(
-            copy,
-            CallEvent::Invoked { op, member: MemberNo(1), method: "Txn".into(), call: Some(call) },
-        );
-        if how == "held" {
-            self.calls(copy, CallEvent::Hit { fault: CallFault::HoldWrite, op: Some(op) });
-            self.of_copy(copy, "revokes lock");
-        }
-        let succeeded = !matches!(how, "refused" | "weak" | "lost" | "expired");
-        let result = match operation {
-            TxnOp::Range { .. } => TxnResult::Range(self.rows.clone()),
-            TxnOp::Put { key, value, lease } if succeeded => {
-                let kept = (how == "proclaims").then(|| self.lease_of(key));
-                self.change(key, value, kept.unwrap_or(*lease));
-                TxnResult::Put
-            }
-            TxnOp::Put { .. } => TxnResult::Put,
-            TxnOp::Delete { keys } => {
-                self.change(&keys.key, "-", 0);
-                TxnResult::Deleted(1)
-            }
-        };
-        let results = Vec::from_iter(succeeded.then_some(result));
-        let outcome = match how {
-            "expired" => Outcome::Fail { error: "etcdserver: invalid auth token".into() },
-            "lost" | "unanswered" | "drops" => Outcome::Info { error: String::new() },
-            _ => Outcome::Txn(Box::new(TxnAnswer {
-                revision: self.revision - i64::from(how == "lags"),
-                term: 2,
-                succeeded,
-                results,
-            })),
-        };
-        let coverage = vec![match how {
-            "counts" => Coverage::Nothing,
-            "pages" => Coverage::KeysToLastRow,
-            _ => Coverage::All,
-        }];
-        self.calls(copy, CallEvent::Returned { op, outcome, coverage });
-    }
-
-    fn lease_of(&self, key: &str) -> i64 {
-        self.rows.iter().find(|row| row.key == key).expect("the key exists").lease
-    }
-
-    /// Grants the lease 999, or revokes a lease and so deletes a key.
-    fn lease_call(&mut self, copy: MemberNo, call: Call, deleted: Option<&str>) {
-        let op = OpId(self.script.events.len() as u64);
-        let call = Some(call);
-        let method = "Lease".into();
-        self.calls(copy, CallEvent::Invoked { op, member: MemberNo(1), method, call });
-        deleted.iter().for_each(|key| self.change(key, "-", 0));
-        let outcome =
-            Outcome::Ok(Answer { revision: self.revision, term: 2, value: None, number: 999 });
-        self.calls(copy, CallEvent::Returned { op, outcome, coverage: Vec::new() });
-    }
-
-    fn heard(&mut self, copy: MemberNo, content: WatchContent) {
-        let response = WatchResponse { revision: self.revision, content };
-        self.calls(copy, CallEvent::WatchHeard { watch: self.watch, response });
-    }
-
-    /// Adds something that a copy does, or that happens to it.
-    fn of_copy(&mut self, copy: MemberNo, text: &str) {
-        let (member, lease) = (MemberNo(1), i64::from(copy.0));
-        let put = |key: &str, value: &str, lease| TxnOp::Put {
-            key: key.into(),
-            value: value.into(),
-            lease,
-        };
-        let event = |event| Event::Program { copy, event };
-        let process = |process| event(ProgramEvent::Process(process));
-        match Vec::from_iter(text.split(' '))[..] {
-            ["says", ..] => self.add(event(ProgramEvent::Line(text[5..].into()))),
-            ["floods"] => self.add(event(ProgramEvent::OutputCut)),
-            ["pause"] => self.add(process(Process::Paused { pid: 1 })),
-            ["up"] => self.add(process(Process::Up { pid: 1 })),
-            ["crash"] => self.script = self.script.clone().asked(Command::Crash { member: copy }),
-            ["stop"] => self.script = self.script.clone().asked(Command::Stop { member: copy }),
-            ["ends", code] => {
-                let ended = Ended::Exit { code: code.parse().unwrap() };
-                self.add(process(Process::Down { ended, asked: false, wiped: false }));
-            }
-            ["cut"] => {
-                let link = Link { from: copy, to: member };
-                self.add(Event::LinkChanged { link, condition: LinkCondition::Cut });
-            }
-            ["connects"] => self.calls(copy, CallEvent::Connected { connection: 1, member }),
-            ["closes"] => self.calls(copy, CallEvent::Disconnected { connection: 1 }),
-            [how @ ("reads" | "counts" | "pages" | "lags" | "expired")] => {
-                self.txn(copy, how, None, &TxnOp::Range { keys: all_keys() })
-            }
-            [how @ ("watches" | "filters" | "reaps" | "replays")] => {
-                let filters = match how {
-                    "filters" => vec![WatchFilter::NoDelete],
-                    "reaps" => vec![WatchFilter::NoPut],
-                    _ => Vec::new(),
-                };
-                let request = WatchRequest {
-                    keys: all_keys(),
-                    start_revision: i64::from(how == "replays"),
-                    filters,
-                    prev_kv: false,
-                    progress_notify: false,
-                };
-                self.calls(copy, CallEvent::WatchOpened { watch: self.watch, member, request });
-                self.heard(copy, WatchContent::Created);
-            }
-            ["cancels"] => {
-                let (watch, why) = (self.watch, String::new());
-                self.calls(copy, CallEvent::WatchClosed { watch, why, by_program: true });
-            }
-            ["evicts", key] => {
-                self.txn(copy, "", Some("lock"), &TxnOp::Delete { keys: KeyRange::one(key) })
-            }
-            ["compacted"] => {
-                self.heard(copy, WatchContent::Compacted { compact_revision: self.revision })
-            }
-            ["abandons", key] => {
-                self.txn(copy, "unanswered", None, &TxnOp::Delete { keys: KeyRange::one(key) })
-            }
-            ["hears"] => {
-                self.heard(copy, WatchContent::Events(Vec::from_iter(self.last_change.clone())))
-            }
-            ["takes", key] => self.txn(copy, "", Some(key), &put(key, "", lease)),
-            ["records", key, value] => self.txn(copy, "", Some(key), &put(key, value, 999)),
-            ["retried", key, value] => {
-                self.txn(copy, "unanswered", Some(key), &put(key, value, 999))
-            }
-            ["submits", how, id, value] => {
-                let key = format!("jobs/{id}");
-                self.txn(copy, how, Some(&key), &put(&key, value, id.parse().unwrap()));
-            }
-            ["swaps", key] => self.txn(copy, "swaps", Some(key), &put(key, "", 990 + lease)),
-            ["updates", key] => self.txn(copy, "swaps", Some(key), &put(key, "1", 0)),
-            ["conflicts", key] => self.txn(copy, "weak", Some(key), &put(key, "2", 0)),
-            ["creates", key] => self.txn(copy, "", Some(key), &put(key, "1", 0)),
-            ["grabs", key] => self.txn(copy, "", None, &put(key, "", lease)),
-            ["leases", key] => self.txn(copy, "", None, &put(key, "", 999)),
-            [how @ ("releases" | "drops"), key] => {
-                self.txn(copy, how, Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
-            }
-            ["frees", key] => {
-                self.txn(copy, "", Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
-            }
-            ["polls", key] => self.txn(copy, "", None, &TxnOp::Range { keys: KeyRange::one(key) }),
-            ["probes", key] => {
-                self.txn(copy, "counts", None, &TxnOp::Range { keys: KeyRange::one(key) })
-            }
-            ["under", lock, key] => self.txn(copy, "", Some(lock), &put(key, "1", 0)),
-            ["grants"] => self.lease_call(copy, Call::LeaseGrant { ttl_seconds: 5 }, None),
-            ["revokes", key] => {
-                self.lease_call(copy, Call::LeaseRevoke { lease: self.lease_of(key) }, Some(key))
-            }
-            ["deletes", key] => {
-                self.txn(copy, "", None, &TxnOp::Delete { keys: KeyRange::one(key) })
-            }
-            [how @ ("fenced" | "refused" | "weak"), key] => {
-                self.txn(copy, how, Some("lock"), &put(key, "1", 0))
-            }
-            [how, key, value] => self.txn(copy, how, None, &put(key, value, 0)),
-            _ => panic!("{text}"),
-        }
-    }
-}
-
-/// Returns the facts of a story. Each part is `wait`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
-/// `down` for the member, or begins with the number of a copy.
-fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
-    let mut story = Story {
-        script: Script::new(1),
-        rows: Vec::new(),
-        revision: 1,
-        last_change: None,
-        watch: WatchId(1),
-    };
-    for copy in (101..101 + copies).map(MemberNo) {
-        story.add(Event::Program { copy, event: ProgramEvent::Planned("app".into()) });
-        story.add(Event::Program { copy, event: ProgramEvent::Configured(Box::default()) });
-    }
-    for part in text.split(", ") {
-        match Vec::from_iter(part.split(' '))[..] {
-            ["wait"] => story.script = story.script.wait(3_000),
-            ["crash"] => story.script = story.script.asked(Command::Crash { member: MemberNo(1) }),
-            ["watch", number] => story.watch = WatchId(number.parse().unwrap()),
-            ["down"] => story.script = story.script.down(1),
-            ["lab", key, value] => {
-                let call = Call::Put { key: key.into(), value: value.into() };
-                story.add(Event::Invoked {
-                    op: OpId(1),
-                    client: ClientNo(901),
-                    member: MemberNo(1),
-                    call,
-                });
-                story.change(key, value, 0);
-            }
-            _ => story.of_copy(MemberNo(100 + part[..1].parse::<u8>().unwrap()), &part[2..]),
-        }
-    }
-    story.script = story.script.wait(3_000).then(Event::Step { number: 2, text: THE_END.into() });
-    let mut facts = ProgramFacts::of(&[Program {
-        rules: vec![CallRule::Watches, CallRule::Locks, CallRule::Retries],
-        one_leader: Some(LeaderWords { from: "leads".into(), until: "follows".into() }),
-        sees: Some("k/".into()),
-        lines_optional,
-        ..Program::default()
-    }]);
-    story.script.events.iter().for_each(|event| _ = facts.observe(event));
-    facts
-}
+use super::story_for_tests::facts_of;
+use super::{Unmet, retries};
 
 /// Judges stories by a rule. A rule over lines is optional if it is named with its dot.
 #[track_caller]
@@ -398,6 +115,7 @@ fn lines_agree_with_the_keys_in_both_directions() {
             ("lab k/1 1, 1 says k/1=1, 1 says k/1=10", Invalid),
             ("lab k/1 1, lab k/2 1, 1 says k/1=0 k/2=1", Invalid),
             ("lab k/1 a, 1 says k/1 a, 1 says k/apply.go:42 applied a", Valid),
+            ("lab k/1 a, 1 says k/1 a, 1 says loaded /etc/k/defaults.toml with a", Valid),
             ("lab k/1 a, 1 says ready", Invalid),
             ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says ignoring stale update k/1=b", Invalid),
             ("lab k/1 a, lab k/1 b, 1 says k/1=b, 1 says skipped old event k/1=a", Valid),
@@ -564,6 +282,8 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             (&after_loss("1 weak result"), Unknown),
             (&after_loss("1 lost result a, 2 says leads"), Unknown),
             (&after_loss("2 updates plan, 1 conflicts plan"), Unknown),
+            (&after_loss("2 reading config plan, 1 outdated config plan"), Unknown),
+            (&after_loss("2 fenced epoch, 2 reading epoch plan, 1 outdated epoch plan"), Valid),
             (&after_loss("1 records jobs/a 1, 2 says leads"), Unknown),
             (
                 "1 takes lock, 1 swaps table, lab lock -, 2 takes lock, 2 swaps table, 1 swaps table",
@@ -613,6 +333,7 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             ("1 takes lock, 1 deletes lock, 2 takes lock, 1 puts result a", Unknown),
             ("1 takes q/65, 2 takes q/66, lab q/66 -, 1 deletes q/65, 2 puts result a", Invalid),
             ("1 takes m/one, 2 takes m/two, lab m/one -, 1 puts result a", Unknown),
+            ("1 takes q/65, 2 takes q/66, lab q/66 -, lab q/65 -, 2 refused result", Unknown),
         ],
     );
 }
@@ -702,6 +423,13 @@ fn a_copy_is_served_by_an_answer() {
 }
 
 #[test]
+fn a_copy_that_has_ended_need_not_write_again() {
+    let (wrote, first) = ("p1 wrote".parse().unwrap(), [MemberNo(101)].into());
+    let unmet = facts_of("1 connects, 1 puts k/1 a, 1 ends 0", 1, true).explain(&wrote, &first);
+    assert!(matches!(unmet, Some(Unmet::Inconclusive(why)) if why.contains("--restart")));
+}
+
+#[test]
 fn the_registration_of_the_first_copy_is_no_leadership() {
     let (lead, first) = ("p1 lead".parse().unwrap(), [MemberNo(101)].into());
     for (text, expected) in [
@@ -773,6 +501,9 @@ fn a_write_without_an_answer_is_not_applied_twice() {
             (&later("1 puts k/5 a, 1 unanswered k/3 c, 1 puts k/4 c"), Unknown),
             (&later("1 unanswered k/3 1, 1 reads, 1 puts k/3 2"), Unknown),
             (&later("1 puts k/3 c"), Unknown),
+            (&later("1 unanswered n 1, 1 puts n 1"), Valid),
+            (&later("wait, 1 puts k/3 c, 1 unanswered n 1, 1 puts n 1"), Unknown),
+            (&later("wait, 1 puts k/3 c, 1 unanswered k/3 d, 1 puts k/3 d"), Unknown),
             (
                 &later("1 puts k/3 c, 1 puts k/4 d, 1 puts k/5 e, 1 unanswered n 1, 1 puts n 1"),
                 Unknown,
