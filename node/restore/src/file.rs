@@ -1,16 +1,13 @@
 //! Opens a snapshot file, checks its hash and reads its rows.
 
-use std::io::{self, BufReader};
+use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use crate::bolt::schema::{KEY, RevisionError, RevisionKey};
 use crate::bolt::{HashError, Pair, ReadError, Reader, SnapshotParts, verify_hash};
 use crate::files::{Files, ReadFile};
 use crate::other_file::OtherFile;
-
-/// Size of the read buffer in bytes. The reader seeks to each page, which empties the buffer, so
-/// more than one page would be read in vain.
-const BUFFER_BYTES: usize = 4 << 10;
+use crate::read_ahead::ReadAhead;
 
 /// A failed operation on a file or directory.
 #[derive(Debug, thiserror::Error)]
@@ -49,23 +46,33 @@ pub enum Integrity {
 }
 
 /// Opens a file for a [`Reader`].
-pub(crate) fn open(files: &dyn Files, path: &Path) -> io::Result<BufReader<Box<dyn ReadFile>>> {
-    Ok(BufReader::with_capacity(BUFFER_BYTES, files.open(path)?))
+pub(crate) fn open(files: &dyn Files, path: &Path) -> io::Result<ReadAhead<Box<dyn ReadFile>>> {
+    files.open(path).map(ReadAhead::new)
 }
 
-/// Opens a file and reads it completely to check its hash.
-pub(crate) fn open_and_check_hash(
-    files: &dyn Files,
-    path: &Path,
-) -> io::Result<(BufReader<Box<dyn ReadFile>>, Integrity)> {
-    let mut file = open(files, path)?;
-    let integrity = match verify_hash(&mut file) {
-        Ok(SnapshotParts { hash: Some(_), .. }) => Integrity::Verified,
-        Ok(SnapshotParts { hash: None, .. }) => Integrity::Missing,
-        Err(HashError::Mismatch { expected, found }) => Integrity::Wrong { expected, found },
-        Err(HashError::Io(error)) => return Err(error),
-    };
-    Ok((file, integrity))
+/// Reads a file completely to check its hash.
+pub(crate) fn check_hash(file: &mut (impl Read + Seek)) -> io::Result<Integrity> {
+    match verify_hash(file) {
+        Ok(SnapshotParts { hash: Some(_), .. }) => Ok(Integrity::Verified),
+        Ok(SnapshotParts { hash: None, .. }) => Ok(Integrity::Missing),
+        Err(HashError::Mismatch { expected, found }) => Ok(Integrity::Wrong { expected, found }),
+        Err(HashError::Io(error)) => Err(error),
+    }
+}
+
+/// Like [`check_hash`], while `work` runs. A browser has no second thread, and does one after the other.
+pub(crate) fn check_hash_beside<T>(
+    mut file: Box<dyn ReadFile>,
+    work: impl FnOnce() -> T,
+) -> (io::Result<Integrity>, T) {
+    if cfg!(target_family = "wasm") {
+        return (check_hash(&mut file), work());
+    }
+    std::thread::scope(|scope| {
+        let checking = scope.spawn(|| check_hash(&mut file));
+        let result = work();
+        (checking.join().expect("a hash cannot panic"), result)
+    })
 }
 
 /// Why the rows are not those of an etcd database.
@@ -86,7 +93,7 @@ pub enum RowsError {
 }
 
 /// Reader of an open database file.
-pub(crate) type DatabaseReader = Reader<BufReader<Box<dyn ReadFile>>>;
+pub(crate) type DatabaseReader = Reader<ReadAhead<Box<dyn ReadFile>>>;
 
 /// Calls `visit` with each pair of a bucket, in key order; returns false if the bucket does not
 /// exist.
@@ -105,15 +112,15 @@ pub(crate) fn visit_pairs<E: From<ReadError>>(
 /// Like [`visit_pairs`] for the bucket `key`; also decodes each row's revision.
 pub(crate) fn visit_rows<E: From<RowsError>>(
     image: &mut DatabaseReader,
-    mut visit: impl FnMut(RevisionKey, Pair) -> Result<(), E>,
+    mut visit: impl FnMut(RevisionKey, &Pair) -> Result<(), E>,
 ) -> Result<(), E> {
-    let Some(pairs) = image.bucket(KEY).map_err(RowsError::from)? else {
+    let Some(mut pairs) = image.bucket(KEY).map_err(RowsError::from)? else {
         return Err(RowsError::NoKeys.into());
     };
-    for pair in pairs {
-        let pair = pair.map_err(RowsError::from)?;
+    let mut pair = Pair::default();
+    while pairs.read_into(&mut pair).map_err(RowsError::from)? {
         let revision = RevisionKey::from_bytes(&pair.key).map_err(RowsError::from)?;
-        visit(revision, pair)?;
+        visit(revision, &pair)?;
     }
     Ok(())
 }

@@ -31,6 +31,7 @@ pub mod directory;
 mod file;
 pub mod files;
 mod other_file;
+mod read_ahead;
 pub mod report;
 mod restore;
 mod restored_dir;

@@ -1,6 +1,6 @@
 //! `snapshot restore`: creates the data directory of a member of a new cluster from a snapshot.
 
-use std::io::{self, Write};
+use std::io::{self, SeekFrom, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
@@ -11,12 +11,13 @@ use prost::Message as _;
 
 use crate::bolt::format::PageSize;
 use crate::bolt::schema::{self, BUCKETS, MetaError, MetaRows, RevisionKey};
-use crate::bolt::{Image, Pair, Plan, ReadError, Reader, WriteError};
+use crate::bolt::{Image, Pair, Plan, ReadError, Reader, WriteError, has_hash};
 use crate::directory::wal::{self, InitialLog};
 use crate::directory::{self, FIRST_TERM, snap};
 use crate::file::{self, FileError, Integrity, RowsError};
-use crate::files::{Files, Readers, WriteFile};
+use crate::files::{Files, ReadFile, Readers, WriteFile};
 use crate::other_file::OtherFile;
+use crate::read_ahead::ReadAhead;
 use crate::report::Alarm;
 
 /// Settings of a restore.
@@ -187,7 +188,7 @@ impl Restore {
     /// Creates the data directory; all files are synced on return. Calls `progress` about once per
     /// MiB; a `Break` stops the restore.
     ///
-    /// Reads the snapshot three times: to check its hash, to check its rows, and to write them.
+    /// Reads the snapshot three times: to check its hash and its rows side by side, and to write them.
     /// Memory use depends only on the longest pair.
     ///
     /// # Errors
@@ -233,35 +234,19 @@ impl Restore {
         if let Some(other) = other.map_err(FileError::of("open", &self.snapshot))? {
             return Err(snapshot_error(RowsError::from(other).into()));
         }
-        let opened = match self.skip_hash_check {
-            true => file::open(files, &self.snapshot).map(|file| (file, Integrity::Missing)),
-            false => file::open_and_check_hash(files, &self.snapshot),
-        };
-        let (opened, integrity) = opened.map_err(FileError::of("open", &self.snapshot))?;
-        match integrity {
-            _ if self.skip_hash_check => {}
-            Integrity::Verified => {}
-            Integrity::Missing => return Err(RestoreError::HashMissing),
-            Integrity::Wrong { expected, found } => {
-                return Err(RestoreError::HashWrong { expected, found });
-            }
-        }
-        let mut snapshot = Reader::open(opened).map_err(|error| snapshot_error(error.into()))?;
+        let opened = file::open(files, &self.snapshot);
+        let opened = opened.map_err(FileError::of("open", &self.snapshot))?;
         let mut writer = DatabaseWriter {
             members: &members,
             bump: self.bump,
             amendment,
             stage: Stage::Read,
             done_bytes: 0,
-            total_bytes: snapshot.meta().pages * snapshot.meta().page_size.bytes(),
+            total_bytes: 0,
             progress,
         };
-        let mut result = PassResult::default();
-        let plan = Plan::measure(PageSize::default(), |database| {
-            result = writer.fill(&mut snapshot, database)?;
-            Ok::<_, FillError>(())
-        })
-        .map_err(snapshot_error)?;
+        let measured = self.check_hash_beside(files, || writer.measure(opened))?;
+        let (mut snapshot, plan, result) = measured.map_err(snapshot_error)?;
         writer.total_bytes = std::mem::take(&mut writer.done_bytes);
         writer.stage = Stage::Write;
 
@@ -269,8 +254,10 @@ impl Restore {
         created.create_dir(&directory::snap_dir(&self.data_dir))?;
         created.create_dir(&wal_dir)?;
         let mut file = created.create_file(&database)?;
+        let syncing = files.sync_early(&database);
         plan.write(&mut file, |database| writer.fill(&mut snapshot, database).map(drop))
             .map_err(snapshot_error)?;
+        drop(syncing);
         file.sync_all().map_err(FileError::of("sync", &database))?;
         // The log has one entry per member, so its last index is the number of members.
         let path = directory::snap_dir(&self.data_dir).join(snap::file_name(members.len() as u64));
@@ -295,6 +282,30 @@ impl Restore {
         let image_bytes = plan.image_bytes();
         let members = initial_log.members;
         Ok(Restored { member, cluster, members, revision, rows, image_bytes, alarms })
+    }
+
+    /// Runs `work`, and returns its result if the snapshot's hash is right or is not checked.
+    fn check_hash_beside<T>(
+        &self,
+        files: &dyn Files,
+        work: impl FnOnce() -> T,
+    ) -> Result<T, RestoreError> {
+        if self.skip_hash_check {
+            return Ok(work());
+        }
+        let failed = || FileError::of("open", &self.snapshot);
+        let mut file = files.open(&self.snapshot).map_err(failed())?;
+        if !has_hash(file.seek(SeekFrom::End(0)).map_err(failed())?) {
+            return Err(RestoreError::HashMissing);
+        }
+        let (integrity, result) = file::check_hash_beside(file, work);
+        match integrity.map_err(failed())? {
+            Integrity::Verified => Ok(result),
+            Integrity::Missing => Err(RestoreError::HashMissing),
+            Integrity::Wrong { expected, found } => {
+                Err(RestoreError::HashWrong { expected, found })
+            }
+        }
     }
 }
 
@@ -329,6 +340,21 @@ struct DatabaseWriter<'a> {
 const REPORT_BYTES: u64 = 1 << 20;
 
 impl DatabaseWriter<'_> {
+    /// Checks all rows of a snapshot, and measures the new database.
+    fn measure(
+        &mut self,
+        file: ReadAhead<Box<dyn ReadFile>>,
+    ) -> Result<(file::DatabaseReader, Plan, PassResult), FillError> {
+        let mut snapshot = Reader::open(file)?;
+        self.total_bytes = snapshot.meta().pages * snapshot.meta().page_size.bytes();
+        let mut result = PassResult::default();
+        let plan = Plan::measure(PageSize::default(), |database| {
+            result = self.fill(&mut snapshot, database)?;
+            Ok::<_, FillError>(())
+        })?;
+        Ok((snapshot, plan, result))
+    }
+
     /// Counts the bytes of a pair, and reports the progress about once per [`REPORT_BYTES`].
     /// Returns an error if the callback stops the restore.
     fn report_progress(&mut self, pair: &Pair) -> Result<(), FillError> {
@@ -353,8 +379,8 @@ impl DatabaseWriter<'_> {
         let mut result = PassResult::default();
         to.bucket(schema::KEY)?;
         let amendment = self.amendment;
-        let mut add_row = |pair: Pair| {
-            self.report_progress(&pair)?;
+        let mut add_row = |pair: &Pair| {
+            self.report_progress(pair)?;
             result.rows += 1;
             Ok::<_, FillError>(to.pair(&pair.key, &pair.value)?)
         };
@@ -364,7 +390,7 @@ impl DatabaseWriter<'_> {
             if revision.main <= last { add_row(pair) } else { Ok(()) }
         })?;
         if let Some(amendment) = amendment {
-            amendment.later_rows(&mut add_row)?;
+            amendment.later_rows(&mut |pair| add_row(&pair))?;
             result.revision = last;
         }
         let mut meta = MetaRows::default();

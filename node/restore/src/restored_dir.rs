@@ -1,6 +1,6 @@
 //! At the first start of a member, reads the data directory that `snapshot restore` has created.
 
-use std::io::{self, BufReader};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::bolt::schema::{MetaError, MetaRows, RevisionKey};
@@ -10,6 +10,7 @@ use crate::directory::wal::{self, EXTENSION, InitialLog, LogError};
 use crate::file::{self, DatabaseReader, FileError, RowsError};
 use crate::files::Files;
 use crate::other_file::OtherFile;
+use crate::read_ahead::ReadAhead;
 
 /// Data directory of a member that has not run yet.
 #[derive(Debug)]
@@ -114,7 +115,7 @@ impl RestoredDir {
             [log] if log.ends_with(wal::FIRST_FILE) => log,
             _ => return Err(has_run()),
         };
-        let mut opened = BufReader::new(files.open(log).map_err(FileError::of("open", log))?);
+        let mut opened = ReadAhead::new(files.open(log).map_err(FileError::of("open", log))?);
         let initial_log = InitialLog::read(&mut opened).map_err(|source| match source {
             LogError::HasRun(_) => has_run(),
             LogError::Damaged { .. } | LogError::Io(_) => {
@@ -145,7 +146,7 @@ impl DatabaseFile {
         if let Some(other) = other.map_err(FileError::of("read", database))? {
             return Err(damaged(other.into()));
         }
-        let mut image = Reader::open(BufReader::new(opened)).map_err(|e| damaged(e.into()))?;
+        let mut image = Reader::open(ReadAhead::new(opened)).map_err(|e| damaged(e.into()))?;
         let mut meta = MetaRows::default();
         // `visit_pairs` needs one error type, for its own errors and for those of the closure.
         enum Fault {
@@ -188,11 +189,13 @@ impl DatabaseFile {
             }
         }
         let Self { image, path, .. } = self;
-        file::visit_rows(image, |revision, pair| visit(revision, pair).map_err(Fault::Visit))
-            .map_err(|fault| match fault {
-                Fault::Rows(source) => RestoredDirError::Rows { path: path.clone(), source }.into(),
-                Fault::Visit(error) => error,
-            })
+        file::visit_rows(image, |revision, pair| {
+            visit(revision, pair.clone()).map_err(Fault::Visit)
+        })
+        .map_err(|fault| match fault {
+            Fault::Rows(source) => RestoredDirError::Rows { path: path.clone(), source }.into(),
+            Fault::Visit(error) => error,
+        })
     }
 
     /// Calls `visit` with each pair of a bucket, in key order; does nothing if the bucket

@@ -47,7 +47,8 @@ impl Status {
         if let Some(other) = OtherFile::recognize(files, path)? {
             return Err(RowsError::from(other).into());
         }
-        let (opened, integrity) = file::open_and_check_hash(files, path)?;
+        let mut opened = file::open(files, path)?;
+        let integrity = file::check_hash(&mut opened)?;
         let mut image = Reader::open(opened).map_err(RowsError::from)?;
         let total_bytes = image.meta().pages * image.meta().page_size.bytes();
         let (mut hash, mut revision, mut total_keys) = (0, 0, 0);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use node_protocol::MemberId;
 use node_restore::OtherFile;
 use node_restore::bolt::schema::{self, MetaRows};
-use node_restore::bolt::{HASH_BYTES, Reader};
+use node_restore::bolt::{Reader, has_hash};
 use node_restore::files::Files;
 
 /// Time between a change of the state and the update of the copy. The copy may lag by 5 s; the
@@ -28,9 +28,8 @@ pub fn last_entry_index(files: &dyn Files, path: &Path) -> Option<u64> {
 
 /// Whether a file is a saved snapshot, also a packed one. A member's copy has no hash at its end.
 pub fn is_backup(files: &dyn Files, path: &Path) -> bool {
-    let has_hash = || files.describe(path).is_ok_and(|file| file.bytes % 512 == HASH_BYTES);
     match OtherFile::recognize(files, path) {
-        Ok(None) => has_hash(),
+        Ok(None) => files.describe(path).is_ok_and(|file| has_hash(file.bytes)),
         Ok(Some(other)) => matches!(other, OtherFile::Archive { .. }),
         Err(_) => false,
     }

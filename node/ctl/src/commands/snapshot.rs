@@ -1,8 +1,6 @@
 //! `snapshot save`: downloads one member's state into a file with the suffix `.part`, checks its
 //! hash, and only then gives the file its final name.
 
-#[cfg(feature = "program")]
-mod early_sync;
 mod streams;
 
 use std::ffi::OsString;
@@ -158,11 +156,10 @@ pub(super) fn write_part<T>(
     part: &Path,
     write: impl FnOnce(&mut dyn io::Write) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let mut file = PartFile::create(&node_restore::files::RealFiles, part)?.file;
-    let result = match streams::is_stream(&node_restore::files::RealFiles, part) {
-        true => write(&mut file)?,
-        false => early_sync::beside(part, || write(&mut file))?,
-    };
+    let files = &node_restore::files::RealFiles;
+    let mut file = PartFile::create(files, part)?.file;
+    let _syncing = (!streams::is_stream(files, part)).then(|| files.sync_early(part));
+    let result = write(&mut file)?;
     file.sync_all().map_err(|error| failed(go_error("sync", part, &error)))?;
     Ok(result)
 }

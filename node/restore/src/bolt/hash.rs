@@ -61,6 +61,12 @@ pub enum HashError {
     Io(#[from] io::Error),
 }
 
+/// Whether a file of this length ends with a hash.
+#[must_use]
+pub fn has_hash(file_bytes: u64) -> bool {
+    file_bytes % UNIT_BYTES == HASH_BYTES
+}
+
 /// Finds out whether a file ends with a hash. If it does, reads the whole file and verifies the
 /// hash.
 ///
@@ -68,7 +74,7 @@ pub enum HashError {
 /// Returns an error if the hash is wrong or the file cannot be read.
 pub fn verify_hash(file: &mut (impl Read + Seek)) -> Result<SnapshotParts, HashError> {
     let length = file.seek(SeekFrom::End(0))?;
-    if length % UNIT_BYTES != HASH_BYTES {
+    if !has_hash(length) {
         return Ok(SnapshotParts { image_bytes: length, hash: None });
     }
     let image_bytes = length - HASH_BYTES;

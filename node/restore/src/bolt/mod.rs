@@ -31,6 +31,6 @@ mod read;
 pub mod schema;
 mod write;
 
-pub use hash::{HASH_BYTES, HashError, SnapshotParts, verify_hash};
+pub use hash::{HASH_BYTES, HashError, SnapshotParts, has_hash, verify_hash};
 pub use read::{Leaves, Pair, Pairs, ReadError, Reader};
 pub use write::{GrowingImage, Image, Plan, WriteError};

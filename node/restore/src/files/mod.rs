@@ -5,6 +5,8 @@
 //! instead: they need writes at any offset, and the lab injects faults there.
 
 #[cfg(unix)]
+mod early_sync;
+#[cfg(unix)]
 mod real;
 
 use std::fmt::Debug;
@@ -59,6 +61,12 @@ pub trait Files: Debug + Send + Sync {
 
     /// Makes the names in a directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+
+    /// Lets the disk take a regular file while it is written, until the result is dropped. The writer
+    /// must still sync the file, which is then quick.
+    fn sync_early(&self, _path: &Path) -> Box<dyn Debug + Send> {
+        Box::new(())
+    }
 
     /// Returns the content of a file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {

@@ -1,11 +1,13 @@
 //! The file system of the operating system.
 
+use std::fmt::Debug;
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use super::early_sync::EarlySync;
 use crate::files::{FileDescription, Files, PathKind, ReadFile, Readers, WriteFile};
 
 /// The file system of the operating system.
@@ -82,6 +84,10 @@ impl Files for RealFiles {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         File::open(dir)?.sync_all()
+    }
+
+    fn sync_early(&self, path: &Path) -> Box<dyn Debug + Send> {
+        Box::new(EarlySync::begin(path))
     }
 }
 

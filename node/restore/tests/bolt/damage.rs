@@ -181,7 +181,7 @@ fn an_invalid_page_gives_a_clear_error() {
         (error_after_change(leaf, 10, &[0, 0]), format!("page {leaf}: it has no elements")),
         (
             error_after_change(leaf, 10, &[1, 0]),
-            format!("page {leaf}: element 0 begins at byte 128, after a gap"),
+            format!("page {leaf}: element 0 begins at byte 192, after a gap"),
         ),
         (
             error_after_change(leaf, 12, &[255, 255]),

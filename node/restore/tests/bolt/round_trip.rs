@@ -130,17 +130,30 @@ fn child_counts(image: &[u8], page_size: PageSize) -> Vec<u16> {
 
 #[test]
 fn every_branch_has_at_least_two_children() -> Result<(), Failed> {
-    // Each leaf has one pair. A branch has at most four children, and at most three if the keys are
+    // Each pair fills its leaf. A branch has at most four children, and at most three if the keys are
     // long.
-    for (key_bytes, max) in [(230, 4), (1_500, 3)] {
+    for (key_bytes, value_bytes, max) in [(230, 750, 4), (1_500, 500, 3)] {
         for count in 0..90 {
-            let pairs = numbered_pairs(count, key_bytes, &[0; 700]);
+            let pairs = numbered_pairs(count, key_bytes, &vec![0; value_bytes]);
             let buckets = Buckets::from([(b"key".to_vec(), pairs)]);
             check(PageSize::MIN, &buckets)?;
             let counts = child_counts(&write_image(PageSize::MIN, &buckets)?, PageSize::MIN);
             assert!(counts.iter().all(|count| (2..=max).contains(count)), "{counts:?}");
             assert_eq!(counts.is_empty(), count < 2);
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn leaves_leave_little_of_their_pages_empty() -> Result<(), Failed> {
+    for value_bytes in [300, 1_050, 2_100, 4_100, 9_000] {
+        let pairs = numbered_pairs(1_000, 17, &vec![0; value_bytes]);
+        let buckets = Buckets::from([(b"key".to_vec(), pairs)]);
+        check(PageSize::default(), &buckets)?;
+        let needed = 1_000 * (16 + 17 + value_bytes);
+        let image = write_image(PageSize::default(), &buckets)?;
+        assert!(image.len() < needed + needed / 8, "{} bytes for {needed}", image.len());
     }
     Ok(())
 }

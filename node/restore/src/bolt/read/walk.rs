@@ -12,7 +12,7 @@ use super::node::{Elements, LeafElement, Node};
 const MAX_DEPTH: usize = 64;
 
 /// A key and its value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pair {
     /// Key; unique in its bucket.
     pub key: Vec<u8>,
@@ -39,26 +39,37 @@ impl<'a, R> Pairs<'a, R> {
     }
 }
 
+impl<R: Read + Seek> Pairs<'_, R> {
+    /// Like [`Iterator::next`], but reuses the memory of `pair`. Returns false at the end.
+    pub(crate) fn read_into(&mut self, pair: &mut Pair) -> Result<bool, ReadError> {
+        let Some(walk) = &mut self.walk else { return Ok(false) };
+        let read = next_pair(walk, pair);
+        if !*read.as_ref().unwrap_or(&self.skips_damage) {
+            self.walk = None;
+        }
+        read
+    }
+}
+
 impl<R: Read + Seek> Iterator for Pairs<'_, R> {
     type Item = Result<Pair, ReadError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let item = next_pair(self.walk.as_mut()?).transpose();
-        if item.as_ref().is_none_or(|item| item.is_err() && !self.skips_damage) {
-            self.walk = None;
-        }
-        item
+        let mut pair = Pair::default();
+        self.read_into(&mut pair).map(|is_read| is_read.then_some(pair)).transpose()
     }
 }
 
-fn next_pair<R: Read + Seek>(walk: &mut Walk<'_, R>) -> Result<Option<Pair>, ReadError> {
-    let Some((leaf, element)) = walk.next()? else { return Ok(None) };
+fn next_pair<R: Read + Seek>(walk: &mut Walk<'_, R>, pair: &mut Pair) -> Result<bool, ReadError> {
+    let Some((leaf, element)) = walk.next()? else { return Ok(false) };
     let key = leaf.bytes(&element.key);
     if element.is_bucket {
         let fault = format!("{} is a bucket within a bucket, which etcd never has", Escaped(key));
         return Err(ReadError::damaged(leaf.page(), fault));
     }
-    Ok(Some(Pair { key: key.to_vec(), value: leaf.bytes(&element.value).to_vec() }))
+    key.clone_into(&mut pair.key);
+    leaf.bytes(&element.value).clone_into(&mut pair.value);
+    Ok(true)
 }
 
 /// A position in a tree: the path from the root to a leaf.

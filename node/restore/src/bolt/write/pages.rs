@@ -50,10 +50,6 @@ impl Node {
         Self { kind, elements: Vec::new(), body: Vec::new() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.elements.is_empty()
-    }
-
     /// Returns its length in the file, without the padding of its last page.
     pub(super) fn bytes(&self) -> usize {
         HEADER_BYTES + self.elements.len() * ELEMENT_BYTES + self.body.len()
@@ -87,8 +83,8 @@ impl Node {
 
     /// Encodes the header and the elements, which come before the body.
     fn head(&self, number: u64, overflow: u32) -> Vec<u8> {
-        let count = u16::try_from(self.elements.len())
-            .expect("a page of 64 KiB has room for 4,095 elements");
+        let count =
+            u16::try_from(self.elements.len()).expect("a node with short pairs ends with its page");
         let mut head = header(number, self.kind as u16, count, overflow).to_vec();
         for (at, element) in self.elements.iter().enumerate() {
             // The distance from the start of this element to its key: the elements from this one

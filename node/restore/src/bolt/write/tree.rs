@@ -5,9 +5,11 @@
 //!   level 0   [ a b … ] [ m … ] [ t ] [ x y …             leaves: 3, 4 and 7 are written
 //! ```
 //!
-//! A leaf is written when the next pair does not fit. A branch is written when there are two more
-//! children than fit into it; these two begin the next branch. So every branch has at least two
-//! children, as bbolt requires when it deletes keys and merges pages.
+//! A leaf is written when the next pair does not fit. If that would leave much of its last page empty,
+//! it gets overflow pages instead: one page has room for three pairs of 1 kB, and three pages for
+//! eleven. A branch is written when there are two more children than fit into it; these two begin
+//! the next branch. So every branch has at least two children, as bbolt requires when it deletes
+//! keys and merges pages.
 
 use crate::bolt::format::{
     ELEMENT_BYTES, HEADER_BYTES, Kind, MAX_KEY_BYTES, MAX_VALUE_BYTES, PageSize,
@@ -18,6 +20,9 @@ use super::pages::{Content, Node, Pages};
 
 /// Minimum number of children of a branch.
 const MIN_CHILDREN: usize = 2;
+
+/// A leaf is full enough if at most one of this many bytes is unused.
+const WASTE_DIVISOR: usize = 16;
 
 #[derive(Clone, Debug)]
 pub(super) struct Tree {
@@ -64,7 +69,8 @@ impl Tree {
         };
         self.check(key, value_bytes)?;
         let bytes_with_pair = self.leaf.bytes() + ELEMENT_BYTES + key.len() + value_bytes;
-        if !self.leaf.is_empty() && bytes_with_pair > pages.size().len() {
+        let room = self.leaf.bytes().next_multiple_of(pages.size().len());
+        if bytes_with_pair > room && room - self.leaf.bytes() <= room / WASTE_DIVISOR {
             self.close_leaf(pages)?;
         }
         self.leaf.push(key, content);
