@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status, async_trait, body::Body};
 use node_service::api::{ApiState, Reservation, ResponseStream};
 
 /// Size at which a frame of the body ends, in bytes.
-const FRAME_BYTES: usize = 256 << 10;
+pub(super) const FRAME_BYTES: usize = 256 << 10;
 
 /// Parts of an encoded message, in order.
 pub(super) type Pieces = Box<dyn Iterator<Item = Vec<u8>> + Send>;
@@ -107,6 +107,30 @@ impl InPieces for TxnResponse {
         });
         Box::new(once(self.encode_to_vec()).chain(ops))
     }
+}
+
+/// Returns small responses of a watch stream with gRPC's prefixes. `bytes` is their encoded length.
+/// Watches of one range get the same events, which are encoded only once.
+pub(super) fn frame_together(responses: Vec<WatchResponse>, bytes: usize) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(5 * responses.len() + bytes);
+    let mut last_events = Vec::new();
+    let mut last_encoded = 0..0;
+    for mut response in responses {
+        let events = std::mem::take(&mut response.events);
+        let start = frame.len();
+        frame.put_bytes(0, 5);
+        response.encode_raw(&mut frame);
+        let events_start = frame.len();
+        match events == last_events {
+            true => frame.extend_from_within(last_encoded),
+            false => message::encode_repeated(11, &events, &mut frame),
+        }
+        let length = u32::try_from(frame.len() - start - 5).expect("the responses are small");
+        frame[start + 1..start + 5].copy_from_slice(&length.to_be_bytes());
+        last_events = events;
+        last_encoded = events_start..frame.len();
+    }
+    frame
 }
 
 /// Messages that are ready together.
@@ -243,6 +267,15 @@ mod tests {
         let mut txn = TxnResponse { header, succeeded: true, responses };
         txn.responses.insert(1, op(OpResponse::ResponseTxn(txn.clone())));
         let events = vec![Event { kv: Some(kv), ..Event::default() }; 2];
+        let response = |(watch_id, count)| WatchResponse {
+            header,
+            watch_id,
+            events: events[..count].to_vec(),
+            ..WatchResponse::default()
+        };
+        let responses = [(0, 0), (1, 2), (2, 2), (300, 2), (4, 1), (5, 0)].map(response).to_vec();
+        let one_by_one = responses.clone().into_iter().flat_map(InPieces::framed).flatten();
+        assert_eq!(frame_together(responses, 0), Vec::from_iter(one_by_one));
         check(&range);
         check(&delete);
         check(&txn);

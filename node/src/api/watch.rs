@@ -15,7 +15,7 @@ use prost::Message;
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-use super::pieces::{InPieces, Messages, OwnBody};
+use super::pieces::{FRAME_BYTES, InPieces, Messages, OwnBody, frame_together};
 use node_core::clock::PeriodicTimer;
 use node_core::handle::Refusal;
 use node_core::kv::{ReadError, STEP_BYTES};
@@ -179,6 +179,11 @@ impl OpenWatch {
         let budget = &self.api.budget.watches;
         let _reservation = (bytes >= STEP_BYTES).then(|| Arc::new(budget.reserve(bytes)));
         let metrics = &self.api.shared().metrics;
+        if bytes <= FRAME_BYTES {
+            metrics.sent_events.inc_by(responses.iter().map(|it| it.events.len() as u64).sum());
+            let pieces = Box::new(std::iter::once(frame_together(responses, bytes)));
+            return Messages { pieces, _reservation };
+        }
         let mut unsent = UnsentEvents { gauge: metrics.pending_events.clone(), count: 0 };
         unsent.add(responses.iter().map(count_events).sum());
         let sent = metrics.sent_events.clone();

@@ -223,18 +223,20 @@ impl State {
         while let Some(id) = self.waiting.pop_first() {
             self.wake(id);
         }
-        let mut affected = BTreeSet::new();
+        let mut sets = Vec::new();
         for kv in revision_events.events.iter().filter_map(|event| event.kv.as_ref()) {
-            self.collect_affected(&kv.key, &mut affected);
+            sets.extend(self.affected_by(&kv.key));
         }
-        let mut last_woken = None;
-        for (stream_id, watch) in affected {
-            let Some(stream) = self.streams.get_mut(&stream_id) else { continue };
-            stream.marked.entry(watch).or_insert(revision_events.revision.0);
-            // Watches are sorted by stream, so each stream is woken once.
-            if last_woken.replace(stream_id) != Some(stream_id) {
-                stream.wake.notify_one();
+        // Several keys of a revision can be in one range. A watch is in only one set.
+        sets.sort_unstable_by_key(|set| set.first());
+        sets.dedup_by_key(|set| set.first());
+        let affected = Vec::from_iter(sets.into_iter().flatten().copied());
+        for watches in affected.chunk_by(|one, next| one.0 == next.0) {
+            let Some(stream) = self.streams.get_mut(&watches[0].0) else { continue };
+            for (_, watch) in watches {
+                stream.marked.entry(*watch).or_insert(revision_events.revision.0);
             }
+            stream.wake.notify_one();
         }
     }
 
@@ -275,8 +277,8 @@ impl State {
         }
     }
 
-    /// Adds all watches whose range contains `key` to `affected`.
-    fn collect_affected(&self, key: &[u8], affected: &mut BTreeSet<WatchKey>) {
+    /// Returns the sets of the watches whose range contains `key`.
+    fn affected_by<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a BTreeSet<WatchKey>> {
         let exact = self.keys.get(key);
         let prefixes = self
             .prefixes
@@ -288,8 +290,6 @@ impl State {
             .flat_map(|(_, ranges)| ranges)
             .filter(|(range, _)| range.contains(key))
             .map(|(_, set)| set);
-        for set in exact.into_iter().chain(prefixes).chain(ranges) {
-            affected.extend(set);
-        }
+        exact.into_iter().chain(prefixes).chain(ranges)
     }
 }
