@@ -117,7 +117,7 @@ impl Service {
         self.copied_index = Some(pinned.applied().index.0);
         let write = || {
             let stop = |error: &ImageError| error.stop_if_unreadable(self.api.shared());
-            let image = StateImage::new(pinned).inspect_err(stop).ok()?;
+            let image = StateImage::new(&self.api.shared().state, pinned).inspect_err(stop).ok()?;
             let dir = self.copy_path.parent()?;
             for dir in dir.ancestors().collect::<Vec<_>>().into_iter().rev() {
                 // Most of these directories exist.
@@ -192,7 +192,7 @@ async fn answer(api: Arc<ApiState>, rpc: Rpc) -> Result<RpcAnswer, Status> {
 async fn snapshot(api: &ApiState) -> Result<Bytes, Status> {
     let pinned = api.pin_state(&Credentials::default()).await?;
     let mut file = Vec::new();
-    StateImage::new(pinned)
+    StateImage::new(&api.shared().state, pinned)
         .and_then(|image| image.write_with_hash(&mut file))
         .inspect_err(|error| error.stop_if_unreadable(api.shared()))
         .map_err(|error| Status::data_loss(with_causes(&error)))?;

@@ -25,6 +25,9 @@ use crate::storage::{FlushBatch, ReceivedSnapshot, StateError};
 /// ago.
 const CHANGES_PER_FLUSH: usize = 1_000;
 
+/// The same for the size of their values, in bytes. The fsyncs of the log wait behind a large flush.
+const BYTES_PER_FLUSH: usize = 512 << 10;
+
 /// Number of changes that starts a flush at once.
 const CHANGES_FOR_IMMEDIATE_FLUSH: usize = 10_000;
 
@@ -79,6 +82,8 @@ pub struct Flush {
     shared: Arc<Shared>,
     /// Changes that are not flushed yet, oldest first.
     pending: Vec<Change>,
+    /// Size of their values, in bytes.
+    pending_bytes: usize,
     /// Index and term of the last applied entry, and a key that is higher than the keys of all rows
     /// written up to that entry. `None` if everything is flushed.
     newest_applied: Option<(Index, Term, RowKey)>,
@@ -96,6 +101,7 @@ impl Flush {
         let flush = Self {
             shared,
             pending: Vec::new(),
+            pending_bytes: 0,
             newest_applied: None,
             conf_state: None,
             pending_since_micros: 0,
@@ -125,12 +131,15 @@ impl Flush {
                     if self.newest_applied.is_none() {
                         self.pending_since_micros = now_micros;
                     }
+                    let values = changes.iter().filter_map(|change| change.value.as_deref());
+                    self.pending_bytes += values.map(<[u8]>::len).sum::<usize>();
                     self.pending.extend(changes);
                     self.newest_applied = Some((applied, applied_term, rows_end));
                     self.conf_state = conf_state.or(self.conf_state.take());
                 }
                 FlushItem::Install { received } => {
                     self.pending.clear();
+                    self.pending_bytes = 0;
                     self.newest_applied = None;
                     self.conf_state = None;
                     self.install(&received, now_micros)?;
@@ -148,6 +157,9 @@ impl Flush {
         }
         let due = match self.pending.len() {
             CHANGES_FOR_IMMEDIATE_FLUSH.. => now_micros,
+            _ if self.pending_bytes >= BYTES_PER_FLUSH => {
+                self.flushed_at_micros + MIN_INTERVAL_MICROS
+            }
             CHANGES_PER_FLUSH.. => self.flushed_at_micros + MIN_INTERVAL_MICROS,
             // The next step of the compaction waits for this flush.
             1.. if self.shared.status.is_compacting() => {
@@ -169,6 +181,7 @@ impl Flush {
             return Ok(());
         };
         let changes = std::mem::take(&mut self.pending);
+        self.pending_bytes = 0;
         planted::before_flush(&self.shared, applied, applied_term)?;
         let started_at = self.shared.clock.real_micros();
         self.shared.state.flush(FlushBatch {

@@ -28,7 +28,7 @@ use node_core::kv::{
     ETCD_BUCKETS, LoadError, Loader, MemoryRows, RowKey, RowKind, Store, Table, etcd_row_key,
 };
 use node_core::shared::Shared;
-use node_core::storage::{PinnedState, StateError};
+use node_core::storage::{PinnedState, RowShape, State, StateError};
 use node_core::version::ETCD_CLUSTER_VERSION;
 
 /// Length of one part of the file as sent to the client, in bytes. Same as in etcd.
@@ -78,37 +78,19 @@ pub struct StateImage {
 }
 
 impl StateImage {
-    /// Reads all rows once to compute the layout.
-    pub fn new(pinned: PinnedState) -> Result<Self, ImageError> {
+    /// Computes the layout for `pinned`, a moment of `state`. A client gets nothing before this is
+    /// done. It needs eight bytes for each row, and reads the rows only during a compaction.
+    pub fn new(state: &State, pinned: PinnedState) -> Result<Self, ImageError> {
+        let shapes = state.row_shapes(&pinned);
         let buckets = StateBuckets::new(pinned)?;
-        let plan = Plan::measure(PageSize::default(), |image| buckets.fill(image))?;
-        Ok(Self { buckets, plan })
-    }
-
-    /// Like [`Self::new`], with a second thread for half of the rows. A client gets nothing before
-    /// the layout is known. Needs eight bytes for each row.
-    pub fn new_in_parallel(pinned: PinnedState) -> Result<Self, ImageError> {
-        let shapes = |is_second| {
-            let mut shapes = Vec::new();
-            pinned.half_of_values(Table::Rows, is_second, |value| {
-                // The second pass reports a row without a kind.
-                shapes.extend(RowKind::split(value).map(|(kind, pair)| (kind, pair.len() as u32)));
-            })?;
-            Ok::<_, ImageError>(shapes)
-        };
-        let (first, second) = std::thread::scope(|scope| {
-            let second = scope.spawn(|| shapes(true));
-            (shapes(false), second.join().expect("a panic of a read becomes an error"))
-        });
-        let (shapes, buckets) =
-            (first?.into_iter().chain(second?.into_iter().rev()), StateBuckets::new(pinned)?);
         let plan = Plan::measure(PageSize::default(), |image| {
+            let Some(shapes) = shapes else { return buckets.fill(image) };
             image.bucket(schema::KEY)?;
             let mut zeros = Vec::new();
-            for (main, (kind, bytes)) in (1..).zip(shapes) {
-                zeros.resize(zeros.len().max(bytes as usize), 0);
-                let key = RevisionKey { main, sub: 0, tombstone: kind == RowKind::Tombstone };
-                image.pair(&key.to_bytes(), &zeros[..bytes as usize])?;
+            for (main, RowShape { is_tombstone, pair_bytes }) in (1..).zip(shapes) {
+                zeros.resize(zeros.len().max(pair_bytes as usize), 0);
+                let key = RevisionKey { main, sub: 0, tombstone: is_tombstone };
+                image.pair(&key.to_bytes(), &zeros[..pair_bytes as usize])?;
             }
             buckets.fill_other_buckets(image)
         })?;
@@ -120,17 +102,17 @@ impl StateImage {
         self.plan.image_bytes()
     }
 
-    /// Reads all rows again and writes the file, without a hash.
+    /// Reads all rows and writes the file, without a hash.
     pub fn write(&self, out: &mut dyn Write) -> Result<(), ImageError> {
         self.plan.write(out, |image| self.buckets.fill(image))
     }
 
-    /// Reads all rows again and writes the file, followed by its SHA-256 (32 bytes).
+    /// Reads all rows and writes the file, followed by its SHA-256 (32 bytes).
     pub fn write_with_hash(&self, out: &mut dyn Write) -> Result<(), ImageError> {
         self.plan.write_with_hash(out, |image| self.buckets.fill(image))
     }
 
-    /// Reads all rows again and sends the file in parts of 32 KiB, without a hash. Returns without
+    /// Reads all rows and sends the file in parts of 32 KiB, without a hash. Returns without
     /// an error if the receiver is gone.
     pub fn send(&self, to: &mpsc::Sender<Bytes>) -> Result<(), ImageError> {
         let mut pieces = PieceSender { to, piece: Vec::with_capacity(PIECE_BYTES) };

@@ -87,7 +87,7 @@ impl Maintenance for MaintenanceService {
         let api = self.0.clone();
         let sending = tokio::task::spawn_blocking(move || {
             let _timer = timer;
-            let sent = StateImage::new_in_parallel(pinned).and_then(|image| {
+            let sent = StateImage::new(&api.shared().state, pinned).and_then(|image| {
                 // The client may have disconnected.
                 size_sender.send(image.bytes()).ok();
                 image.send(&pieces)

@@ -232,7 +232,7 @@ fn export(request: &Request, out: &mut dyn Write) -> Result<Report, ExportError>
     report.evidence = Some(evidence);
     match request.report {
         true => write_json(&report, out)?,
-        false => StateImage::new_in_parallel(shared.state.pin())?.write_with_hash(out)?,
+        false => StateImage::new(&shared.state, shared.state.pin())?.write_with_hash(out)?,
     }
     Ok(report)
 }

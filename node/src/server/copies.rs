@@ -196,6 +196,7 @@ impl Progress {
         let may_shrink = occasion == Occasion::Change
             && !self.is_failing
             && !shared.status.is_compacting()
+            && !shared.state.is_defragmenting()
             && started_at >= earliest(SHRINKING_REWRITE_FACTOR);
         let rewrite_at = earliest(NECESSARY_REWRITE_FACTOR);
         let is_done =

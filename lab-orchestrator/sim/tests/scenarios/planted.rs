@@ -63,13 +63,13 @@ const SEARCHES: &[Search] = &[
     search(ResendAppliedTwice, "linearizable", 9, 200),
     search(PromiseBeforeFsync, "ended by itself", 4, 200),
     search(AppliedIndexApart, "acked_not_lost", 109, 200),
-    search(ReadContextReused, "linearizable", 76, 200),
+    search(ReadContextReused, "linearizable", 97, 200),
     search(SnapshotKeepsLog, "ended by itself", 2, 200),
     search(LeaderForgetsTail, "leader_append_only", 1, 200),
-    search(WatchSkipsCompacted, "watch_guarantees", 7, 60),
+    search(WatchSkipsCompacted, "watch_guarantees", 8, 60),
     search(ProgressGoesBack, "watch bookmarkable", 4, 100),
     search(CompactionCancelsWatches, "watch had caught up", 4, 60),
-    search(AppliedForgotten, "restart:", 49, 200),
+    search(AppliedForgotten, "restart:", 67, 200),
     search(TokensKept, "allowed a forbidden call", 25, 60),
     search(SnapshotCheckedEarly, "gave out a snapshot", 9, 200),
     search(OldUsersTrusted, "without a user", 17, 200),
@@ -81,7 +81,7 @@ const SEARCHES: &[Search] = &[
     // From another first seed this search takes minutes: the window is a few milliseconds long.
     Search {
         simulate: shrink_to_one_voter,
-        ..search(RemovedLeaderReads, "linearizable", 857, 5000)
+        ..search(RemovedLeaderReads, "linearizable", 902, 5000)
     },
     Search {
         simulate: crash_during_a_change,

@@ -1,4 +1,4 @@
-//! The disk interface of the storage layer: two small traits, and an adapter for redb.
+//! The disk interface of the storage layer: two small traits.
 //!
 //! ```text
 //!   wal ──────────────► Disk / DiskFile ◄────────── StoreFile ◄── redb (state)
@@ -12,11 +12,7 @@
 //! are durable after [`Disk::sync_dir`]. Nothing else is guaranteed. An open file stays readable
 //! after its name is removed or replaced.
 
-use std::{any::Any, fmt, io, path::Path, sync::Arc};
-
-use redb::StorageBackend;
-
-use crate::failpoint::{Failpoint, hit};
+use std::{any::Any, fmt, io, ops::Range, path::Path, sync::Arc};
 
 /// A file system.
 pub trait Disk: fmt::Debug + Send + Sync + 'static {
@@ -107,56 +103,15 @@ pub trait DiskFile: fmt::Debug + Send + Sync + 'static {
 /// writes, and each later write and sync visits every block of its unit.
 const ZERO_FILL_BYTES: usize = 32 << 10;
 
-/// Writes zeros to the first `len` bytes of `file` and syncs it.
+/// Writes zeros to `range` of `file` and syncs it.
 ///
 /// The zeros must really be written. If the file has a hole or a preallocated extent, every later
 /// `fdatasync` also commits a file-system transaction, which halves the throughput of the log.
-pub fn zero_fill(file: &dyn DiskFile, len: u64) -> io::Result<()> {
-    let zeros = vec![0; ZERO_FILL_BYTES.min(usize::try_from(len).unwrap_or(ZERO_FILL_BYTES))];
-    let mut offset = 0;
-    while offset < len {
-        let rest = usize::try_from(len - offset).unwrap_or(ZERO_FILL_BYTES);
-        let piece = &zeros[..zeros.len().min(rest)];
-        file.write_at(offset, piece)?;
-        offset += piece.len() as u64;
+pub fn zero_fill(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
+    let zeros = vec![0; (range.end - range.start).min(ZERO_FILL_BYTES as u64) as usize];
+    for offset in range.clone().step_by(ZERO_FILL_BYTES) {
+        let rest = usize::try_from(range.end - offset).unwrap_or(ZERO_FILL_BYTES);
+        file.write_at(offset, &zeros[..zeros.len().min(rest)])?;
     }
     file.sync()
-}
-
-/// Adapter that lets redb use a file of a [`Disk`].
-///
-/// It does not lock the file, because the lock file of the data directory excludes other processes.
-#[derive(Debug)]
-pub struct StoreFile(Arc<dyn DiskFile>);
-
-impl StoreFile {
-    /// Wraps `file` for redb.
-    #[must_use]
-    pub fn new(file: Arc<dyn DiskFile>) -> Self {
-        Self(file)
-    }
-}
-
-impl StorageBackend for StoreFile {
-    fn len(&self) -> Result<u64, io::Error> {
-        self.0.len()
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
-        self.0.read_at(offset, out)
-    }
-
-    fn set_len(&self, len: u64) -> Result<(), io::Error> {
-        self.0.set_len(len)
-    }
-
-    fn sync_data(&self) -> Result<(), io::Error> {
-        hit(Failpoint::PagesBeforeSync);
-        self.0.sync()
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
-        hit(Failpoint::PageBeforeWrite);
-        self.0.write_at(offset, data)
-    }
 }

@@ -14,12 +14,13 @@ use crate::failpoint::{Failpoint, hit};
 use super::{
     checksums::TableChecksums,
     damage::{OpenDatabase, catch_panic, to_state_error},
-    disk::{Disk, DiskFile, OpenMode, StoreFile},
+    disk::{Disk, DiskFile, OpenMode},
     error::StateError,
     schema::{
         Applied, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY, HEADER_PADDING,
         HEADER_SCHEMA, Identity, SCHEMA_VERSION, WHOLE_ROWS_SCHEMA, take_u64,
     },
+    store_file::StoreFile,
     view::View,
 };
 

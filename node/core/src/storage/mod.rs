@@ -54,6 +54,7 @@ pub mod schema;
 pub mod snapshot;
 mod space;
 pub mod state;
+mod store_file;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -69,6 +70,6 @@ pub use pinned::PinnedState;
 pub use received::ReceivedSnapshot;
 pub use schema::{Applied, Identity};
 pub use snapshot::{SnapshotError, SnapshotReader, SnapshotWriter};
-pub use space::StateSize;
+pub use space::{RowShape, StateSize};
 pub use state::{FlushBatch, Put, State};
 pub use wal::{Batch, CompactedPoint, Metadata, RecoveredLog, Wal, WalError, WalOptions};

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use redb::ReadableTable as _;
 
 use crate::causes::with_causes;
 use crate::kv::{RowKey, Rows, RowsError, STEP_BYTES, Table};
@@ -94,29 +95,13 @@ impl PinnedState {
         catch_panic(|| path.to_path_buf(), read)
     }
 
-    /// Calls `visit` with the values of the first half of a table's rows, or with those of the
-    /// second half from the last one on. Checks each row, but cannot notice a missing one.
-    pub fn half_of_values(
-        &self,
-        table: Table,
-        is_second: bool,
-        mut visit: impl FnMut(&[u8]),
-    ) -> Result<(), StateError> {
+    /// Key of the last row of [`Table::Rows`]; `None` if there is none, or if it cannot be read.
+    pub(super) fn last_row(&self) -> Option<RowKey> {
         let read = || {
-            let mut rows = self.view.range_all(table).map_err(self.unreadable())?;
-            for _ in 0..self.row_count(table).midpoint(is_second.into()) {
-                let Some(row) = (if is_second { rows.next_back() } else { rows.next() }) else {
-                    break;
-                };
-                let (key, stored) = row.map_err(self.unreadable())?;
-                visit(
-                    &self.view.whole(&self.path, table, key.value(), stored.value())?
-                        [CHECKSUM_BYTES..],
-                );
-            }
-            Ok(())
+            let last = self.view.table(Table::Rows).last().map_err(self.unreadable())?;
+            Ok::<_, StateError>(last.and_then(|(key, _)| RowKey::decode(key.value())))
         };
-        catch_panic(|| self.path.to_path_buf(), read)
+        catch_panic(|| self.path.to_path_buf(), read).ok()?
     }
 
     /// Number of rows that [`Self::rows`] visits. Reads nothing from the disk.

@@ -16,10 +16,12 @@
 //! defragmentation, because otherwise a compaction would make the total size grow beyond the quota.
 //!
 //! redb reports its pages only by reading all of them. So [`Space`] keeps the length of each row,
-//! 16 bytes of RAM per row, and computes the pages that a defragmentation would write.
+//! 18 bytes of RAM per row, and computes the pages that a defragmentation would write. A snapshot
+//! gets its layout from the same lengths.
 
 use super::pieces::{PAGE_BYTES, PAGE_HEADER_BYTES, ROW_HEADER_BYTES, first_part};
-use crate::kv::{ROW_KEY_BYTES, RowKey, Table};
+use super::schema::CHECKSUM_BYTES;
+use crate::kv::{ROW_KEY_BYTES, RowKey, RowKind, Table};
 
 /// Bytes of branch pages for each page with rows. A reference has 45 bytes, and rows that are added
 /// in order leave the branch pages half full.
@@ -36,6 +38,15 @@ pub struct StateSize {
     pub total_bytes: u64,
     /// Rows, with their keys and checksums: etcd's `dbSizeInUse`.
     pub in_use_bytes: u64,
+}
+
+/// The facts about a row of [`Table::Rows`] that decide its size in etcd's database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RowShape {
+    /// Whether it deletes its key.
+    pub is_tombstone: bool,
+    /// Length of its encoded `KeyValue`, in bytes.
+    pub pair_bytes: u32,
 }
 
 /// The space that the rows of a database need.
@@ -56,11 +67,14 @@ pub(super) struct Space {
 
 /// Key and length of one row.
 #[derive(Clone, Copy, Debug)]
+#[repr(Rust, packed)]
 struct RowLength {
     main: i64,
     sub: u32,
-    /// 0 for a removed row; negative for a row in pieces.
-    bytes: i32,
+    /// Size with key and checksum; 0 for a removed row.
+    bytes: u32,
+    is_split: bool,
+    is_tombstone: bool,
 }
 
 /// The pages that redb fills with rows that are added in key order.
@@ -73,11 +87,11 @@ struct Pages {
 
 impl Pages {
     fn add(&mut self, row: RowLength) {
-        let row_bytes = row.bytes.unsigned_abs();
+        let row_bytes = row.bytes;
         let (mut rest, mut table) = (row_bytes as usize - ROW_KEY_BYTES, 0);
         while rest > 0 {
             let key_bytes = ROW_KEY_BYTES + table;
-            let part = if row.bytes < 0 { first_part(key_bytes, rest) } else { rest };
+            let part = if row.is_split { first_part(key_bytes, rest) } else { rest };
             let (needed, room) = (ROW_HEADER_BYTES + key_bytes + part, &mut self.room_bytes[table]);
             if needed > *room {
                 let page = (PAGE_HEADER_BYTES + needed).next_power_of_two().max(PAGE_BYTES);
@@ -98,23 +112,26 @@ impl Space {
         Self { peak_padding_bytes, ..Self::default() }
     }
 
-    /// Records that the size of a row, with its key and checksum, has changed. The size of a row
-    /// that does not exist is 0.
+    /// Records the new value of a row, or its removal. `old_bytes` is its earlier size with key and
+    /// checksum; 0 for a new row.
     pub(super) fn record(
         &mut self,
         table: Table,
         key: &[u8],
         old_bytes: usize,
-        new_bytes: usize,
+        value: Option<&[u8]>,
         is_split: bool,
     ) {
-        let (old_bytes, new_bytes) = (old_bytes as u64, new_bytes as u64);
+        let old_bytes = old_bytes as u64;
+        let new_bytes = value.map_or(0, |value| key.len() + CHECKSUM_BYTES + value.len()) as u64;
         self.row_bytes = (self.row_bytes + new_bytes).saturating_sub(old_bytes);
         let Some(key) = RowKey::decode(key).filter(|_| table == Table::Rows) else { return };
         let row = RowLength {
             main: key.main,
             sub: u32::try_from(key.sub).unwrap_or(u32::MAX),
-            bytes: i32::try_from(new_bytes).unwrap_or(i32::MAX) * if is_split { -1 } else { 1 },
+            bytes: u32::try_from(new_bytes).unwrap_or(u32::MAX),
+            is_split,
+            is_tombstone: matches!(value.and_then(RowKind::split), Some((RowKind::Tombstone, _))),
         };
         let order = |row: &RowLength| (row.main, row.sub);
         if new_bytes > 0 && self.lengths.last().is_none_or(|last| order(last) < order(&row)) {
@@ -144,8 +161,7 @@ impl Space {
 
     /// Records that the rows were copied to a new file.
     pub(super) fn record_defragmentation(&mut self, splits_rows: bool) {
-        let sign = if splits_rows { -1 } else { 1 };
-        self.lengths.iter_mut().for_each(|row| row.bytes = sign * row.bytes.abs());
+        self.lengths.iter_mut().for_each(|row| row.is_split = splits_rows);
         self.repack();
         self.lengths.shrink_to_fit();
         self.peak_padding_bytes = self.pages.padding_bytes;
@@ -157,6 +173,18 @@ impl Space {
         for row in &self.lengths {
             self.pages.add(*row);
         }
+    }
+
+    /// Returns the shapes of the rows up to `last`, in order.
+    pub(super) fn shapes(&self, last: RowKey) -> Vec<RowShape> {
+        /// Bytes of a stored row besides its `KeyValue`: key, checksum and kind.
+        const FRAME_BYTES: u32 = (ROW_KEY_BYTES + CHECKSUM_BYTES + 1) as u32;
+        let is_wanted = |row: &&RowLength| RowKey { main: row.main, sub: row.sub.into() } <= last;
+        let shape = |row: &RowLength| {
+            let pair_bytes = row.bytes.checked_sub(FRAME_BYTES)?;
+            Some(RowShape { is_tombstone: row.is_tombstone, pair_bytes })
+        };
+        self.lengths.iter().take_while(is_wanted).filter_map(shape).collect()
     }
 
     /// Returns the sizes of a state whose file occupies `file_bytes`.

@@ -36,8 +36,8 @@ use super::{
     location::{Location, STATE_FILE, StateOptions, VerifiedDatabase},
     pinned::PinnedState,
     received::ReceivedSnapshot,
-    schema::{Applied, CHECKSUM_BYTES, Identity},
-    space::{Space, StateSize},
+    schema::{Applied, Identity},
+    space::{RowShape, Space, StateSize},
     transaction::{self, NewDatabase},
     view::View,
 };
@@ -198,7 +198,7 @@ impl State {
         let mut space = Space::new(writer.space.finish_batch());
         for table in Table::ALL {
             pinned.rows_with_layout(table, |key, value, is_split| {
-                space.record(table, key, 0, key.len() + CHECKSUM_BYTES + value.len(), is_split);
+                space.record(table, key, 0, Some(value), is_split);
                 visit(table, key, value)
             })?;
         }
@@ -211,6 +211,16 @@ impl State {
     #[must_use]
     pub fn pin(&self) -> PinnedState {
         PinnedState { view: self.view(), path: Arc::clone(&self.path) }
+    }
+
+    /// Returns the shapes of the rows in `pinned`, without reading them. Waits for a running flush.
+    /// Returns `None` if they are not known, as after a compaction has removed some of these rows.
+    #[must_use]
+    pub fn row_shapes(&self, pinned: &PinnedState) -> Option<Vec<RowShape>> {
+        let last = pinned.last_row()?;
+        // A row never changes, and new rows come last. So the same number means the same rows.
+        let shapes = self.writer.lock().space.shapes(last);
+        (shapes.len() as u64 == pinned.row_count(Table::Rows)).then_some(shapes)
     }
 
     /// Writes a batch durably, in one transaction, and makes it visible to readers.

@@ -12,8 +12,9 @@ use rand_chacha::ChaCha8Rng;
 use crate::kv::{Change, RowKey, Rows, Table};
 
 use super::{
-    Applied, Disk, FlushBatch, Identity, MemoryDisk, SnapshotError, SnapshotReader, SnapshotWriter,
-    State, StateError, StateOptions, disk::OpenMode, schema::SCHEMA_VERSION, snapshot::CHUNK_BYTES,
+    Applied, Disk, FlushBatch, Identity, MemoryDisk, RowShape, SnapshotError, SnapshotReader,
+    SnapshotWriter, State, StateError, StateOptions, disk::OpenMode, schema::SCHEMA_VERSION,
+    snapshot::CHUNK_BYTES,
 };
 
 const IDENTITY: Identity = Identity { cluster_id: ClusterId(0xc1), member_id: MemberId(0xa1) };
@@ -127,6 +128,19 @@ fn a_pinned_state_keeps_its_rows_when_a_snapshot_is_installed() {
 }
 
 #[test]
+fn the_shapes_of_pinned_rows_are_known_until_one_of_them_is_removed() {
+    let state = create(&disk().1, IDENTITY);
+    let large = [vec![0], vec![7; 9_000]].concat();
+    flush(&state, 2, &[row(2, &large), row(3, b"\x01gone")]).unwrap();
+    let pinned = state.pin();
+    flush(&state, 3, &[row(4, b"\0later")]).unwrap();
+    let shape = |is_tombstone, pair_bytes| RowShape { is_tombstone, pair_bytes };
+    assert_eq!(state.row_shapes(&pinned), Some(vec![shape(false, 9_000), shape(true, 4)]));
+    flush(&state, 4, &[Change::remove(Table::Rows, row_key(2).encode().to_vec())]).unwrap();
+    assert_eq!(state.row_shapes(&pinned), None);
+}
+
+#[test]
 fn defragmentation_keeps_the_data_in_a_smaller_file() {
     let (memory, disk) = disk();
     let state = create(&disk, IDENTITY);
@@ -158,7 +172,8 @@ fn defragmentation_keeps_the_data_in_a_smaller_file() {
 fn schema_and_pieces(disk: &Arc<dyn Disk>) -> (u8, u64) {
     use redb::{ReadableDatabase as _, ReadableTableMetadata as _};
     let file = disk.open(&dir().join("state.redb"), OpenMode::Existing).unwrap();
-    let database = redb::Builder::new().create_with_backend(super::disk::StoreFile::new(file));
+    let database =
+        redb::Builder::new().create_with_backend(super::store_file::StoreFile::new(file));
     let database = database.unwrap();
     let read = database.begin_read().unwrap();
     let schema = read.open_table(super::schema::HEADER).unwrap().get("schema").unwrap().unwrap();
@@ -294,7 +309,7 @@ fn a_newer_schema_has_its_own_error() {
     drop(create(&disk, IDENTITY));
     let file = disk.open(&dir().join("state.redb"), OpenMode::Existing).unwrap();
     let database =
-        redb::Builder::new().create_with_backend(super::disk::StoreFile::new(file)).unwrap();
+        redb::Builder::new().create_with_backend(super::store_file::StoreFile::new(file)).unwrap();
     let transaction = database.begin_write().unwrap();
     transaction
         .open_table(super::schema::HEADER)

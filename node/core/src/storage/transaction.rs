@@ -1,6 +1,7 @@
 //! Write transactions of the state's database.
 
 use std::{
+    ops::Bound,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -65,7 +66,8 @@ impl NewDatabase {
         })
     }
 
-    /// Inserts new rows in their stored form: each value begins with its checksum.
+    /// Appends rows in their stored form: each value begins with its checksum. Each key must be
+    /// greater than all earlier ones of the table.
     pub(super) fn add<'a>(
         &mut self,
         table: Table,
@@ -74,13 +76,15 @@ impl NewDatabase {
         self.write(|transaction, layout, checksums| {
             let mut stored_table = transaction.open_table(table_definition(table))?;
             let (mut pieces, mut bytes) = (PieceWriter::new(transaction, layout, table), 0);
+            let mut end = stored_table.upper_bound_mut(Bound::<&[u8]>::Unbounded)?;
             for (key, stored) in rows {
                 let (first, rest) = pieces.split(key, stored);
-                stored_table.insert(key, first)?;
+                end.insert_before(key, first)?;
                 pieces.insert(key, rest)?;
                 checksums.add(table, key, stored);
                 bytes += stored.len();
             }
+            end.close()?;
             Ok(bytes)
         })
     }
@@ -91,7 +95,8 @@ impl NewDatabase {
         add: impl FnOnce(&WriteTransaction, &Layout, &mut TableChecksums) -> Result<usize, redb::Error>,
     ) -> Result<(), StateError> {
         let written = || -> Result<(), redb::Error> {
-            let transaction = self.transaction.take().map_or_else(|| begin(&self.database), Ok)?;
+            let mut transaction =
+                self.transaction.take().map_or_else(|| begin(&self.database), Ok)?;
             self.uncommitted_bytes +=
                 add(&transaction, self.database.layout(), &mut self.checksums)?;
             if self.uncommitted_bytes < COMMIT_BYTES {
@@ -99,6 +104,8 @@ impl NewDatabase {
                 return Ok(());
             }
             self.uncommitted_bytes = 0;
+            // An unfinished file is never opened, so it needs no repair and only one sync.
+            transaction.set_quick_repair(false);
             Ok(transaction.commit()?)
         };
         written().map_err(to_state_error("write", &self.path))
@@ -216,8 +223,7 @@ fn change(
             }
             pieces.insert(key, rest)?;
             if let Some(space) = &mut space {
-                let new_bytes = if value.is_some() { key.len() + row.len() } else { 0 };
-                space.record(table, key, old_bytes, new_bytes, !rest.is_empty());
+                space.record(table, key, old_bytes, value.as_deref(), !rest.is_empty());
             }
         }
     }

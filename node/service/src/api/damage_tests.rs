@@ -48,7 +48,10 @@ fn damage_that_a_defragmentation_finds_stops_the_member() {
 fn damage_that_a_snapshot_finds_stops_the_member() {
     check_that_damage_stops(async |api| {
         let pinned = api.pin_state(&Credentials::default()).await.expect("there are no users");
-        StateImage::new(pinned).inspect_err(|error| error.stop_if_unreadable(api.shared())).is_ok()
+        StateImage::new(&api.shared().state, pinned)
+            .and_then(|image| image.write(&mut std::io::sink()))
+            .inspect_err(|error| error.stop_if_unreadable(api.shared()))
+            .is_ok()
     });
 }
 

@@ -27,8 +27,11 @@ use crate::storage::space::Space;
 use crate::storage::transaction::{self, NewDatabase};
 use crate::storage::view::View;
 
-/// Size of the rows of one step, in bytes.
-const STEP_BYTES: usize = 2 << 20;
+/// Size of the rows that are copied in one step, in bytes. They stay in the processor's cache.
+const COPY_STEP_BYTES: usize = 256 << 10;
+
+/// Size of the changed rows in one transaction, in bytes.
+const CHANGES_STEP_BYTES: usize = 2 << 20;
 
 /// The last round begins when fewer rows than this have changed, or after this many rounds.
 const LAST_ROUND_ROWS: usize = 1_000;
@@ -44,6 +47,12 @@ impl State {
     /// final.
     pub fn defragment(&self) -> Result<(), StateError> {
         self.defragment_beside(|| {})
+    }
+
+    /// Whether a defragmentation is running.
+    #[must_use]
+    pub fn is_defragmenting(&self) -> bool {
+        self.defragmenting.is_locked()
     }
 
     /// Whether the member must stop after this error of [`Self::defragment`]: the state in use
@@ -110,18 +119,25 @@ impl State {
             let (view, mut rows, mut bytes) = (self.view(), Vec::new(), 0);
             let range = (after.as_ref().map(Vec::as_slice), Bound::Included(&last[..]));
             for row in view.table(table).range::<&[u8]>(range).map_err(unreadable)? {
-                let (key, stored) = row.map_err(unreadable)?;
-                let stored = view.whole(&self.path, table, key.value(), stored.value())?;
+                let (key, first) = row.map_err(unreadable)?;
+                let stored = view.whole(&self.path, table, key.value(), first.value())?;
                 bytes += key.value().len() + stored.len();
                 order.add_row(&self.path, key.value(), &stored)?;
-                rows.push((key, stored.into_owned()));
-                if bytes >= STEP_BYTES {
+                // Only a row in pieces needs a copy.
+                let joined = (stored.len() > first.value().len()).then(|| stored.into_owned());
+                rows.push((key, first, joined));
+                if bytes >= COPY_STEP_BYTES {
                     break;
                 }
             }
-            let Some((newest, _)) = rows.last() else { return Ok(()) };
+            let Some((newest, ..)) = rows.last() else { return Ok(()) };
             after = Bound::Excluded(newest.value().to_vec());
-            built.add(table, rows.iter().map(|(key, stored)| (key.value(), &stored[..])))?;
+            built.add(
+                table,
+                rows.iter().map(|(key, first, joined)| {
+                    (key.value(), joined.as_deref().unwrap_or(first.value()))
+                }),
+            )?;
             between_steps();
         }
     }
@@ -136,7 +152,7 @@ impl State {
         let mut keys = keys.into_iter();
         loop {
             let (view, mut changes, mut bytes) = (self.view(), Vec::new(), 0);
-            while bytes < STEP_BYTES
+            while bytes < CHANGES_STEP_BYTES
                 && let Some((table, key)) = keys.next()
             {
                 let stored = view.table(table).get(&key[..]);

@@ -458,8 +458,8 @@ impl Wal {
         let mut beginning = header.encode().to_vec();
         beginning.extend_from_slice(first);
 
-        // If no file is prepared, create a small one, so that the delay is short. Each new file is
-        // twice as large as the previous segment.
+        // If no file is prepared, create a small one, so that the delay is short. It is at most twice
+        // as large as the previous segment.
         let new_file_bytes = previous.map_or(self.options.first_segment_bytes, |segment| {
             (segment.bytes * 2).min(self.options.segment_bytes)
         });

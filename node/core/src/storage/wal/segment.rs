@@ -67,11 +67,20 @@ pub(super) fn io_error<'a>(
     move |source| WalError::Io { operation, path: path.to_path_buf(), source }
 }
 
-/// Creates a file with `bytes` zeros. Its content is durable, its name is not.
-pub(super) fn prepare(disk: &dyn Disk, path: PathBuf, bytes: u64) -> Result<Spare, WalError> {
+/// Creates a file with `bytes` zeros. Its content is durable, its name is not. Each `step_bytes` have
+/// their own sync.
+pub(super) fn prepare(
+    disk: &dyn Disk,
+    path: PathBuf,
+    bytes: u64,
+    step_bytes: usize,
+) -> Result<Spare, WalError> {
     let file = disk.open(&path, OpenMode::New).map_err(io_error("create", &path))?;
     hit(Failpoint::SpareCreated);
-    zero_fill(&*file, bytes).map_err(io_error("fill with zeros", &path))?;
+    for start in (0..bytes).step_by(step_bytes) {
+        let end = bytes.min(start.saturating_add(step_bytes as u64));
+        zero_fill(&*file, start..end).map_err(io_error("fill with zeros", &path))?;
+    }
     Ok(Spare { path, file, bytes })
 }
 

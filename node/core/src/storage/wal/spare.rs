@@ -29,12 +29,18 @@ const MAX_SPARES: usize = 2;
 /// later.
 const REQUEST_CAPACITY: usize = 64;
 
+/// Number of bytes between two syncs of a file that the helper thread fills. The syncs of the log wait
+/// behind them.
+const PREPARE_STEP_BYTES: usize = 512 << 10;
+
 /// The spare files.
 #[derive(Debug)]
 pub(super) struct Spares {
     files: SpareFiles,
     ready: Vec<Spare>,
     segment_bytes: u64,
+    /// Size of a file that only bridges the time until a requested one arrives.
+    small_bytes: u64,
     thread: Option<SpareThread>,
     /// Whether a file was requested from the helper thread and has not arrived yet.
     is_requested: bool,
@@ -91,20 +97,22 @@ impl Spares {
             files: files("inline"),
             ready: Vec::new(),
             segment_bytes: options.segment_bytes,
+            small_bytes: options.first_segment_bytes,
             thread,
             is_requested: false,
         })
     }
 
     /// Returns a file of at least `min_bytes`: a spare if one is ready, otherwise a new one of at
-    /// least `new_file_bytes`.
+    /// least `new_file_bytes`. The log waits for it, so it is small if a spare will be ready soon.
     pub(super) fn take(&mut self, min_bytes: u64, new_file_bytes: u64) -> Result<Spare, WalError> {
         self.receive();
         if let Some(at) = self.ready.iter().position(|spare| spare.bytes >= min_bytes) {
             return Ok(self.ready.swap_remove(at));
         }
         let path = self.files.leftover_path();
-        prepare(&*self.files.disk, path, min_bytes.max(new_file_bytes))
+        let new_file_bytes = if self.is_requested { self.small_bytes } else { new_file_bytes };
+        prepare(&*self.files.disk, path, min_bytes.max(new_file_bytes), usize::MAX)
     }
 
     /// Asks the helper thread to prepare a file, unless one is ready.
@@ -217,7 +225,7 @@ impl SpareThread {
                 let spares_made = match request {
                     Request::Prepare { bytes } => {
                         let path = files.leftover_path();
-                        match prepare(&*files.disk, path.clone(), bytes) {
+                        match prepare(&*files.disk, path.clone(), bytes, PREPARE_STEP_BYTES) {
                             Ok(spare) => vec![Some(spare)],
                             Err(error) => {
                                 tracing::warn!(?error, "could not prepare a log segment");

@@ -1,0 +1,204 @@
+//! Lets redb use a file of a [`Disk`](super::Disk), and joins its writes.
+//!
+//! redb writes each page with its own call, in no order. These calls cost more than all other work
+//! on a page. So the pages are collected until the next sync, and neighbours are written together.
+//! A read sees every earlier write. An error of a write can be reported by a later call.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use redb::StorageBackend;
+
+use super::disk::DiskFile;
+use crate::failpoint::{Failpoint, hit};
+
+/// A joined write ends at a multiple of this offset, in bytes. Linux caches a file in units as large as
+/// its writes, and each later write and sync visits every block of its unit.
+const RUN_BYTES: usize = 64 << 10;
+
+/// Size of the collected pages at which they are written without a sync, in bytes.
+const MAX_COLLECTED_BYTES: usize = 8 << 20;
+
+/// A file for redb. It is not locked: the lock file of the data directory excludes other processes.
+#[derive(Debug)]
+pub(super) struct StoreFile {
+    file: Arc<dyn DiskFile>,
+    /// Size of `pages`, in bytes. Locked during every change of `pages` or of the file.
+    collected_bytes: Mutex<usize>,
+    /// The unwritten pages by their offset; no two overlap. Never locked during a system call, so
+    /// that a slow write does not delay the reads of other pages.
+    pages: Mutex<BTreeMap<u64, Bytes>>,
+}
+
+impl StoreFile {
+    pub(super) fn new(file: Arc<dyn DiskFile>) -> Self {
+        Self { file, collected_bytes: Mutex::default(), pages: Mutex::default() }
+    }
+
+    /// Whether an unwritten page has one of these bytes.
+    fn overlaps(&self, offset: u64, length: usize) -> bool {
+        let pages = self.pages.lock();
+        let last = pages.range(..offset + length as u64).next_back();
+        last.is_some_and(|(start, page)| start + page.len() as u64 > offset)
+    }
+
+    /// Writes the collected pages. After an error they are dropped.
+    fn write_collected(&self, collected_bytes: &mut usize) -> io::Result<()> {
+        if *collected_bytes == 0 {
+            return Ok(());
+        }
+        let pages = Vec::from_iter(self.pages.lock().iter().map(|(at, page)| (*at, page.clone())));
+        let written = self.write_runs(&pages);
+        self.pages.lock().clear();
+        *collected_bytes = 0;
+        written
+    }
+
+    /// Writes pages that are sorted by their offset.
+    fn write_runs(&self, pages: &[(u64, Bytes)]) -> io::Result<()> {
+        let are_neighbours = |(start, page): &(u64, Bytes), (next, _): &(u64, Bytes)| {
+            start + page.len() as u64 == *next && !next.is_multiple_of(RUN_BYTES as u64)
+        };
+        let mut joined = Vec::new();
+        for run in pages.chunk_by(are_neighbours) {
+            if let [(offset, page)] = run {
+                self.write_now(*offset, page)?;
+                continue;
+            }
+            joined.clear();
+            run.iter().for_each(|(_, page)| joined.extend_from_slice(page));
+            self.write_now(run[0].0, &joined)?;
+        }
+        Ok(())
+    }
+
+    fn write_now(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        hit(Failpoint::PageBeforeWrite);
+        self.file.write_at(offset, bytes)
+    }
+}
+
+impl StorageBackend for StoreFile {
+    fn len(&self) -> io::Result<u64> {
+        // redb sets the length before it writes, so no collected page is beyond the end.
+        self.file.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if self.overlaps(offset, out.len()) {
+            self.write_collected(&mut self.collected_bytes.lock())?;
+        }
+        self.file.read_at(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        let mut collected_bytes = self.collected_bytes.lock();
+        self.write_collected(&mut collected_bytes)?;
+        self.file.set_len(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.write_collected(&mut self.collected_bytes.lock())?;
+        hit(Failpoint::PagesBeforeSync);
+        self.file.sync()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let mut collected_bytes = self.collected_bytes.lock();
+        if *collected_bytes >= MAX_COLLECTED_BYTES || self.overlaps(offset, data.len()) {
+            self.write_collected(&mut collected_bytes)?;
+        }
+        if data.len() >= RUN_BYTES || data.is_empty() {
+            return self.write_now(offset, data);
+        }
+        let page = Bytes::copy_from_slice(data);
+        self.pages.lock().insert(offset, page);
+        *collected_bytes += data.len();
+        Ok(())
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.write_collected(&mut self.collected_bytes.lock())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A file in memory that records the offset and length of each write.
+    #[derive(Debug, Default)]
+    struct Recording {
+        content: Mutex<Vec<u8>>,
+        writes: Mutex<Vec<(u64, usize)>>,
+    }
+
+    impl DiskFile for Recording {
+        fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+            buffer.copy_from_slice(&self.content.lock()[offset as usize..][..buffer.len()]);
+            Ok(())
+        }
+
+        fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+            self.writes.lock().push((offset, bytes.len()));
+            self.content.lock()[offset as usize..][..bytes.len()].copy_from_slice(bytes);
+            Ok(())
+        }
+
+        fn sync(&self) -> io::Result<()> {
+            Ok(())
+        }
+
+        fn set_len(&self, len: u64) -> io::Result<()> {
+            self.content.lock().resize(len as usize, 0);
+            Ok(())
+        }
+
+        fn len(&self) -> io::Result<u64> {
+            Ok(self.content.lock().len() as u64)
+        }
+    }
+
+    fn empty_file() -> (Arc<Recording>, StoreFile) {
+        let recording = Arc::new(Recording::default());
+        let file = StoreFile::new(recording.clone());
+        file.set_len(1 << 20).unwrap();
+        (recording, file)
+    }
+
+    #[test]
+    fn neighbouring_pages_need_one_write() {
+        let (recording, file) = empty_file();
+        for page in [16, 3, 1, 15, 2, 14] {
+            file.write(page * 4096, &[1; 4096]).unwrap();
+        }
+        file.sync_data().unwrap();
+        let expected = [(1, 3), (14, 2), (16, 1)].map(|(page, count)| (page * 4096, count * 4096));
+        assert_eq!(*recording.writes.lock(), expected);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_read_sees_the_last_write(
+            calls in proptest::collection::vec((0..200_000_usize, 0..70_000_usize, 0..4_u8), 0..40),
+        ) {
+            let (recording, file) = empty_file();
+            let mut expected = vec![0; 1 << 20];
+            for (offset, length, byte) in calls {
+                let mut bytes = vec![byte; length];
+                if byte == 0 {
+                    file.read(offset as u64, &mut bytes).unwrap();
+                    assert!(bytes == expected[offset..][..length]);
+                } else {
+                    file.write(offset as u64, &bytes).unwrap();
+                    expected[offset..][..length].copy_from_slice(&bytes);
+                }
+            }
+            file.close().unwrap();
+            assert!(*recording.content.lock() == expected);
+        }
+    }
+}
