@@ -284,8 +284,12 @@ fn assemble(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> Result<MemberParts, ServerError> {
-    let inline_sync = threads::INLINE_SYNC;
-    let settings = MemberSettings { planted, inline_sync, ..config.member_settings() };
+    let settings = MemberSettings {
+        planted,
+        inline_sync: threads::INLINE_SYNC,
+        max_gathering: threads::MAX_GATHERING,
+        ..config.member_settings()
+    };
     let metrics = Arc::new(Metrics::new(opened.metadata.member_id, opened.metadata.cluster_id));
     let surroundings = |shared: &Arc<Shared>| {
         let links = TcpLinks::new(

@@ -39,6 +39,9 @@ const STOPPED_CLOCK_INTERVAL: Duration = Duration::from_millis(50);
 /// Duration of an fsync below which the log thread would cost more time than it saves.
 pub const INLINE_SYNC: Duration = Duration::from_millis(1);
 
+/// Longest wait of a leader for more puts. A client in the same region returns sooner.
+pub const MAX_GATHERING: Duration = Duration::from_millis(10);
+
 /// Starts the log thread. It ends after the replica.
 pub fn start_log_thread(
     writer: LogWriter,
@@ -155,6 +158,7 @@ async fn run_steps(
     loop {
         let speed_permille = clock.speed_permille();
         let wait = time_until(next_tick, clock.now_micros(), speed_permille);
+        let wait = replica.step_due_in().map_or(wait, |due| due.min(wait));
         match tokio::time::timeout(wait, inbox.recv_async()).await {
             Ok(Ok(input)) => inputs.push(input),
             Ok(Err(flume::RecvError::Disconnected)) => return Ok(()),

@@ -46,6 +46,8 @@ pub struct MemberSettings {
     pub seed: u64,
     /// Duration of an fsync below which the replica may do the next one itself; zero for never.
     pub inline_sync: Duration,
+    /// Longest time for which a leader delays an fsync, so that more puts share it.
+    pub max_gathering: Duration,
     /// Capacities of the queues between the member's parts.
     pub queues: Queues,
     /// Deliberate bug for tests; never active in `raft-node`.
@@ -106,6 +108,7 @@ impl Default for MemberSettings {
             max_unapplied: 5_000,
             seed: 0,
             inline_sync: Duration::ZERO,
+            max_gathering: Duration::ZERO,
             queues: Queues::default(),
             planted: ActiveBug::default(),
         }

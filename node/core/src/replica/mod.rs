@@ -17,6 +17,7 @@
 
 mod commands;
 mod first_election;
+mod gathering;
 mod guards;
 mod handover;
 mod invariants;
@@ -295,6 +296,12 @@ impl Replica {
         Ok(result)
     }
 
+    /// Time after which the replica needs a step, also without an input or a tick.
+    pub fn step_due_in(&self) -> Option<Duration> {
+        let until_micros = self.writes.gathering.until_micros().filter(|_| !self.is_paused())?;
+        Some(Duration::from_micros(until_micros.saturating_sub(self.shared.clock.real_micros())))
+    }
+
     /// The Raft node.
     pub fn driver(&self) -> &Driver {
         &self.driver
@@ -530,6 +537,7 @@ impl Replica {
         let was_leader = self.last_leader.is_some_and(|(_, leader)| leader == self.shared.member);
         self.last_leader = new_leader;
         self.reads.restart();
+        self.writes.gathering.cancel();
         self.shared.status.set_leader(state.leader, state.term);
         if let Some((term, leader)) = new_leader {
             tracing::info!(%term, %leader, "leader elected");

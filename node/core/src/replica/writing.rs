@@ -15,11 +15,13 @@ use std::time::Duration;
 use node_protocol::{Index, TraceEvent};
 use raft::eraftpb::{Entry, EntryType, Message};
 
+use super::gathering::Gathering;
 use super::{Fatal, Replica, packets, planted};
 use crate::apply::Item;
 use crate::consensus::{LogChange, LogMark, Ready};
 use crate::failpoint::{Failpoint, hit};
 use crate::log_writer::{LogWrite, LogWriter};
+use crate::settings::MemberSettings;
 use crate::storage::WalError;
 
 /// Size of the entries and number of outputs that may wait for the disk. Beyond them the replica
@@ -44,6 +46,7 @@ pub(super) struct Writes {
     began_at_micros: u64,
     /// Whether the last write with an fsync took [`FAULTY_DISK_MICROS`] or longer.
     is_faulty: bool,
+    pub(super) gathering: Gathering,
 }
 
 /// One write, with the effects that wait for it.
@@ -56,6 +59,8 @@ struct Pending {
     /// Whether it overwrites entries.
     truncates: bool,
     outputs: usize,
+    /// Number of its entries, once it has begun.
+    entries: usize,
     messages: Vec<Message>,
     events: Vec<TraceEvent>,
     apply: Vec<Entry>,
@@ -66,8 +71,16 @@ struct Pending {
 
 impl Writes {
     pub(super) fn new((writer, queue): (LogWriter, flume::Sender<LogWrite>), commit: u64) -> Self {
-        let next = Pending::default();
-        Self { writer, queue, running: None, next, commit, began_at_micros: 0, is_faulty: false }
+        Self {
+            writer,
+            queue,
+            running: None,
+            next: Pending::default(),
+            commit,
+            began_at_micros: 0,
+            is_faulty: false,
+            gathering: Gathering::default(),
+        }
     }
 
     /// Returns the next write for a change, which will be synced.
@@ -132,11 +145,14 @@ impl Replica {
     }
 
     /// Whether a leader collects commands instead of proposing them. Its own fsync could not begin
-    /// sooner, and followers are faster with the same batches as the leader.
-    pub(super) fn collects_commands(&self) -> bool {
-        self.writes.running.as_ref().is_some_and(|(_, running)| {
-            running.write.sync && running.ticks < self.settings.election_ticks
-        })
+    /// sooner, and followers are faster with the same batches as the leader. After a slow fsync it
+    /// may [wait](super::gathering) a little longer.
+    pub(super) fn collects_commands(&mut self) -> bool {
+        let now_micros = self.shared.clock.real_micros();
+        self.writes.gathering.delays(self.to_propose.len(), now_micros)
+            || self.writes.running.as_ref().is_some_and(|(_, running)| {
+                running.write.sync && running.ticks < self.settings.election_ticks
+            })
     }
 
     /// Processes an output whose snapshot, if it has one, is installed.
@@ -209,13 +225,14 @@ impl Replica {
         if self.writes.running.is_some() {
             return Ok(false);
         }
-        let (pending, log) = (take(&mut self.writes.next), self.driver.log());
+        let (mut pending, log) = (take(&mut self.writes.next), self.driver.log());
         let has_commit = saves_commit && log.hard_state().commit > self.writes.commit;
         if !pending.write.sync && !has_commit {
             self.driver.report_written(self.driver.mark());
             return Ok(false);
         }
         let unchanged = pending.first.map_or(log.last(), |first| Index(first.0 - 1));
+        pending.entries = (log.last().0 - unchanged.0) as usize;
         let mut write = LogWrite {
             entries: log.entries_after(unchanged).cloned().collect(),
             hard_state: Some(log.hard_state().clone()),
@@ -254,7 +271,8 @@ impl Replica {
             hit(Failpoint::Persisted);
         }
         let (mark, pending) = self.writes.running.take().expect("the write has begun");
-        let Pending { messages, events, apply, .. } = pending;
+        let Pending { messages, events, apply, entries, .. } = pending;
+        self.wait_for_answered_clients(entries);
         self.driver.report_written(mark);
         self.driver.report_applied(self.shared.status.applied());
         self.shared.status.set_blank(self.driver.log().is_blank());
@@ -265,6 +283,17 @@ impl Replica {
             self.apply_queue.send(Item::Entries(apply)).ok();
         }
         Ok(())
+    }
+
+    /// Lets a leader wait for the clients of the entries that it has just written, if its disk is slow.
+    fn wait_for_answered_clients(&mut self, entries: usize) {
+        let MemberSettings { inline_sync, max_gathering, .. } = self.settings;
+        let took = self.last_sync_duration;
+        if entries > 0 && took >= inline_sync && !self.writes.is_faulty && self.driver.is_leader() {
+            let wait_micros = took.min(max_gathering).as_micros() as u64;
+            let until_micros = self.shared.clock.real_micros() + wait_micros;
+            self.writes.gathering.begin(entries + self.to_propose.len(), until_micros);
+        }
     }
 
     /// Records one tick. A leader hands over if its fsync is an election timeout behind those of a
