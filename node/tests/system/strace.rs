@@ -6,8 +6,9 @@
 use std::process::Command;
 
 use etcd_api::etcdserverpb::{
-    PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
-    watch_client::WatchClient, watch_request::RequestUnion,
+    PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchRequest,
+    kv_client::KvClient, request_op::Request, watch_client::WatchClient,
+    watch_request::RequestUnion,
 };
 use futures_util::{StreamExt as _, stream};
 use tempfile::TempDir;
@@ -91,7 +92,11 @@ async fn a_put_a_read_and_an_event_need_few_system_calls() {
     let traced = Traced::cluster(1, flags).remove(0);
     traced.member.put("to-read", vec![]).await;
     let channel = traced.member.channel().await;
-    let create = WatchCreateRequest { key: "watched".into(), ..WatchCreateRequest::default() };
+    let create = WatchCreateRequest {
+        key: "watched".into(),
+        range_end: "x".into(),
+        ..WatchCreateRequest::default()
+    };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     let mut watches = WatchClient::new(traced.member.channel().await);
     let requests = stream::iter([request]).chain(stream::pending());
@@ -99,17 +104,26 @@ async fn a_put_a_read_and_an_event_need_few_system_calls() {
     assert!(events.message().await.unwrap().unwrap().created);
 
     let mut kv = KvClient::new(channel);
-    // Receive and answer; for a put also write and sync; for its event one more send.
-    for (key, budget) in [("to-read", 2), ("to-put", 4), ("watched", 5)] {
+    // Receive and answer; for a put also write and sync; for its event one more send. A transaction
+    // of 20 kB needs no more.
+    for (key, budget) in [("to-read", 2), ("to-put", 4), ("watched", 5), ("watched-large", 5)] {
         for _ in 0..100 {
             if key == "to-read" {
                 kv.range(RangeRequest { key: key.into(), ..RangeRequest::default() })
                     .await
                     .unwrap();
+            } else if key == "watched-large" {
+                let put = PutRequest {
+                    key: key.into(),
+                    value: vec![7; 20_000].into(),
+                    ..PutRequest::default()
+                };
+                let success = vec![RequestOp { request: Some(Request::RequestPut(put)) }];
+                kv.txn(TxnRequest { success, ..TxnRequest::default() }).await.unwrap();
             } else {
                 kv.put(PutRequest { key: key.into(), ..PutRequest::default() }).await.unwrap();
             }
-            if key == "watched" {
+            if key.starts_with("watched") {
                 assert_eq!(events.message().await.unwrap().unwrap().events.len(), 1);
             }
         }
