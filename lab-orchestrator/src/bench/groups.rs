@@ -14,6 +14,7 @@ use super::results::Results;
 use super::samples::Figures;
 use super::target::Target;
 use super::watches::{self, Watchers};
+use crate::workload::Connection;
 
 /// Rate of the puts in an open loop, per second.
 const OPEN_LOOP_RATE: u32 = 1_000;
@@ -64,6 +65,23 @@ impl Round<'_> {
             self.results.add_size(*side, "memory of the largest member after these loads", memory);
             let disk = cluster.as_ref().and_then(|cluster| cluster.disk_bytes());
             self.results.add_size(*side, "disk of a member after these loads", disk);
+        }
+        self.disk_after_equal_puts().await
+    }
+
+    /// The faster program has written more. So the other one catches up before the disks are compared.
+    async fn disk_after_equal_puts(&mut self) -> Result<()> {
+        let [one, other] = self.targets else { return Ok(()) };
+        let lead = revision_of(&one.connect(0).await?).await?
+            - revision_of(&other.connect(0).await?).await?;
+        let slower = if lead > 0 { other } else { one };
+        if lead != 0 {
+            self.load.calls(Kind::Put, lead.unsigned_abs()).measure(slower).await?;
+        }
+        self.wait_for_files().await;
+        for Target { side, cluster, .. } in self.targets {
+            let disk = cluster.as_ref().and_then(|cluster| cluster.disk_bytes());
+            self.results.add_size(*side, "the same after an equal number of puts", disk);
         }
         Ok(())
     }
@@ -149,9 +167,13 @@ impl Round<'_> {
             };
             load.measure(target).await.context("write the keys")?;
         }
-        // Both programs write a part of their files some seconds later.
-        tokio::time::sleep(Duration::from_micros(50 * keys.min(100_000))).await;
+        self.wait_for_files().await;
         Ok(())
+    }
+
+    /// Both programs write a part of their files some seconds later.
+    async fn wait_for_files(&self) {
+        tokio::time::sleep(Duration::from_micros(50 * self.load.keys.min(100_000))).await;
     }
 
     /// Measures a closed loop.
@@ -175,12 +197,16 @@ impl Round<'_> {
     }
 }
 
+async fn revision_of(connection: &Connection) -> Result<i64> {
+    let status = connection.maintenance().status(StatusRequest {}).await?.into_inner();
+    Ok(status.header.unwrap_or_default().revision)
+}
+
 /// Compacts each second, at the revision of a second ago. Returns only an error.
 async fn compact_often(target: &Target) -> Result<()> {
     let (connection, mut compacted) = (target.connect(0).await?, 0);
     loop {
-        let status = connection.maintenance().status(StatusRequest {}).await?.into_inner();
-        let revision = status.header.unwrap_or_default().revision;
+        let revision = revision_of(&connection).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         if std::mem::replace(&mut compacted, revision) < revision {
             connection.kv().compact(CompactionRequest { revision, physical: false }).await?;
