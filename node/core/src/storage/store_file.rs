@@ -2,7 +2,10 @@
 //!
 //! redb writes each page with its own call, in no order. These calls cost more than all other work
 //! on a page. So the pages are collected until the next sync, and neighbours are written together.
-//! A read sees every earlier write. An error of a write can be reported by a later call.
+//! A read sees every earlier write.
+//!
+//! So the error of a page is reported by a later call, and redb ignores the errors of some calls. No
+//! commit may succeed without that page. Therefore all later writes and syncs fail too.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,16 +29,30 @@ const MAX_COLLECTED_BYTES: usize = 8 << 20;
 #[derive(Debug)]
 pub(super) struct StoreFile {
     file: Arc<dyn DiskFile>,
-    /// Size of `pages`, in bytes. Locked during every change of `pages` or of the file.
-    collected_bytes: Mutex<usize>,
+    /// Locked during every change of `pages` or of the file.
+    writer: Mutex<Writer>,
     /// The unwritten pages by their offset; no two overlap. Never locked during a system call, so
     /// that a slow write does not delay the reads of other pages.
     pages: Mutex<BTreeMap<u64, Bytes>>,
 }
 
+#[derive(Debug, Default)]
+struct Writer {
+    /// Size of the unwritten pages, in bytes.
+    collected_bytes: usize,
+    /// Kind and text of the first error in writing them.
+    failure: Option<(io::ErrorKind, String)>,
+}
+
+impl Writer {
+    fn check(&self) -> io::Result<()> {
+        self.failure.clone().map_or(Ok(()), |(kind, text)| Err(io::Error::new(kind, text)))
+    }
+}
+
 impl StoreFile {
     pub(super) fn new(file: Arc<dyn DiskFile>) -> Self {
-        Self { file, collected_bytes: Mutex::default(), pages: Mutex::default() }
+        Self { file, writer: Mutex::default(), pages: Mutex::default() }
     }
 
     /// Whether an unwritten page has one of these bytes.
@@ -45,16 +62,15 @@ impl StoreFile {
         last.is_some_and(|(start, page)| start + page.len() as u64 > offset)
     }
 
-    /// Writes the collected pages. After an error they are dropped.
-    fn write_collected(&self, collected_bytes: &mut usize) -> io::Result<()> {
-        if *collected_bytes == 0 {
-            return Ok(());
-        }
+    /// Writes the collected pages. After an error they stay, so that a read of them fails too.
+    fn write_collected(&self, writer: &mut Writer) -> io::Result<()> {
+        writer.check()?;
         let pages = Vec::from_iter(self.pages.lock().iter().map(|(at, page)| (*at, page.clone())));
-        let written = self.write_runs(&pages);
+        self.write_runs(&pages)
+            .inspect_err(|error| writer.failure = Some((error.kind(), error.to_string())))?;
         self.pages.lock().clear();
-        *collected_bytes = 0;
-        written
+        writer.collected_bytes = 0;
+        Ok(())
     }
 
     /// Writes pages that are sorted by their offset.
@@ -89,39 +105,40 @@ impl StorageBackend for StoreFile {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         if self.overlaps(offset, out.len()) {
-            self.write_collected(&mut self.collected_bytes.lock())?;
+            self.write_collected(&mut self.writer.lock())?;
         }
         self.file.read_at(offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut collected_bytes = self.collected_bytes.lock();
-        self.write_collected(&mut collected_bytes)?;
+        let mut writer = self.writer.lock();
+        self.write_collected(&mut writer)?;
         self.file.set_len(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.write_collected(&mut self.collected_bytes.lock())?;
+        self.write_collected(&mut self.writer.lock())?;
         hit(Failpoint::PagesBeforeSync);
         self.file.sync()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut collected_bytes = self.collected_bytes.lock();
-        if *collected_bytes >= MAX_COLLECTED_BYTES || self.overlaps(offset, data.len()) {
-            self.write_collected(&mut collected_bytes)?;
+        let mut writer = self.writer.lock();
+        writer.check()?;
+        if writer.collected_bytes >= MAX_COLLECTED_BYTES || self.overlaps(offset, data.len()) {
+            self.write_collected(&mut writer)?;
         }
         if data.len() >= RUN_BYTES || data.is_empty() {
             return self.write_now(offset, data);
         }
         let page = Bytes::copy_from_slice(data);
         self.pages.lock().insert(offset, page);
-        *collected_bytes += data.len();
+        writer.collected_bytes += data.len();
         Ok(())
     }
 
     fn close(&self) -> io::Result<()> {
-        self.write_collected(&mut self.collected_bytes.lock())
+        self.write_collected(&mut self.writer.lock())
     }
 }
 
@@ -134,6 +151,7 @@ mod tests {
     struct Recording {
         content: Mutex<Vec<u8>>,
         writes: Mutex<Vec<(u64, usize)>>,
+        is_full: Mutex<bool>,
     }
 
     impl DiskFile for Recording {
@@ -143,6 +161,9 @@ mod tests {
         }
 
         fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+            if *self.is_full.lock() {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
             self.writes.lock().push((offset, bytes.len()));
             self.content.lock()[offset as usize..][..bytes.len()].copy_from_slice(bytes);
             Ok(())
@@ -178,6 +199,20 @@ mod tests {
         file.sync_data().unwrap();
         let expected = [(1, 3), (14, 2), (16, 1)].map(|(page, count)| (page * 4096, count * 4096));
         assert_eq!(*recording.writes.lock(), expected);
+    }
+
+    #[test]
+    fn no_sync_succeeds_after_the_write_of_an_accepted_page_has_failed() {
+        let (recording, file) = empty_file();
+        file.write(0, &[1; 4096]).unwrap();
+        file.write(8192, &[2; 4096]).unwrap();
+        *recording.is_full.lock() = true;
+        file.write(0, &[3; 4096]).unwrap_err();
+        *recording.is_full.lock() = false;
+        assert_eq!(file.sync_data().unwrap_err().kind(), io::ErrorKind::StorageFull);
+        file.write(4096, &[4; 4096]).unwrap_err();
+        file.read(8192, &mut [0; 4096]).unwrap_err();
+        file.read(4096, &mut [0; 4096]).unwrap();
     }
 
     proptest::proptest! {
