@@ -223,14 +223,12 @@ impl State {
         while let Some(id) = self.waiting.pop_first() {
             self.wake(id);
         }
-        let mut sets = Vec::new();
-        for kv in revision_events.events.iter().filter_map(|event| event.kv.as_ref()) {
-            sets.extend(self.affected_by(&kv.key));
-        }
         // Several keys of a revision can be in one range. A watch is in only one set.
-        sets.sort_unstable_by_key(|set| set.first());
-        sets.dedup_by_key(|set| set.first());
-        let affected = Vec::from_iter(sets.into_iter().flatten().copied());
+        let mut sets = BTreeMap::new();
+        for kv in revision_events.events.iter().filter_map(|event| event.kv.as_ref()) {
+            sets.extend(self.affected_by(&kv.key).map(|set| (set.first(), set)));
+        }
+        let affected = Vec::from_iter(sets.into_values().flatten().copied());
         for watches in affected.chunk_by(|one, next| one.0 == next.0) {
             let Some(stream) = self.streams.get_mut(&watches[0].0) else { continue };
             for (_, watch) in watches {

@@ -39,8 +39,10 @@ pub(super) struct Spares {
     files: SpareFiles,
     ready: Vec<Spare>,
     segment_bytes: u64,
-    /// Size of a file that only bridges the time until a requested one arrives.
+    /// Size of the first file that only bridges the time until a requested one arrives.
     small_bytes: u64,
+    /// Size of the next such file. It doubles until a spare is ready.
+    bridge_bytes: u64,
     thread: Option<SpareThread>,
     /// Whether a file was requested from the helper thread and has not arrived yet.
     is_requested: bool,
@@ -98,6 +100,7 @@ impl Spares {
             ready: Vec::new(),
             segment_bytes: options.segment_bytes,
             small_bytes: options.first_segment_bytes,
+            bridge_bytes: options.first_segment_bytes,
             thread,
             is_requested: false,
         })
@@ -105,13 +108,21 @@ impl Spares {
 
     /// Returns a file of at least `min_bytes`: a spare if one is ready, otherwise a new one of at
     /// least `new_file_bytes`. The log waits for it, so it is small if a spare will be ready soon.
-    pub(super) fn take(&mut self, min_bytes: u64, new_file_bytes: u64) -> Result<Spare, WalError> {
+    pub(super) fn take(
+        &mut self,
+        min_bytes: u64,
+        mut new_file_bytes: u64,
+    ) -> Result<Spare, WalError> {
         self.receive();
         if let Some(at) = self.ready.iter().position(|spare| spare.bytes >= min_bytes) {
+            self.bridge_bytes = self.small_bytes;
             return Ok(self.ready.swap_remove(at));
         }
         let path = self.files.leftover_path();
-        let new_file_bytes = if self.is_requested { self.small_bytes } else { new_file_bytes };
+        if self.is_requested {
+            new_file_bytes = new_file_bytes.min(self.bridge_bytes);
+            self.bridge_bytes = 2 * min_bytes.max(new_file_bytes);
+        }
         prepare(&*self.files.disk, path, min_bytes.max(new_file_bytes), usize::MAX)
     }
 
