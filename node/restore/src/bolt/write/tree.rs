@@ -70,7 +70,9 @@ impl Tree {
         self.check(key, value_bytes)?;
         let bytes_with_pair = self.leaf.bytes() + ELEMENT_BYTES + key.len() + value_bytes;
         let room = self.leaf.bytes().next_multiple_of(pages.size().len());
-        if bytes_with_pair > room && room - self.leaf.bytes() <= room / WASTE_DIVISOR {
+        let is_full = bytes_with_pair > room && room - self.leaf.bytes() <= room / WASTE_DIVISOR;
+        // Each update of a growing image writes the open leaf again, so a long one takes no more pairs.
+        if is_full || room >= WASTE_DIVISOR * pages.size().len() {
             self.close_leaf(pages)?;
         }
         self.leaf.push(key, content);
