@@ -132,7 +132,12 @@ async fn a_member_stops_when_the_snapshot_for_a_client_finds_damage() {
     put_large_values(&member, 34).await;
     damage(&state_file(folder.path()));
     let mut client = MaintenanceClient::new(member.channel().await);
-    client.snapshot(SnapshotRequest {}).await.expect_err("the state is damaged");
+    let receive = async {
+        let mut pieces = client.snapshot(SnapshotRequest {}).await?.into_inner();
+        while pieces.message().await?.is_some() {}
+        Ok::<_, tonic::Status>(())
+    };
+    receive.await.expect_err("the state is damaged");
     let (code, log) = member.wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     check_error(&log, &state_file(folder.path()));

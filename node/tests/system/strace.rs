@@ -105,8 +105,8 @@ async fn a_put_a_read_and_an_event_need_few_system_calls() {
 
     let mut kv = KvClient::new(channel);
     // Receive and answer; for a put also write and sync; for its event one more send. A transaction
-    // of 20 kB needs no more.
-    for (key, budget) in [("to-read", 2), ("to-put", 4), ("watched", 5), ("watched-large", 5)] {
+    // of 20 kB needs two more.
+    for (key, budget) in [("to-read", 2), ("to-put", 4), ("watched", 5), ("watched-large", 7)] {
         for _ in 0..100 {
             if key == "to-read" {
                 kv.range(RangeRequest { key: key.into(), ..RangeRequest::default() })

@@ -194,7 +194,7 @@ fn an_invalid_page_gives_a_clear_error() {
         ),
         (
             error_after_change(leaf, 28, &[255; 4]),
-            format!("page {leaf}: element 0 ends at byte 4294967483, and the page has 1024"),
+            format!("page {leaf}: element 0 ends at byte 4294967547, and the page has 4096"),
         ),
         (
             error_after_change(leaf, 16, &[1]),
