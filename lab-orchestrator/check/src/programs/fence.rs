@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::{
-    CallFault, Compare, CompareResult, CompareTarget, MemberNo, Outcome, TxnOp, TxnResult,
+    Call, CallFault, Compare, CompareResult, CompareTarget, MemberNo, Outcome, TxnOp, TxnResult,
 };
 
 use super::facts::ProgramFacts;
@@ -200,7 +200,7 @@ impl<'a> Fence<'a> {
                     .write
                     .compare()
                     .iter()
-                    .any(|it| it.key == tenure.key && self.names_holder(it))
+                    .any(|it| it.key == tenure.key && self.names_holder(tenure.copy, it))
                 && !self.facts.locks.is_claimed(applied.key);
             (!is_refused).then_some((applied, tenure, end))
         })
@@ -234,7 +234,8 @@ impl<'a> Fence<'a> {
                 self.applied.get(first).filter(|(it, _)| it.revision == end.revision)?;
             let Tenure { copy, key, .. } = tenure;
             // The holder of another lock may take over the key, as a new leader does with an address.
-            let is_fence = |compare: &Compare| compare.key != *key && self.names_holder(compare);
+            let is_fence =
+                |compare: &Compare| compare.key != *key && self.names_holder(write.copy, compare);
             if write.compare().iter().any(is_fence) || self.facts.is_unguarded(write.copy, key) {
                 return None;
             }
@@ -245,7 +246,7 @@ impl<'a> Fence<'a> {
             );
             let why = match comparisons.clone().next() {
                 None => format!("{removal}, without a comparison"),
-                Some(_) if comparisons.any(|it| self.names_holder(it)) => return None,
+                Some(_) if comparisons.any(|it| self.names_holder(*copy, it)) => return None,
                 Some(_) => format!("{removal}. {WEAK_COMPARISON}"),
             };
             Some(Finding::invalid(why, [write.invoked.seq, end.at.seq]))
@@ -315,6 +316,13 @@ impl<'a> Fence<'a> {
                 write.copy
             ));
         }
+        if let Some((write, key)) = self.foreign_revoke() {
+            return Finding::unknown(format!(
+                "{} revoked the lease of `{key:.100}`, and a revoke cannot compare the lock. Delete the \
+                 key in a transaction that does",
+                write.copy
+            ));
+        }
         if let Some((write, key)) = refusal.filter(|(write, _)| !self.has_held(write)) {
             return Finding::unknown(format!(
                 "{} has only waited for the lock, but tried to write `{key:.100}`. The write was \
@@ -374,15 +382,17 @@ impl<'a> Fence<'a> {
         own.any(|tenure| tenure.held.is_some_and(|held| held.at.seq < answer_seq))
     }
 
-    /// Whether a comparison of a lock fails while another copy holds it.
-    fn names_holder(&self, Compare { key, result, target }: &Compare) -> bool {
+    /// Whether a comparison of a lock fails while `copy` does not hold it.
+    fn names_holder(&self, copy: MemberNo, Compare { key, result, target }: &Compare) -> bool {
         let is_own = |value: &str| {
             self.value_senders.get(&(key.as_str(), value)).is_none_or(|copies| copies.len() == 1)
         };
         let locks = &self.facts.locks;
         match (target, result) {
             _ if !locks.is_claimed(key) => false,
-            _ if !locks.is_shared(key) => true,
+            _ if !locks.is_shared(key) => locks
+                .claims_of(key)
+                .is_some_and(|(_, mut claims)| claims.any(|(owner, _)| owner == copy)),
             (CompareTarget::Version(version), CompareResult::Equal) => *version == 0,
             (CompareTarget::Value(value), CompareResult::Equal) => is_own(value),
             (CompareTarget::Version(_) | CompareTarget::Value(_), _) => false,
@@ -397,7 +407,8 @@ impl<'a> Fence<'a> {
         self.writes.iter().find_map(|write| {
             let weak = write.compare().iter().find(|compare| locks.is_claimed(&compare.key))?;
             let is_work = write.puts().any(|(key, ..)| !locks.is_claimed(key));
-            let is_fenced = write.compare().iter().any(|compare| self.names_holder(compare));
+            let is_fenced =
+                write.compare().iter().any(|compare| self.names_holder(write.copy, compare));
             (is_work && !is_fenced).then_some((*write, weak.key.as_str()))
         })
     }
@@ -407,13 +418,16 @@ impl<'a> Fence<'a> {
     fn unfenced_write(&self, refused: Option<&Write>) -> Option<&Applied<'a>> {
         let of_holders = self.applied.iter().filter(|(_, it)| matches!(it, Standing::Holds));
         let proven = Vec::from_iter(refused.into_iter().flat_map(|write| self.tokens_of(write)));
-        let is_fence = |compare: &Compare| {
-            self.names_holder(compare) || proven.iter().any(|other| other.key == compare.key)
+        let is_fence = |copy, compare: &Compare| {
+            self.names_holder(copy, compare) || proven.iter().any(|other| other.key == compare.key)
         };
-        let lock_leases = BTreeSet::from_iter(self.tenures.iter().map(|tenure| tenure.lease));
+        let lock_leases =
+            BTreeSet::from_iter(self.tenures.iter().map(|tenure| (tenure.copy, tenure.lease)));
         of_holders.map(|(applied, _)| applied).find(|applied| {
-            !applied.write.compare().iter().any(is_fence)
-                && applied.put.is_none_or(|(_, lease)| !lock_leases.contains(&lease))
+            !applied.write.compare().iter().any(|compare| is_fence(applied.write.copy, compare))
+                && applied
+                    .put
+                    .is_none_or(|(_, lease)| !lock_leases.contains(&(applied.write.copy, lease)))
                 && self.guard(applied) != Guard::Free
         })
     }
@@ -476,7 +490,8 @@ impl<'a> Fence<'a> {
             self.lost.iter().any(is_late)
         };
         self.writes.iter().filter(is_at_risk).find_map(|write| {
-            let names_holder = write.compare().iter().any(|compare| self.names_holder(compare));
+            let names_holder =
+                write.compare().iter().any(|compare| self.names_holder(write.copy, compare));
             let needs_lock = |key: &str| match self.facts.locks.is_claimed(key) {
                 true => self.facts.locks.is_shared(key) && !names_holder,
                 false => {
@@ -494,6 +509,24 @@ impl<'a> Fence<'a> {
         })
     }
 
+    /// Returns a revoke by a present or former holder, with a key of that lease which it has not put.
+    fn foreign_revoke(&self) -> Option<(&Write, &str)> {
+        let leases_of = |write: &'a Write| write.puts().map(|(.., lease)| (write.copy, lease));
+        let own = BTreeSet::from_iter(self.writes.iter().copied().flat_map(leases_of));
+        let store = &self.facts.store;
+        let mut keys_by_lease = BTreeMap::new();
+        for key in store.keys() {
+            keys_by_lease.extend(store.versions(key).iter().map(|version| (version.lease, key)));
+        }
+        self.writes.iter().find_map(|write| {
+            let Call::LeaseRevoke { lease } = write.call else { return None };
+            let key = *keys_by_lease.get(&lease).filter(|_| lease != 0)?;
+            let is_foreign =
+                !own.contains(&(write.copy, lease)) && !self.is_exempt(write.copy, key);
+            (is_foreign && self.has_held(write)).then_some((*write, key))
+        })
+    }
+
     /// Returns a change of a shared lock that would also succeed against another holder: a deletion,
     /// or a put that names no lease.
     fn unfenced_release(&self) -> Option<&Applied<'a>> {
@@ -503,7 +536,7 @@ impl<'a> Fence<'a> {
                 put.is_none_or(|(_, lease)| lease == 0)
                     && locks.is_claimed(key)
                     && locks.is_contested(key)
-                    && !write.compare().iter().any(|compare| self.names_holder(compare))
+                    && !write.compare().iter().any(|compare| self.names_holder(write.copy, compare))
             },
         )
     }

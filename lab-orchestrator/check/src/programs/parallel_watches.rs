@@ -98,8 +98,11 @@ impl ParallelWatches {
             let heard = self.heard.get(key).filter(|heard| heard.revision == revision);
             let is_later =
                 |watch: &&OpenWatch| watch.keys.contains(key) && watch.first_revision > revision;
-            let reached = heard.map_or(0, |heard| heard.by.len())
-                + self.open.values().filter(is_later).count();
+            let hearers = || heard.into_iter().flat_map(|heard| &heard.by);
+            let still_open = hearers().filter(|watch| self.open.contains_key(watch)).count();
+            // A later watch can be the successor of a closed one, so these two count once.
+            let closed = hearers().count() - still_open;
+            let reached = still_open + closed.max(self.open.values().filter(is_later).count());
             let expected = at_fault.iter().filter(|keys| keys.contains(key)).count();
             (expected > 1 && reached < expected).then_some(Shortfall { key, reached, expected })
         })

@@ -94,9 +94,11 @@ impl Roles {
                 self.beginnings.push((copy, line.clone()));
             }
             let began = earlier.as_ref().map_or(line.at, |claim| claim.began);
+            // The time to wake up or to release also holds for a line that repeats the role.
+            let from_micros =
+                earlier.as_ref().map_or(0, |claim| claim.from_micros).max(line.at.at_micros);
             let (elections, released) =
                 earlier.map(|claim| (claim.elections, claim.released)).unwrap_or_default();
-            let from_micros = line.at.at_micros;
             self.claims.insert(
                 copy,
                 Claim { line: line.clone(), began, from_micros, elections, released },

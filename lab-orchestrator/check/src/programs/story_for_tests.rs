@@ -218,6 +218,9 @@ impl Story {
                 let how = if how == "outdated" { "weak" } else { "swaps" };
                 self.txn(copy, how, Some(read), &put(key, "1", 0))
             }
+            ["attaches", key, lease] => {
+                self.txn(copy, "", None, &put(key, "1", lease.parse().unwrap()))
+            }
             ["creates", key] => self.txn(copy, "", Some(key), &put(key, "1", 0)),
             ["grabs", key] => self.txn(copy, "", None, &put(key, "", lease)),
             ["leases", key] => self.txn(copy, "", None, &put(key, "", 999)),

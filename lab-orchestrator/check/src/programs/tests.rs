@@ -62,6 +62,7 @@ fn at_most_one_copy_says_that_it_leads() {
             ("1 says leads, 1 says a retry follows soon, 2 says leads", Invalid),
             ("1 says leads, 1 pause, 2 says leads, 1 up, 1 says follows", Valid),
             ("1 says leads, 1 pause, 2 says leads, 1 up, 1 says leads", Invalid),
+            ("1 says leads, 1 pause, 2 says leads, 1 up, 1 says leads, 1 says follows", Valid),
             ("1 says leads, 1 pause, 2 says leads, 1 up, wait, 1 says follows", Invalid),
             (
                 "1 takes lock, 1 says leads, 1 crash, 2 says leads, lab lock -, 2 takes lock",
@@ -333,6 +334,10 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             ("1 takes lock, 1 deletes lock, 2 takes lock, 1 puts result a", Unknown),
             ("1 takes q/65, 2 takes q/66, lab q/66 -, 1 deletes q/65, 2 puts result a", Invalid),
             ("1 takes m/one, 2 takes m/two, lab m/one -, 1 puts result a", Unknown),
+            ("1 takes q/65, 2 takes q/66, 1 under q/65 x, lab q/65 -, 1 refused x", Valid),
+            ("1 takes q/65, 2 takes q/66, 1 under q/66 x, lab q/65 -, 1 refused x", Unknown),
+            ("1 takes q/65, 2 takes q/66, 1 attaches x 102, lab q/65 -, 1 refused y", Unknown),
+            (&format!("2 leases job, {}", after_loss("1 refused x, 1 revokes job")), Unknown),
             ("1 takes q/65, 2 takes q/66, lab q/66 -, lab q/65 -, 2 refused result", Unknown),
         ],
     );
@@ -382,6 +387,7 @@ fn a_copy_is_in_sync_only_with_as_many_watches_as_before_the_fault() {
         ("lab k/1 a, 1 hears, watch 1, 1 hears", true),
         ("watch 3, 1 watches, lab k/1 a, 1 hears", false),
         ("lab k/1 a, 1 reads, watch 3, 1 watches", false),
+        ("lab k/1 a, 1 hears, 1 cancels, watch 3, 1 watches", false),
         ("lab k/1 a, 1 hears, 1 reads, watch 3, 1 watches", true),
         ("lab k/1 a, 1 hears, 1 reads, watch 3, 1 watches, lab k/1 b, 1 hears", false),
     ] {
