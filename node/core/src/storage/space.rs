@@ -24,7 +24,8 @@ use super::schema::CHECKSUM_BYTES;
 use crate::kv::{ROW_KEY_BYTES, RowKey, RowKind, Table};
 
 /// Bytes of branch pages for each page with rows. A reference has 45 bytes, and rows that are added
-/// in order leave the branch pages half full.
+/// in order leave the branch pages half full. A defragmentation fills them, so the padding is then
+/// too large by about a hundredth of the file.
 const BRANCH_BYTES_PER_PAGE: usize = 90;
 
 /// The padding is computed again when one of this many rows or bytes has changed. So a removal
