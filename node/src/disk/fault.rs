@@ -283,6 +283,11 @@ impl DiskFile for FaultFile {
         self.inner.sync()
     }
 
+    fn start_sync(&self) -> io::Result<()> {
+        self.faults.before_sync()?;
+        self.inner.start_sync()
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.faults.before_change()?;
         if self.faults.has_faults() && len > self.inner.len()? {

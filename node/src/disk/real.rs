@@ -6,6 +6,9 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+
+use parking_lot::Mutex;
 
 use node_core::storage::disk::{Disk, DiskFile, OpenMode};
 
@@ -38,7 +41,7 @@ impl Disk for RealDisk {
                 options.create(true).truncate(false);
             }
         }
-        Ok(Arc::new(RealFile(options.open(path)?)))
+        Ok(Arc::new(RealFile { file: options.open(path)?, started_sync: Mutex::default() }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -115,32 +118,53 @@ pub(super) fn create_dir_durably(
 const BLOCK_BYTES: u64 = 512;
 
 #[derive(Debug)]
-struct RealFile(File);
+struct RealFile {
+    file: File,
+    /// The thread of the last [`DiskFile::start_sync`], until its result is taken.
+    started_sync: Mutex<Option<JoinHandle<io::Result<()>>>>,
+}
+
+impl RealFile {
+    /// Waits for a started sync. Linux reports an error only once, so a later sync would hide it.
+    fn finish_started_sync(&self) -> io::Result<()> {
+        let started = self.started_sync.lock().take();
+        started.map_or(Ok(()), |thread| thread.join().expect("a sync does not panic"))
+    }
+}
 
 impl DiskFile for RealFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.0.read_exact_at(buffer, offset)
+        self.file.read_exact_at(buffer, offset)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(bytes, offset)
+        self.file.write_all_at(bytes, offset)
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.finish_started_sync()?;
+        self.file.sync_data()
+    }
+
+    fn start_sync(&self) -> io::Result<()> {
+        self.finish_started_sync()?;
+        let file = self.file.try_clone()?;
+        let thread = thread::Builder::new().name("sync".into()).spawn(move || file.sync_data())?;
+        *self.started_sync.lock() = Some(thread);
+        Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        self.file.set_len(len)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn release(&self) -> io::Result<()> {
         const STEP_BYTES: u64 = 8 << 20;
-        let metadata = self.0.metadata()?;
+        let metadata = self.file.metadata()?;
         let steps = if metadata.nlink() == 0 { metadata.len() / STEP_BYTES } else { 0 };
         (0..steps)
             .rev()
@@ -148,7 +172,7 @@ impl DiskFile for RealFile {
     }
 
     fn occupied(&self) -> io::Result<u64> {
-        let metadata = self.0.metadata()?;
+        let metadata = self.file.metadata()?;
         Ok(metadata.len().min(metadata.blocks() * BLOCK_BYTES))
     }
 }

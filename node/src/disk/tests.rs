@@ -10,7 +10,7 @@ use node_core::kv::{Change, RowKey, Rows, Table};
 use node_core::storage::{
     Applied, Batch, DataDirectory, DirectoryError, Disk, FlushBatch, Identity, MemoryDisk,
     Metadata, SnapshotError, SnapshotReader, SnapshotWriter, State, StateError, StateOptions, Wal,
-    WalOptions,
+    WalOptions, disk::OpenMode,
 };
 use node_protocol::{ClusterId, Index, MemberId, Term};
 use raft::eraftpb::{ConfState, Entry};
@@ -174,6 +174,15 @@ fn a_data_directory_is_private_and_has_one_user_at_a_time() {
     }
     drop(directory);
     DataDirectory::lock(&RealDisk, &data_dir).unwrap();
+}
+
+/// Linux refuses to sync `/dev/null`.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_error_of_a_started_sync_is_returned_by_the_next_call() {
+    let file = RealDisk.open(Path::new("/dev/null"), OpenMode::Existing).unwrap();
+    file.start_sync().unwrap();
+    assert_eq!(file.start_sync().unwrap_err().kind(), std::io::ErrorKind::InvalidInput);
 }
 
 #[test]

@@ -75,6 +75,13 @@ pub trait DiskFile: fmt::Debug + Send + Sync + 'static {
     /// file.
     fn sync(&self) -> io::Result<()>;
 
+    /// Starts to write the content to the disk, so that a later [`Self::sync`] has little to do. It
+    /// guarantees nothing. It first waits for the work of its previous call, whose error it returns;
+    /// so does `sync`.
+    fn start_sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
 

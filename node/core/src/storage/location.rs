@@ -20,7 +20,7 @@ use super::{
         Applied, HEADER, HEADER_APPLIED, HEADER_CHECKSUMS, HEADER_IDENTITY, HEADER_PADDING,
         HEADER_SCHEMA, Identity, SCHEMA_VERSION, WHOLE_ROWS_SCHEMA, take_u64,
     },
-    store_file::StoreFile,
+    store_file::{StoreFile, Syncs},
     view::View,
 };
 
@@ -122,7 +122,7 @@ impl Location {
             return Err(corrupt("the file is empty"));
         };
         rewrite_last_byte(&*file, last).map_err(to_state_error("sync", &path))?;
-        let database = self.database(&file, &path)?;
+        let database = self.database(&file, &path, Syncs::Durable)?;
         let transaction = database.begin_read().map_err(to_state_error("read", &path))?;
         let header = match transaction.open_table(HEADER) {
             Ok(header) => header,
@@ -160,11 +160,12 @@ impl Location {
         &self,
         file: &Arc<dyn DiskFile>,
         path: &Path,
+        syncs: Syncs,
     ) -> Result<Arc<OpenDatabase>, StateError> {
         let database = Builder::new()
             .set_cache_size(self.options.cache_bytes)
             .set_check_integrity_on_open(true)
-            .create_with_backend(StoreFile::new(Arc::clone(file)))
+            .create_with_backend(StoreFile::new(Arc::clone(file), syncs))
             .map_err(to_state_error("open", path))?;
         Ok(Arc::new(OpenDatabase::new(database, self.options.splits_rows)))
     }

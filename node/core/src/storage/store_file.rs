@@ -29,11 +29,22 @@ const MAX_COLLECTED_BYTES: usize = 8 << 20;
 #[derive(Debug)]
 pub(super) struct StoreFile {
     file: Arc<dyn DiskFile>,
+    syncs: Syncs,
     /// Locked during every change of `pages` or of the file.
     writer: Mutex<Writer>,
     /// The unwritten pages by their offset; no two overlap. Never locked during a system call, so
     /// that a slow write does not delay the reads of other pages.
     pages: Mutex<BTreeMap<u64, Bytes>>,
+}
+
+/// The effect of the syncs that redb asks for.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Syncs {
+    /// The file is durable after each one.
+    Durable,
+    /// They are only started. This is for a new file that is never opened unless its owner has
+    /// finished and synced it.
+    Started,
 }
 
 #[derive(Debug, Default)]
@@ -51,8 +62,8 @@ impl Writer {
 }
 
 impl StoreFile {
-    pub(super) fn new(file: Arc<dyn DiskFile>) -> Self {
-        Self { file, writer: Mutex::default(), pages: Mutex::default() }
+    pub(super) fn new(file: Arc<dyn DiskFile>, syncs: Syncs) -> Self {
+        Self { file, syncs, writer: Mutex::default(), pages: Mutex::default() }
     }
 
     /// Whether an unwritten page has one of these bytes.
@@ -119,7 +130,10 @@ impl StorageBackend for StoreFile {
     fn sync_data(&self) -> io::Result<()> {
         self.write_collected(&mut self.writer.lock())?;
         hit(Failpoint::PagesBeforeSync);
-        self.file.sync()
+        match self.syncs {
+            Syncs::Durable => self.file.sync(),
+            Syncs::Started => self.file.start_sync(),
+        }
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
@@ -185,7 +199,7 @@ mod tests {
 
     fn empty_file() -> (Arc<Recording>, StoreFile) {
         let recording = Arc::new(Recording::default());
-        let file = StoreFile::new(recording.clone());
+        let file = StoreFile::new(recording.clone(), Syncs::Durable);
         file.set_len(1 << 20).unwrap();
         (recording, file)
     }

@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::kv::{Change, RowKey, Rows, Table};
 
+use super::store_file::{StoreFile, Syncs};
 use super::{
     Applied, Disk, FlushBatch, Identity, MemoryDisk, RowShape, SnapshotError, SnapshotReader,
     SnapshotWriter, State, StateError, StateOptions, disk::OpenMode, schema::SCHEMA_VERSION,
@@ -172,8 +173,7 @@ fn defragmentation_keeps_the_data_in_a_smaller_file() {
 fn schema_and_pieces(disk: &Arc<dyn Disk>) -> (u8, u64) {
     use redb::{ReadableDatabase as _, ReadableTableMetadata as _};
     let file = disk.open(&dir().join("state.redb"), OpenMode::Existing).unwrap();
-    let database =
-        redb::Builder::new().create_with_backend(super::store_file::StoreFile::new(file));
+    let database = redb::Builder::new().create_with_backend(StoreFile::new(file, Syncs::Durable));
     let database = database.unwrap();
     let read = database.begin_read().unwrap();
     let schema = read.open_table(super::schema::HEADER).unwrap().get("schema").unwrap().unwrap();
@@ -309,7 +309,7 @@ fn a_newer_schema_has_its_own_error() {
     drop(create(&disk, IDENTITY));
     let file = disk.open(&dir().join("state.redb"), OpenMode::Existing).unwrap();
     let database =
-        redb::Builder::new().create_with_backend(super::store_file::StoreFile::new(file)).unwrap();
+        redb::Builder::new().create_with_backend(StoreFile::new(file, Syncs::Durable)).unwrap();
     let transaction = database.begin_write().unwrap();
     transaction
         .open_table(super::schema::HEADER)

@@ -23,11 +23,13 @@ use super::{
         HEADER_SCHEMA, Identity, checksum, table_definition,
     },
     space::Space,
+    store_file::Syncs,
 };
 
 /// Number of added bytes between two commits of a new database. A commit writes all pages of its
 /// transaction again, with their checksums. One commit of a whole large file would double the
-/// writes, and its sync would delay the syncs of the log.
+/// writes, and its sync would delay the syncs of the log. The disk writes one commit while the next
+/// one is prepared.
 const COMMIT_BYTES: usize = 4 << 20;
 
 /// A new database that is filled next to the one in use. It gets its header last, so it cannot be
@@ -53,7 +55,7 @@ impl NewDatabase {
     pub(super) fn begin(location: &Location, path: PathBuf) -> Result<Self, StateError> {
         let file =
             location.disk.open(&path, OpenMode::New).map_err(to_state_error("create", &path))?;
-        let database = location.database(&file, &path)?;
+        let database = location.database(&file, &path, Syncs::Started)?;
         let checksums = TableChecksums::default();
         Ok(Self { path, file, transaction: None, database, checksums, uncommitted_bytes: 0 })
     }
