@@ -119,7 +119,8 @@ pub type Spawn = fn(Box<dyn FnOnce() + Send>) -> io::Result<Box<dyn FnOnce() + S
 pub struct WalOptions {
     /// Size of the first segment, in bytes. Small, so that a new member starts in milliseconds.
     pub first_segment_bytes: u64,
-    /// Size of segments that are prepared in advance, in bytes.
+    /// Size of segments that are prepared in advance, in bytes. With its spare files, a short log
+    /// takes the space of three.
     pub segment_bytes: u64,
     /// Starts the helper thread that prepares and releases segments. If `None`, the calling thread
     /// does this work.
@@ -134,7 +135,7 @@ impl Default for WalOptions {
     fn default() -> Self {
         Self {
             first_segment_bytes: 1 << 20,
-            segment_bytes: 16 << 20,
+            segment_bytes: 8 << 20,
             background: None,
             salt_seed: RandomState::new().build_hasher().finish(),
         }
