@@ -148,8 +148,11 @@ impl DiskFile for RealFile {
 
     fn start_sync(&self) -> io::Result<()> {
         self.finish_started_sync()?;
-        let file = self.file.try_clone()?;
-        let thread = thread::Builder::new().name("sync".into()).spawn(move || file.sync_data())?;
+        let builder = thread::Builder::new().name("sync".into());
+        let started =
+            self.file.try_clone().and_then(|file| builder.spawn(move || file.sync_data()));
+        // A limit of threads or open files is no fault of the disk.
+        let Ok(thread) = started else { return self.file.sync_data() };
         *self.started_sync.lock() = Some(thread);
         Ok(())
     }

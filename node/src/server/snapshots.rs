@@ -108,12 +108,12 @@ struct IncomingState {
 
 impl IncomingSnapshot for IncomingState {
     fn write_chunk(&mut self, chunk: &[u8]) -> Result<(), String> {
-        self.writer.write(chunk).map_err(|error| error.to_string())
+        self.writer.write(chunk).map_err(|error| with_causes(&error))
     }
 
     fn finish(self: Box<Self>) -> Result<(), String> {
         let Self { writer, message, replica } = *self;
-        let received = writer.finish().map_err(|error| error.to_string())?;
+        let received = writer.finish().map_err(|error| with_causes(&error))?;
         let announced = message.get_snapshot().get_metadata().index;
         if received.applied().index.0 != announced {
             return Err(format!(

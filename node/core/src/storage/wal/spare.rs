@@ -196,7 +196,7 @@ impl SpareFiles {
             let Segment { header: _, path, file, bytes, max_index: _ } = segment;
             let leftover = self.leftover_path();
             self.disk.rename(&path, &leftover).map_err(io_error("rename", &path))?;
-            if kept.len() < room && (segment_bytes..=2 * segment_bytes).contains(&bytes) {
+            if kept.len() < room && (segment_bytes..2 * segment_bytes).contains(&bytes) {
                 kept.push(Spare { path: leftover, file, bytes });
             } else {
                 removed.push(leftover);
