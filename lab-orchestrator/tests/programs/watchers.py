@@ -73,6 +73,23 @@ def ignores_changes(client: Client, cache: Cache) -> None:
     show(cache)
 
 
+def refreshes_known_keys(client: Client, cache: Cache) -> None:
+    """After a break it reads only the keys that it has, so it misses a new one."""
+    known, revisions = list(cache), []
+    for key in known:
+        answer = client.call("kv/range", key=encode(key))
+        revisions.append(int(answer["header"]["revision"]))
+        if not answer.get("kvs"):
+            del cache[key]
+    if not known:
+        first, revision = read(client)
+        cache.update(first)
+        revisions.append(revision)
+    request = {**KEYS, "start_revision": min(revisions) + 1}
+    for answer in client.stream("watch", create_request=request):
+        apply(cache, answer)
+
+
 def never_hears_deletions(client: Client, _: Cache) -> None:
     """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
     client.call("kv/range", **KEYS, min_mod_revision=1)
@@ -87,6 +104,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         watches_from_now,
         keeps_deleted_keys,
         ignores_changes,
+        refreshes_known_keys,
         never_hears_deletions,
     )
 }

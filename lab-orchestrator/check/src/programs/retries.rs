@@ -19,6 +19,9 @@ const MANY_KEYS: usize = 5;
 /// Time from the first key of a family after which a second one counts as well, microseconds.
 const START_MICROS: u64 = 2_000_000;
 
+/// Number of tested keys that a valid verdict names.
+const MAX_NAMED_KEYS: usize = 8;
+
 /// A write before the end of the scenario that got no answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unanswered<'a> {
@@ -81,9 +84,10 @@ pub(super) fn judge(
             false => "every put has got an answer",
         });
     }
-    if let Some(folder) = untested_family(&applied, &unanswered) {
+    let untested = |kind_of: fn(&str) -> String| untested_creation(&applied, &unanswered, kind_of);
+    if let Some(key) = untested(key_family).or_else(|| untested(key_words)) {
         return Finding::unknown(format!(
-            "it keeps creating keys below `{folder:.100}`, but no answer to such a write was lost. \
+            "it keeps creating keys such as `{key:.100}`, but no answer to such a write was lost. \
              Copy the situation, and lose more answers"
         ));
     }
@@ -107,12 +111,16 @@ pub(super) fn judge(
             "{doubt}. The calls cannot show more: let it print its results, or give --check"
         ));
     }
-    let hit_families = BTreeSet::from_iter(unanswered.iter().map(|it| key_family(it.key)));
-    let missed =
-        applied.iter().find(|it| it.put.is_some() && !hit_families.contains(&key_family(it.key)));
-    let missed = missed
-        .map(|Applied { key, .. }| format!("; no fault has hit a write like that to `{key:.100}`"));
     unanswered.dedup_by_key(|it| it.write.invoked.seq);
+    let applied_calls = BTreeSet::from_iter(applied.iter().map(|put| put.write.invoked.seq));
+    let arrived =
+        unanswered.iter().filter(|doubt| applied_calls.contains(&doubt.write.invoked.seq));
+    let tested = BTreeSet::from_iter(arrived.map(|doubt| format!("`{:.100}`", doubt.key)));
+    let more = if tested.len() > MAX_NAMED_KEYS { ", …" } else { "" };
+    let tested = Vec::from_iter(tested.into_iter().take(MAX_NAMED_KEYS)).join(", ") + more;
+    if tested.is_empty() {
+        return Finding::unknown("no put without an answer was applied");
+    }
     let lost =
         unanswered.iter().filter(|it| it.write.fault == Some(CallFault::LoseRequest)).count();
     let longest =
@@ -122,11 +130,10 @@ pub(super) fn judge(
     let rests_on = other_evidence.map(|it| format!("{it} show its results"));
     Finding::valid(format!(
         "writes without an answer: {}, of which the lab has dropped {lost}; the calls show none \
-         that was applied twice{}{}; {}. A retry under a new key with a new or a usual value looks like the \
-         next write, and one after the end of the run is not seen",
+         that was applied twice{}; {}. Only the code that wrote {tested} has met a lost answer. A \
+         retry under a new key with a new or a usual value looks like the next write, and one after the end of the run is not seen",
         unanswered.len(),
         recovery.unwrap_or_default(),
-        missed.unwrap_or_default(),
         rests_on.as_deref().unwrap_or("they do not show what the program told its users"),
     ))
 }
@@ -142,24 +149,40 @@ fn repeated_claim(facts: &ProgramFacts, mut claims: Vec<Applied<'_>>) -> Option<
     )))
 }
 
-/// Returns a family in which the program creates many keys, or one key after the other, if no key of it
+/// Returns the first key of a kind of which the program creates many, or one after the other, if none
 /// was created without an answer.
-fn untested_family(applied: &[Applied<'_>], unanswered: &[Unanswered<'_>]) -> Option<String> {
+fn untested_creation<'a>(
+    applied: &[Applied<'a>],
+    unanswered: &[Unanswered<'_>],
+    kind_of: fn(&str) -> String,
+) -> Option<&'a str> {
     let doubts = BTreeSet::from_iter(unanswered.iter().map(|it| it.write.invoked.seq));
     let mut keys = BTreeSet::new();
-    let mut creations: BTreeMap<String, Vec<&Write>> = BTreeMap::new();
+    let mut creations: BTreeMap<String, (&str, Vec<&Write>)> = BTreeMap::new();
     for Applied { key, write, .. } in applied.iter().filter(|it| it.put.is_some()) {
         if keys.insert(*key) {
-            creations.entry(key_family(key)).or_default().push(write);
+            creations.entry(kind_of(key)).or_insert((key, Vec::new())).1.push(write);
         }
     }
-    creations.retain(|_, writes| {
+    creations.retain(|_, (_, writes)| {
         let is_later =
             |write: &&Write| write.invoked.at_micros >= writes[0].invoked.at_micros + START_MICROS;
         (writes.len() >= MANY_KEYS || writes.iter().any(is_later))
             && !writes.iter().any(|write| doubts.contains(&write.invoked.seq))
     });
-    creations.into_keys().next()
+    creations.into_values().next().map(|(first_key, _)| first_key)
+}
+
+/// Returns the words of a key without its numbers and ids. They tell apart the kinds of records in one
+/// folder, such as `shop/order-7` and `shop/payment-3f9a`.
+fn key_words(key: &str) -> String {
+    let words = key.split(|letter: char| !letter.is_alphanumeric());
+    words
+        .filter(|word| !word.chars().all(|letter| letter.is_ascii_hexdigit()))
+        .map(|word| word.trim_end_matches(|letter: char| letter.is_ascii_digit()))
+        .filter(|name| name.chars().all(char::is_alphabetic))
+        .flat_map(|name| [name, " "])
+        .collect()
 }
 
 fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Finding> {

@@ -95,6 +95,7 @@ impl Story {
                 TxnResult::Put
             }
             TxnOp::Put { .. } => TxnResult::Put,
+            TxnOp::Delete { .. } if how == "sweeps" => TxnResult::Deleted(0),
             TxnOp::Delete { keys } => {
                 self.change(&keys.key, "-", 0);
                 TxnResult::Deleted(1)
@@ -192,6 +193,9 @@ impl Story {
             }
             ["evicts", key] => {
                 self.txn(copy, "", Some("lock"), &TxnOp::Delete { keys: KeyRange::one(key) })
+            }
+            ["sweeps", key] => {
+                self.txn(copy, "sweeps", None, &TxnOp::Delete { keys: KeyRange::one(key) })
             }
             ["compacted"] => {
                 self.heard(copy, WatchContent::Compacted { compact_revision: self.revision })

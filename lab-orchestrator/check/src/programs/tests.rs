@@ -242,6 +242,10 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             (&after_loss("1 refused result"), Valid),
             (&after_loss("1 refused result, 1 puts s/1 b"), Valid),
             (&after_loss("1 puts result a"), Invalid),
+            (&after_loss("1 refused result, 2 sweeps old"), Unknown),
+            (&after_loss("1 refused result, 2 conflicts plan"), Unknown),
+            (&after_loss("1 refused result, 2 sweeps s/2"), Valid),
+            (&format!("2 sweeps old, {}", after_loss("1 refused result")), Valid),
             (
                 "1 takes q/65, 1 puts result a, lab q/65 -, 2 takes q/66, 1 refused x, \
                  1 takes q/65, 1 frees q/65, 2 puts result b, 1 puts result c",
@@ -447,6 +451,17 @@ fn the_registration_of_the_first_copy_is_no_leadership() {
     ] {
         assert_eq!(facts_of(text, 2, true).holds(&lead, &first, 0), expected, "{text}");
     }
+}
+
+/// A lost answer to an order counted as a test of the payments in the same folder.
+#[test]
+fn each_kind_of_record_must_lose_an_answer() {
+    let start = "1 puts k/order-1 a, 1 puts k/pay-0f-ab b, wait, 1 puts k/pay-abcd-7 c, \
+                 1 unanswered k/order-2 d, 1 puts k/order-2 d";
+    let with_payment = format!("{start}, 1 unanswered k/pay-3e e, 1 puts k/pay-3e e");
+    check("retries", 1, &[(start, Unknown), (&with_payment, Valid)]);
+    let verdict = retries::judge(&facts_of(&with_payment, 1, true), &[MemberNo(101)], None).because;
+    assert!(verdict.contains("Only the code that wrote `k/order-2`, `k/pay-3e` has"), "{verdict}");
 }
 
 #[test]

@@ -95,6 +95,11 @@ fn with_a_watch_that_only_begins_again() {
     );
 }
 
+#[test]
+fn with_a_key_that_is_created_during_a_compaction() {
+    judge("app-compacted-watch -- python3 watchers.py refreshes_known_keys", INVALID);
+}
+
 /// The run once ended before the old leader had called the cluster again.
 #[test]
 fn with_a_leader_that_returns_late() {
