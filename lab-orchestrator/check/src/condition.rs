@@ -44,7 +44,8 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         Condition::Wrote(target)
         | Condition::Served(target)
         | Condition::Hit(target)
-        | Condition::Expired(target) => of_programs(target),
+        | Condition::Expired(target)
+        | Condition::Outlasted(target) => of_programs(target),
         Condition::Leader => followed_leader(counters).is_some(),
         Condition::NewLeader => {
             followed_leader(counters).is_some_and(|(_, term)| term > since.leader_term())
@@ -99,7 +100,8 @@ pub fn copies_in(condition: &Condition, counters: &RunCounters) -> BTreeSet<Memb
         | Condition::Wrote(target)
         | Condition::Served(target)
         | Condition::Hit(target)
-        | Condition::Expired(target) => {
+        | Condition::Expired(target)
+        | Condition::Outlasted(target) => {
             let mut copies = counters.members_of(target);
             copies.retain(|no| no.is_program());
             copies

@@ -256,7 +256,7 @@ impl JournalSession {
         // A lease ends without its program.
         if copies.is_empty()
             || !copies.iter().all(has_ended)
-            || matches!(condition, Condition::Expired(_))
+            || matches!(condition, Condition::Expired(_) | Condition::Outlasted(_))
         {
             return Ok(());
         }

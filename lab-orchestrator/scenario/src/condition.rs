@@ -55,6 +55,7 @@ pub enum Condition {
     Served(Target),
     Hit(Target),
     Expired(Target),
+    Outlasted(Target),
     Compare(Comparison),
     Not(Box<Self>),
     Both(Box<Self>, Box<Self>),
@@ -66,7 +67,7 @@ const ALL_PHRASES: &str = "leader, new leader, no leader, TARGET lead, TARGET re
     voters N, all agree, converged, acked N, answered, backups N, damaged backup, total loss, quorum, settled, \
     TARGET paused, TARGET campaigning, TARGET probed, TARGET replicating, TARGET fed a snapshot, \
     said \"WORDS\", PROGRAM printed \"WORDS\", PROGRAM wrote, PROGRAM served, PROGRAM hit, PROGRAM expired, \
-    comparisons such as `elections >= 3`, `not` before one, `and` between two";
+    PROGRAM outlasted, comparisons such as `elections >= 3`, `not` before one, `and` between two";
 
 /// Conditions without a target, for suggestions.
 const PHRASES: [&str; 10] = [
@@ -237,6 +238,7 @@ impl FromStr for Condition {
             "served" => with_target(Self::Served),
             "hit" => with_target(Self::Hit),
             "expired" => with_target(Self::Expired),
+            "outlasted" => with_target(Self::Outlasted),
             _ => Err(wrong()),
         }
     }
@@ -278,6 +280,7 @@ impl fmt::Display for Condition {
             Self::Served(target) => write!(f, "{target} served"),
             Self::Hit(target) => write!(f, "{target} hit"),
             Self::Expired(target) => write!(f, "{target} expired"),
+            Self::Outlasted(target) => write!(f, "{target} outlasted"),
             Self::Compare(comparison) => comparison.fmt(f),
             Self::Not(condition) => write!(f, "not {condition}"),
             Self::Both(one, other) => write!(f, "{one} and {other}"),

@@ -47,7 +47,7 @@ def acquire(client: Client, lease: str) -> str | None:
 def main() -> None:
     client = Client(timeout=1)
     is_silent = WAY in {"fences", "checks_then_writes", "takes_any_lock"}
-    lease = ""
+    lease = first_lease = ""
     while True:
         with contextlib.suppress(OSError):
             # A follower writes too, and this needs no lock.
@@ -56,8 +56,11 @@ def main() -> None:
                 client.call("lease/keepalive", ID=lease)
             else:
                 lease = client.call("lease/grant", TTL=TTL)["ID"]
+            first_lease = first_lease or lease
             if revision := acquire(client, lease):
                 print("" if is_silent else BEGINS)
+                if WAY == "renews_only_its_first_lease" and lease != first_lease:
+                    time.sleep(600)
                 lead(client, lease, revision)
                 print("" if is_silent else ENDS)
                 if WAY == "resigns_by_exit":

@@ -24,6 +24,10 @@ pub enum Unmet {
 /// Time from the first call of a copy in which it is expected to register itself, microseconds.
 const SETTLING_MICROS: u64 = 3_000_000;
 
+/// Time after a lease's TTL in which it ends, and a leader that does not notice this is found.
+/// Microseconds.
+const AFTER_LEASE_MICROS: u64 = 5_000_000;
+
 pub(super) const OUTPUT_CUT: &str = "a copy printed more than the lab reads; lower its log level";
 
 impl ProgramFacts {
@@ -84,6 +88,10 @@ impl ProgramFacts {
             Condition::Expired(_) => {
                 known.all(|(no, _)| self.locks.has_expired(no, self.now_micros))
             }
+            Condition::Outlasted(_) => known.all(|(no, _)| {
+                let wait = self.locks.longest_ttl_micros(no).saturating_add(AFTER_LEASE_MICROS);
+                self.now_micros.saturating_sub(self.step_micros) >= wait
+            }),
             _ => false,
         }
     }
@@ -147,7 +155,7 @@ impl ProgramFacts {
                 (Condition::Hit(_), _) => {
                     doubt(format!("{no} made no call that the fault could hit"))
                 }
-                (Condition::Expired(_), _) => {
+                (Condition::Expired(_) | Condition::Outlasted(_), _) => {
                     doubt(format!("a lease of {no} still lives; raise --within"))
                 }
                 _ => None,
@@ -173,6 +181,7 @@ impl ProgramFacts {
                 let why = format!("{why}; if it does not need this key, give --unguarded");
                 return Some(Unmet::Violated(why));
             }
+            (_, Some(why)) if copy.delivery.has_watched_any() => return Some(Unmet::Violated(why)),
             (_, Some(why)) => {
                 let why = format!("{why}; a program that reads only on demand needs --check");
                 return Some(Unmet::Violated(why));

@@ -63,6 +63,10 @@ impl Delivery {
         !self.keys.is_empty() || !self.ranges.is_empty()
     }
 
+    pub(super) fn has_watched_any(&self) -> bool {
+        !self.watched.is_empty()
+    }
+
     pub(super) fn has_watched(&self, key: &str) -> bool {
         self.watched.keys().any(|keys| keys.contains(key))
     }

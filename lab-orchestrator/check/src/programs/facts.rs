@@ -38,6 +38,8 @@ pub struct ProgramFacts {
     pub(super) writes: Vec<Write>,
     disturbances: Disturbances,
     pub(super) now_micros: u64,
+    /// The beginning of the present step, microseconds.
+    pub(super) step_micros: u64,
     /// The end of the last step.
     pub(super) end: Option<Moment>,
 }
@@ -132,6 +134,7 @@ impl ProgramFacts {
             }
             Event::Asked { command, .. } => self.observe_command(command, now),
             Event::Step { text, .. } if text == THE_END => self.end_steps(now),
+            Event::Step { .. } => self.step_micros = now.at_micros,
             event if self.end.is_none() => self.observe_fault(event, now),
             _ => {}
         }
@@ -294,7 +297,8 @@ impl ProgramFacts {
                     fault: None,
                 };
                 self.locks.invoked(&write);
-                if write.puts().next().is_none() {
+                // A transaction can store a result and release the lock. One that puts a lock keeps it.
+                if !write.puts().any(|(key, ..)| self.locks.is_claimed(key)) {
                     self.programs[copy.program].1.releases(&write, &self.locks);
                 }
                 let is_claim = write.puts().any(|(.., lease)| lease != 0);

@@ -269,15 +269,34 @@ impl<'a> Fence<'a> {
         let locks = &self.facts.locks;
         match (target, result) {
             _ if !locks.is_claimed(key) => false,
-            _ if !locks.is_shared(key) => locks
-                .claims_of(key)
-                .is_some_and(|(_, mut claims)| claims.any(|(owner, _)| owner == copy)),
+            _ if !locks.is_shared(key) => {
+                let mut claims = locks.claims_of(key).into_iter().flat_map(|(_, claims)| claims);
+                claims.any(|(owner, _)| owner == copy) && tests_presence(target, *result)
+            }
             (CompareTarget::Version(version), CompareResult::Equal) => *version == 0,
             (CompareTarget::Value(value), CompareResult::Equal) => is_own(value),
             (CompareTarget::Version(_) | CompareTarget::Value(_), _) => false,
             // `Less` also holds while no copy has the lock.
             (_, result) => *result == CompareResult::Equal,
         }
+    }
+}
+
+/// Whether a comparison tells an existing key from a missing one. All numbers of a missing key are 0, and
+/// each comparison of its value fails.
+fn tests_presence(target: &CompareTarget, result: CompareResult) -> bool {
+    let operand = match *target {
+        CompareTarget::Value(_) => return true,
+        CompareTarget::Version(number)
+        | CompareTarget::CreateRevision(number)
+        | CompareTarget::ModRevision(number)
+        | CompareTarget::Lease(number) => number,
+    };
+    match result {
+        CompareResult::Equal => true,
+        CompareResult::NotEqual => operand == 0,
+        CompareResult::Greater => operand >= 0,
+        CompareResult::Less => false,
     }
 }
 

@@ -76,8 +76,8 @@ pub(super) struct Locks {
     contested: BTreeSet<String>,
     /// The keys with a lease that the holder of another lock changes by compare-and-swap.
     swapped: BTreeSet<String>,
-    /// The ids of all leases that a copy has got.
-    granted: BTreeSet<i64>,
+    /// The TTL of each lease that a copy has got, in microseconds.
+    granted: BTreeMap<i64, u64>,
     pub(super) open: Vec<Tenure>,
     pub(super) ended: Vec<Tenure>,
     /// The lease that each copy has last got or renewed, and its time from then on in microseconds.
@@ -156,18 +156,22 @@ impl Locks {
 
     /// Learns the time of a lease from an answer.
     pub(super) fn answered(&mut self, copy: MemberNo, call: &Call, outcome: &Outcome, now: Moment) {
-        let (lease, seconds) = match (call, outcome) {
+        let to_micros =
+            |seconds: i64| u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000_000);
+        let (lease, micros) = match (call, outcome) {
             (Call::LeaseGrant { ttl_seconds }, Outcome::Ok(it)) => {
+                let ttl_micros = to_micros((*ttl_seconds).into());
                 // A client can choose the id of a lease that has ended.
-                if !self.granted.insert(it.number) {
+                if self.granted.insert(it.number, ttl_micros).is_some() {
                     self.claims.values_mut().for_each(|(_, claims)| _ = claims.remove(&it.number));
                 }
-                (it.number, (*ttl_seconds).into())
+                (it.number, ttl_micros)
             }
-            (Call::LeaseKeepAlive { lease }, Outcome::Ok(answer)) => (*lease, answer.number),
+            (Call::LeaseKeepAlive { lease }, Outcome::Ok(answer)) => {
+                (*lease, to_micros(answer.number))
+            }
             _ => return,
         };
-        let micros = u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000_000);
         self.leases.insert(copy, (lease, now.at_micros..micros.saturating_add(now.at_micros)));
     }
 
@@ -280,6 +284,13 @@ impl Locks {
             _ => all.max_by_key(duration),
         };
         main.map(|tenure| tenure.lock.as_str())
+    }
+
+    /// Returns the longest TTL with which a copy has competed for a lock, in microseconds; 0 without one.
+    pub(super) fn longest_ttl_micros(&self, copy: MemberNo) -> u64 {
+        let competes = |tenure: &&Tenure| tenure.copy == copy && !self.is_record(&tenure.lock);
+        let ttls = self.tenures().filter(competes).filter_map(|own| self.granted.get(&own.lease));
+        ttls.max().copied().unwrap_or(0)
     }
 
     /// Whether a copy has no key of a lock, and its last lease has ended. A lease from before the end

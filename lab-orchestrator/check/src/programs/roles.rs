@@ -54,7 +54,8 @@ struct Claim {
     /// The locks that the copy had claimed when it began to lead. A lock that it takes only later, as
     /// for one job, has not elected it.
     elections: BTreeSet<String>,
-    /// The locks that it has asked to release since, each with that time in microseconds.
+    /// The locks that it has asked to release since, each with the time from which it could
+    /// know the effect, in microseconds.
     released: BTreeMap<String, u64>,
 }
 
@@ -150,6 +151,17 @@ impl Roles {
     /// Learns the locks of the leaders. The lab can see the key of a lock after the line of its holder.
     pub(super) fn find_elections(&mut self, locks: &Locks, now: Moment) {
         for (copy, claim) in &mut self.claims {
+            // It has not gone on leading while its release is on the way, or while it is paused.
+            for (lock, at_micros) in &mut claim.released {
+                let is_pending = locks.open.iter().any(|tenure| {
+                    tenure.copy == *copy
+                        && tenure.lock == *lock
+                        && tenure.began.at_micros <= *at_micros
+                });
+                if is_pending || claim.from_micros == u64::MAX {
+                    *at_micros = now.at_micros;
+                }
+            }
             let is_outlived =
                 |_: &String, at_micros: &mut u64| *at_micros + WAKING_MICROS <= now.at_micros;
             self.job_locks.extend(claim.released.extract_if(.., is_outlived).map(|(lock, _)| lock));
@@ -166,8 +178,8 @@ impl Roles {
     /// leaders then, but only by luck.
     pub(super) fn find_late_leader(&mut self, locks: &Locks, now: Moment) {
         let is_late = |(copy, claim): (&MemberNo, &Claim)| {
-            // After a pause or its own release, only a second leader counts.
-            let is_excused = claim.from_micros != claim.line.at.at_micros;
+            // It has time to notice a pause, and the effect of its own release.
+            let is_excused = now.at_micros <= claim.from_micros || !claim.released.is_empty();
             if is_excused
                 || claim.elections.is_empty()
                 || locks.holders().any(|tenure| tenure.copy == *copy)

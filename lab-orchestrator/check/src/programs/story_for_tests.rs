@@ -71,13 +71,13 @@ impl Story {
             "weak" | "releases" | "swaps" | "drops" => CompareTarget::Version(1),
             _ => CompareTarget::CreateRevision(0),
         };
-        let compare =
-            compared.map(|key| Compare { key: key.into(), result: CompareResult::Equal, target });
-        let call = Call::Txn {
-            compare: Vec::from_iter(compare),
-            then: vec![operation.clone()],
-            otherwise: vec![],
-        };
+        let result = if how == "below" { CompareResult::Less } else { CompareResult::Equal };
+        let compare = compared.map(|key| Compare { key: key.into(), result, target });
+        let mut then = vec![operation.clone()];
+        if how == "commits" {
+            then.push(TxnOp::Put { key: "result".into(), value: String::new(), lease: 0 });
+        }
+        let call = Call::Txn { compare: Vec::from_iter(compare), then, otherwise: vec![] };
         self.calls(
             copy,
             CallEvent::Invoked { op, member: MemberNo(1), method: "Txn".into(), call: Some(call) },
@@ -95,7 +95,7 @@ impl Story {
                 TxnResult::Put
             }
             TxnOp::Put { .. } => TxnResult::Put,
-            TxnOp::Delete { .. } if how == "sweeps" => TxnResult::Deleted(0),
+            TxnOp::Delete { .. } if matches!(how, "sweeps" | "lost") => TxnResult::Deleted(0),
             TxnOp::Delete { keys } => {
                 self.change(&keys.key, "-", 0);
                 TxnResult::Deleted(1)
@@ -194,8 +194,8 @@ impl Story {
             ["evicts", key] => {
                 self.txn(copy, "", Some("lock"), &TxnOp::Delete { keys: KeyRange::one(key) })
             }
-            ["sweeps", key] => {
-                self.txn(copy, "sweeps", None, &TxnOp::Delete { keys: KeyRange::one(key) })
+            [how @ ("sweeps" | "lost"), key] => {
+                self.txn(copy, how, None, &TxnOp::Delete { keys: KeyRange::one(key) })
             }
             ["compacted"] => {
                 self.heard(copy, WatchContent::Compacted { compact_revision: self.revision })
@@ -228,7 +228,7 @@ impl Story {
             ["creates", key] => self.txn(copy, "", Some(key), &put(key, "1", 0)),
             ["grabs", key] => self.txn(copy, "", None, &put(key, "", lease)),
             ["leases", key] => self.txn(copy, "", None, &put(key, "", 999)),
-            [how @ ("releases" | "drops"), key] => {
+            [how @ ("releases" | "drops" | "commits"), key] => {
                 self.txn(copy, how, Some(key), &TxnOp::Delete { keys: KeyRange::one(key) })
             }
             ["frees", key] => {
@@ -238,7 +238,9 @@ impl Story {
             ["probes", key] => {
                 self.txn(copy, "counts", None, &TxnOp::Range { keys: KeyRange::one(key) })
             }
-            ["under", lock, key] => self.txn(copy, "", Some(lock), &put(key, "1", 0)),
+            [how @ ("under" | "below"), lock, key] => {
+                self.txn(copy, how, Some(lock), &put(key, "1", 0))
+            }
             ["grants"] => self.lease_call(copy, Call::LeaseGrant { ttl_seconds: 5 }, None),
             ["revokes", key] => {
                 self.lease_call(copy, Call::LeaseRevoke { lease: self.lease_of(key) }, Some(key))
@@ -255,7 +257,7 @@ impl Story {
     }
 }
 
-/// Returns the facts of a story. Each part is `wait`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
+/// Returns the facts of a story. Each part is `wait`, `step`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
 /// `down` for the member, or begins with the number of a copy.
 pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
     let mut story = Story {
@@ -274,6 +276,7 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
             ["wait"] => story.script = story.script.wait(3_000),
             ["crash"] => story.script = story.script.asked(Command::Crash { member: MemberNo(1) }),
             ["watch", number] => story.watch = WatchId(number.parse().unwrap()),
+            ["step"] => story.add(Event::Step { number: 1, text: String::new() }),
             ["down"] => story.script = story.script.down(1),
             ["lab", key, value] => {
                 let call = Call::Put { key: key.into(), value: value.into() };

@@ -85,7 +85,20 @@ fn at_most_one_copy_says_that_it_leads() {
             ),
             ("1 takes lock, 1 says leads, 1 pause, lab lock -, wait, 1 up, 1 says follows", Valid),
             (
+                "1 takes lock, 1 says leads, 1 pause, lab lock -, 1 up, wait, 1 says follows",
+                Invalid,
+            ),
+            (
                 "1 takes l, 1 says leads, 1 deletes l, 2 takes l, 2 says leads, 1 says follows",
+                Valid,
+            ),
+            (
+                "1 takes l, 1 says leads, 1 commits l, 2 takes l, 2 says leads, 1 says follows",
+                Valid,
+            ),
+            (
+                "1 takes l, 1 says leads, 1 lost l, 1 pause, wait, lab l -, wait, 1 up, 1 says follows, \
+                 2 takes l, 2 says leads, 2 deletes l, 1 takes l, 1 says leads, 2 says follows",
                 Valid,
             ),
             ("1 takes l, 1 says leads, 1 deletes l, 2 takes l, 2 says leads", Invalid),
@@ -339,6 +352,7 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             ("1 takes q/65, 2 takes q/66, lab q/66 -, 1 deletes q/65, 2 puts result a", Invalid),
             ("1 takes m/one, 2 takes m/two, lab m/one -, 1 puts result a", Unknown),
             ("1 takes q/65, 2 takes q/66, 1 under q/65 x, lab q/65 -, 1 refused x", Valid),
+            ("1 takes q/65, 2 takes q/66, 1 below q/65 x, lab q/65 -, 1 refused x", Unknown),
             ("1 takes q/65, 2 takes q/66, 1 under q/66 x, lab q/65 -, 1 refused x", Unknown),
             ("1 takes q/65, 2 takes q/66, 1 attaches x 102, lab q/65 -, 1 refused y", Unknown),
             (&format!("2 leases job, {}", after_loss("1 refused x, 1 revokes job")), Unknown),
@@ -429,6 +443,20 @@ fn a_copy_is_served_by_an_answer() {
     let (served, first) = ("p1 served".parse().unwrap(), [MemberNo(101)].into());
     for (text, expected) in [("1 lost k/1 a", false), ("1 reads", true)] {
         assert_eq!(facts_of(text, 1, true).holds(&served, &first, 0), expected, "{text}");
+    }
+}
+
+/// A run ended before a lease that was never renewed. The TTL is 5 s, and each story ends with 3 s.
+#[test]
+fn a_step_outlasts_the_lease_of_a_lock() {
+    let (outlasted, first) = ("p1 outlasted".parse().unwrap(), [MemberNo(101)].into());
+    for (text, expected) in [
+        ("1 grants, 1 records l a, step, wait, wait", false),
+        ("1 grants, 1 records l a, step, wait, wait, wait", true),
+        ("1 grants, 1 records l a, wait, wait, wait, step", false),
+        ("1 grants, step, wait", true),
+    ] {
+        assert_eq!(facts_of(text, 1, true).holds(&outlasted, &first, 0), expected, "{text}");
     }
 }
 

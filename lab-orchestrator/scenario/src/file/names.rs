@@ -301,7 +301,8 @@ impl Names {
             | Condition::Wrote(target)
             | Condition::Served(target)
             | Condition::Hit(target)
-            | Condition::Expired(target) => self.check_program(target),
+            | Condition::Expired(target)
+            | Condition::Outlasted(target) => self.check_program(target),
             Condition::Up(target)
             | Condition::Down(target)
             | Condition::Paused(target)

@@ -106,6 +106,12 @@ fn with_a_leader_that_returns_late() {
     judge("app-lost-lease -- python3 leaders.py resumes_after_a_pause", INVALID);
 }
 
+/// The run once ended before the lease of the new leader.
+#[test]
+fn with_a_new_leader_that_never_renews() {
+    judge("app-waiting-candidate -- python3 leaders.py renews_only_its_first_lease", INVALID);
+}
+
 #[test]
 fn on_etcd() {
     judge_all(&format!("--engine etcd --etcd {}", testkit::Programs::find().etcd.display()));

@@ -74,7 +74,8 @@ impl<'a> Fence<'a> {
             }
         };
         Finding::valid(format!(
-            "{loss}{}; no late write was applied{exception}; {evidence}",
+            "{loss}{}; no late write was applied{exception}; {evidence}. Only the writes of this run are \
+             judged, and only role lines or --check show work outside etcd",
             recovery.unwrap_or_default()
         ))
     }
