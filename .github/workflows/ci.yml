@@ -22,12 +22,5 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      # git refuses a clone that belongs to another user.
-      - run: chown --recursive root .
-      # Installs the compiler that rust-toolchain.toml names.
-      - run: rustup toolchain install
-      # The tests compare with the etcd that `raft-node` claims to be. Debian has an older one.
-      - run: .ci/install-etcd
-      # `.ci/run` installs SeaweedFS with it.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/prepare
       - run: .ci/run

@@ -10,11 +10,15 @@ permissions:
 
 jobs:
   long:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [clone, packages, upgrade, page, runs, rest]
     timeout-minutes: 360
     runs-on: ubuntu-latest
     # The tests install Debian's packages and make network namespaces, so they run as root in a
     # container. `--init` removes the processes whose parent a test has killed.
-    container:
+    container: &container
       image: rust:1-bookworm
       options: --init --privileged --shm-size 2g
     steps:
@@ -23,18 +27,54 @@ jobs:
           persist-credentials: false
           # The tests of an upgrade build earlier commits.
           fetch-depth: 0
-      # git refuses a clone that belongs to another user.
-      - run: chown --recursive root .
-      # Installs the compiler that rust-toolchain.toml names.
+      - uses: ./.github/actions/prepare
+      - run: .ci/run long --job ${{ matrix.job }}
+
+  # People rescue and move clusters of these versions too.
+  newer-etcd:
+    strategy:
+      fail-fast: false
+      matrix:
+        etcd: ["3.6.14", "3.7.1"]
+    timeout-minutes: 180
+    runs-on: ubuntu-latest
+    container: *container
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+        with:
+          etcd: ${{ matrix.etcd }}
+      - run: .ci/run long rescue
+      - if: ${{ !cancelled() }}
+        run: .ci/run long migration
+
+  new-inputs:
+    name: Property tests with new inputs
+    timeout-minutes: 120
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
       - run: rustup toolchain install
-      # The tests compare with the etcd that `raft-node` claims to be. Debian has an older one.
-      - run: .ci/install-etcd
-      # `.ci/run` installs SeaweedFS with it.
-      - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run long
-      - name: Property tests with new inputs
-        if: ${{ !cancelled() }}
-        run: cargo test
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test
         env:
           PROPTEST_RNG_SEED: ${{ github.run_id }}
           PROPTEST_CASES: 1000
+
+  advisories:
+    timeout-minutes: 15
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          environment-name: deny
+          create-args: cargo-deny
+      - run: micromamba run --name deny cargo deny --locked check advisories

@@ -3,6 +3,7 @@
 //!
 //! A test that needs etcd or `etcdctl` has `etcd` in its name.
 
+mod action;
 mod backups;
 mod by_hand;
 #[path = "../quick/command.rs"]

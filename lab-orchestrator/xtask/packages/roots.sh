@@ -53,6 +53,14 @@ install_debs() {
   [ -z "$(find "$root/etc/systemd" -name 'raft-node*')" ] || { echo "the service is on"; false; }
 }
 
+# pip runs outside, because the bare systems have no Python.
+install_wheel() {
+  python3 -m venv --clear "$root.layout"
+  "$root.layout/bin/pip" install --quiet --no-index --find-links "$dist" raft-lab
+  mkdir -p "$root/usr/local/bin"
+  cp -p "$root.layout"/bin/raft-* "$root/usr/local/bin"
+}
+
 install_cargo() { install -D -t "$root/usr/local/bin" "$bin"/raft-{node,node-training,ctl,lab}; }
 
 # The tarball for the other processor. Each program is replaced by a script that runs it in qemu.
@@ -121,7 +129,7 @@ try_all() {
     fi
   done
 }
-try_all {bookworm,bullseye}" "{debs,tarball} "busybox "{tarball,image}
+try_all {bookworm,bullseye}" "{debs,tarball} "busybox "{tarball,image,wheel}
 [ ! -e "$dist/raftlab-linux-$other.tar.gz" ] || try_all "busybox emulated"
 if [ -n "$bin" ]; then
   # A program for glibc needs the glibc of this machine, or a newer one.

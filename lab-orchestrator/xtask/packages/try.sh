@@ -35,6 +35,7 @@ kill $lab
 wait $lab || fail "the end of the lab"
 raft-lab run leader-dies >run.log 2>&1 || fail "the run of the lesson"
 raft-lab check last >check.log 2>&1 || fail "the last run"
+raft-lab run leader-failure >failure.log 2>&1 || fail "a scenario"
 raft-lab run power-cut >power.log 2>&1 || fail "a scenario with the training program"
 raft-lab drill two-disks >drill.log 2>&1 || fail "the drill"
 
@@ -51,6 +52,7 @@ raft-ctl --endpoints 127.0.0.1:23792 get hello | grep world >/dev/null || fail "
 raft-ctl --endpoints 127.0.0.1:23792 snapshot save backup.db >save.log 2>&1 || fail "the backup"
 kill $members
 wait
+raft-ctl recover plan m1.etcd m2.etcd m3.etcd >plan.log 2>&1 || fail "the plan"
 raft-ctl snapshot restore backup.db --data-dir restored >restore.log 2>&1 || fail "the restore"
 raft-node --data-dir restored --listen-client-urls http://127.0.0.1:23794 \
   --advertise-client-urls http://127.0.0.1:23794 2>restored.log &

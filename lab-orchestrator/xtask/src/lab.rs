@@ -32,8 +32,13 @@ pub(crate) fn build_programs() -> Result<()> {
         .context("build raft-node, raft-ctl and raft-lab")
 }
 
+/// Builds the release program with planted bugs. Its feature must not reach the others.
+pub(crate) fn build_training_program() -> Result<()> {
+    PlainCommand::cargo(&format!("build --release {PACKAGES} {TRAINING}")).without_clippy().run()
+}
+
 /// Builds the page and the book, then the programs, because `raft-lab` embeds both.
-fn build() -> Result<()> {
+pub(crate) fn build() -> Result<()> {
     say("step 1 of 3: build the page");
     page::build()?.print();
     say("step 2 of 3: build the book");

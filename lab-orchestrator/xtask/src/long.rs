@@ -3,8 +3,8 @@
 use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
+use clap::ValueEnum;
 
-use crate::command::PlainCommand;
 use crate::nextest::{self, Tier};
 use crate::{lab, page, places, test_build};
 
@@ -22,6 +22,9 @@ const WITH_OTHER_TESTS: [(&str, &str); 4] = [
 /// The name of the check of the page's size. Each build of the page for a test makes it.
 const PAGE_SIZE: &str = "page-size";
 
+/// The variable with the number of generated histories for each check.
+const HISTORIES: &str = "LAB_CHECK_HISTORIES";
+
 /// Long tests that start none of our release programs.
 const WITHOUT_PROGRAMS: [&str; 10] = [
     "clean-clone",
@@ -35,6 +38,45 @@ const WITHOUT_PROGRAMS: [&str; 10] = [
     "lifetimes",
     "rare-bugs",
 ];
+
+/// A job of the nightly run. Each has its own machine, because the builds of all would not fit on one
+/// disk. A test belongs to the first job that names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Job {
+    /// `cargo lab` in a clone.
+    Clone,
+    /// The files of `cargo dist`.
+    Packages,
+    /// Upgrades from the released commits, which it builds.
+    Upgrade,
+    /// The page in Chromium.
+    Page,
+    /// Scenarios, drills, crashes and benchmarks.
+    Runs,
+    /// All other tests.
+    Rest,
+}
+
+impl Job {
+    /// The filterset of the tests that it names.
+    fn named_tests(self) -> &'static str {
+        match self {
+            Self::Clone => "test(/^long::(clean_clone|warm_lab)$/)",
+            Self::Packages => "test(/^long::(packages|same_builds)$/)",
+            Self::Upgrade => "test(/^long::upgrade/)",
+            Self::Page => "package(lab-ui-e2e)",
+            Self::Runs => "binary(=runs)",
+            Self::Rest => "all()",
+        }
+    }
+
+    /// The filterset of the tests that it runs.
+    fn filter(self) -> String {
+        let earlier = Self::value_variants().iter().take_while(|job| **job != self);
+        let without = String::from_iter(earlier.map(|job| format!(" - {}", job.named_tests())));
+        format!("({}) & {}{without}", filter(""), self.named_tests())
+    }
+}
 
 /// The name of each long test, and what it shows.
 fn table() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -74,19 +116,40 @@ pub(crate) fn run(name: &str, full: bool, arguments: &[String]) -> Result<()> {
     let filter = filter(name);
     let is_known = !nextest::list(Tier::Long, &filter)?.is_empty();
     ensure!(is_known, "find a long test `{name}`: `cargo gate` lists all");
-    let histories = arguments.first().filter(|_| name == "rules").map(String::as_str);
-    let mut variables = vec![
+    let mut variables = variables(full, arguments)?;
+    if let ("rules", Some(histories)) = (name, arguments.first()) {
+        variables.push((HISTORIES, histories.clone()));
+    }
+    if !WITHOUT_PROGRAMS.contains(&name) {
+        variables.push(provide_programs()?);
+    }
+    nextest::run(Tier::Long, &filter, &variables)
+}
+
+/// Runs the tests of one nightly job.
+pub(crate) fn run_job(job: Job, full: bool, arguments: &[String]) -> Result<()> {
+    test_build::build_tests()?;
+    let mut variables = variables(full, arguments)?;
+    if !matches!(job, Job::Clone | Job::Packages) {
+        variables.push(provide_programs()?);
+    }
+    nextest::run(Tier::Long, &job.filter(), &variables)
+}
+
+/// Returns the variables that all long tests get. A later one with the same name replaces them.
+fn variables(full: bool, arguments: &[String]) -> Result<Vec<(&'static str, String)>> {
+    Ok(vec![
         ("RAFTLAB_FULL", u8::from(full).to_string()),
         ("RAFTLAB_NIGHT", night()?),
         ("RAFTLAB_ARGUMENTS", arguments.join("\n")),
-        ("LAB_CHECK_HISTORIES", histories.unwrap_or(if full { "5000" } else { "500" }).to_owned()),
-    ];
-    if !WITHOUT_PROGRAMS.contains(&name) {
-        test_build::build_with_the_site(|| Ok(()))?;
-        let programs = std::env::var("RAFTLAB_PROGRAMS").or_else(|_| build_release())?;
-        variables.push(("RAFTLAB_PROGRAMS", programs));
-    }
-    nextest::run(Tier::Long, &filter, &variables)
+        (HISTORIES, if full { "5000" } else { "500" }.to_owned()),
+    ])
+}
+
+/// Builds the site and the release programs. Returns the variable that names their folder.
+fn provide_programs() -> Result<(&'static str, String)> {
+    test_build::build_with_the_site(|| Ok(()))?;
+    Ok(("RAFTLAB_PROGRAMS", std::env::var("RAFTLAB_PROGRAMS").or_else(|_| build_release())?))
 }
 
 /// Returns the number that chooses this night's sample of scenario files: `RAFTLAB_NIGHT`, or else
@@ -102,10 +165,7 @@ fn night() -> Result<String> {
 /// Builds the programs as they ship, and then the member with planted bugs. Returns their folder.
 fn build_release() -> Result<String> {
     lab::build_programs()?;
-
-    PlainCommand::cargo(&format!("build --release {} {}", lab::PACKAGES, lab::TRAINING))
-        .without_clippy()
-        .run()?;
+    lab::build_training_program()?;
     Ok(places::target().join("release").display().to_string())
 }
 
@@ -121,7 +181,7 @@ pub(crate) fn gate(name: Option<&str>, arguments: &[String]) -> Result<()> {
     run(name, true, arguments)
 }
 
-/// Checks that each row of the book's table has a test, and each long test a row.
+/// Checks that each row of the book's table has a test, and each long test a row and a nightly job.
 pub(crate) fn check_the_table() -> Result<()> {
     let tests = nextest::list(Tier::Long, "test(/^long::/)")?;
     let names = tests.iter().filter_map(|test| test.split("::").nth(1));
@@ -138,6 +198,14 @@ pub(crate) fn check_the_table() -> Result<()> {
     for (row, _) in table() {
         ensure!(names.iter().any(|name| name == row), "find a test for `{row}` of long-tests.md");
     }
+    let mut in_jobs = 0;
+    for job in Job::value_variants() {
+        let count = nextest::list(Tier::Long, &job.filter())?.len();
+        ensure!(count > 0, "find a test of the nightly job {job:?}");
+        in_jobs += count;
+    }
+    let all = nextest::list(Tier::Long, &filter(""))?.len();
+    ensure!(in_jobs == all, "run each of {all} long tests in one nightly job: they run {in_jobs}");
     Ok(())
 }
 
@@ -150,6 +218,14 @@ mod tests {
         assert_eq!(filter("crash"), "test(/^long::crash(::|$)/) | none()");
         assert_eq!(filter("crash_all"), filter("crash-all"));
         assert_eq!(filter("DR-02/)"), r"test(/^long::/) & test(/DR[-_]02\x{2f}\x{29}/)");
+    }
+
+    #[test]
+    fn the_nightly_workflow_runs_every_job() {
+        let names = Job::value_variants().iter().filter_map(Job::to_possible_value);
+        let names = Vec::from_iter(names.map(|name| name.get_name().to_owned()));
+        let workflow = include_str!("../../../.github/workflows/nightly.yml");
+        assert!(workflow.contains(&format!("job: [{}]", names.join(", "))), "{names:?}");
     }
 
     #[test]

@@ -25,10 +25,9 @@ mod book;
 mod clients;
 mod command;
 mod course;
-mod deny;
+mod dependencies;
 mod dist;
 mod lab;
-mod licence;
 mod long;
 mod messages;
 mod nextest;
@@ -104,11 +103,14 @@ enum Task {
     Book,
     /// Build a page that needs no server, with a simulated lab: static files for any web server.
     Site,
-    /// Build static programs, tarballs, Debian packages and a container image into `target/dist`.
+    /// Build static programs, tarballs, Debian packages, wheels and an image into `target/dist`.
     Dist {
         /// Only for the processor of this machine; by default for x86-64 and arm64.
         #[arg(long)]
         native: bool,
+        /// Only a Python wheel for this machine, also on macOS. Its programs are not static.
+        #[arg(long, conflicts_with = "native")]
+        wheel: bool,
     },
     /// Add the page's new texts to the message files, and list what is not translated.
     Messages {
@@ -125,6 +127,9 @@ enum LongTests {
         /// Run them in their full length, which takes hours.
         #[arg(long)]
         full: bool,
+        /// Run only one of the nightly jobs.
+        #[arg(long, value_enum, conflicts_with = "filter")]
+        job: Option<long::Job>,
         /// The name of a long test, or a part of the names; by default all.
         filter: Option<String>,
         /// Arguments for the program behind the test.
@@ -141,7 +146,10 @@ fn main() -> ExitCode {
         Task::Page { quick: false } => page::build().map(|sizes| sizes.print()),
         Task::Page { quick: true } => page::build_with(page::Profile::Quick).map(drop),
         Task::Test { long: None, steps } => test::run(&steps),
-        Task::Test { long: Some(LongTests::Long { full, filter, arguments }), .. } => {
+        Task::Test {
+            long: Some(LongTests::Long { full, job: Some(job), arguments, .. }), ..
+        } => long::run_job(job, full, &arguments),
+        Task::Test { long: Some(LongTests::Long { full, filter, arguments, .. }), .. } => {
             long::run(&filter.unwrap_or_default(), full, &arguments)
         }
         Task::Puzzles => page::build_puzzle_worker(),
@@ -150,7 +158,8 @@ fn main() -> ExitCode {
         Task::Gate { name, arguments } => long::gate(name.as_deref(), &arguments),
         Task::Book => book::build(false),
         Task::Site => site::build_all(),
-        Task::Dist { native } => dist::build(native),
+        Task::Dist { wheel: true, .. } => dist::build_own_wheel(),
+        Task::Dist { native, .. } => dist::build(native),
         Task::Messages { check } => messages::run(check),
     };
     match outcome {

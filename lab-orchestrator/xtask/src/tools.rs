@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use crate::command::{PlainCommand, install, install_unless, is_installed, is_root};
 
 /// A tool's programs, its Debian packages, and the filterset of its tests.
-const TOOLS: [(&[&str], &str, &str); 10] = [
+const TOOLS: [(&[&str], &str, &str); 11] = [
     (&["python3"], "python3", "test(/situations::|^long::unchanged::/)"),
     (
         &["patroni", "psql"],
@@ -17,6 +17,7 @@ const TOOLS: [(&[&str], &str, &str); 10] = [
         "test(/^long::(unchanged::)?patroni/)",
     ),
     (&["age"], "age", "test(/with_age::|with_seaweedfs::/)"),
+    (&["curl", "python3"], "curl python3", "test(/^action::/)"),
     (&["strace"], "strace", "test(/^strace::|disk_faults_work_on_etcd/)"),
     (&["openssl"], "openssl", "test(openssl::)"),
     (&["npm"], "npm", BROWSER),
@@ -55,6 +56,10 @@ pub(crate) fn missing() -> Vec<(String, &'static str)> {
     if !is_installed("weed") {
         let what = "install SeaweedFS's program `weed` (conda-forge: seaweedfs)";
         missing.push((what.to_owned(), "test(with_seaweedfs::)"));
+    }
+    if !["actionlint", "shellcheck"].into_iter().all(is_installed) {
+        let what = "install actionlint and ShellCheck (conda-forge: actionlint shellcheck)";
+        missing.push((what.to_owned(), "test(with_actionlint)"));
     }
     if !["kubeadm", "kube-apiserver", "kubectl"].into_iter().all(is_installed) {
         let what = "install Kubernetes (conda-forge: kubernetes-server kubernetes-client)";

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::command::{PlainCommand, say};
 use crate::page::{self, WASM};
-use crate::{deny, nextest};
+use crate::{dependencies, nextest};
 
 /// Packages that must build for wasm: the page, the simulated lab, and packages that these use.
 const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-state -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
@@ -62,7 +62,7 @@ fn features() -> Result<()> {
 /// Checks formats, licences, dependencies and lints.
 pub(crate) fn run_on_the_host() -> Result<()> {
     PlainCommand::cargo("fmt --all --check").run()?;
-    deny::check()?;
+    dependencies::check()?;
     features()?;
     lints()
 }

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
-use super::programs::Programs;
 use super::release::Release;
 use crate::command::PlainCommand;
 use crate::{lab, page, places};
@@ -33,13 +32,12 @@ struct Component {
 pub(super) struct Contents(Vec<Component>);
 
 impl Contents {
-    /// Reads the dependencies of the programs and of the page, without those that only run during
-    /// the build.
-    pub(super) fn read(programs: &Programs) -> Result<Self> {
+    /// Reads the dependencies of the programs for one of Rust's targets and those of the page, without
+    /// those that only run during the build.
+    pub(super) fn read(native: &str) -> Result<Self> {
         let mut linked = BTreeSet::new();
-        let native = programs.architecture.target();
         let in_browser = ("-p lab-ui -p lab-worker", page::WASM);
-        for (packages, target) in [(lab::PACKAGES, native.as_str()), in_browser] {
+        for (packages, target) in [(lab::PACKAGES, native), in_browser] {
             let list = "tree --locked --edges normal,no-proc-macro --prefix none --format {p}";
             let list = PlainCommand::cargo(&format!("{list} {packages} --target {target}"));
             let text = list.quietly().read()?;
@@ -47,7 +45,7 @@ impl Contents {
         }
         let metadata = PlainCommand::cargo("metadata --locked --format-version 1").quietly();
         let metadata: Value = serde_json::from_str(&metadata.read()?)?;
-        let mut components = outside_cargo()?;
+        let mut components = outside_cargo(native)?;
         for package in metadata["packages"].as_array().context("find the packages")? {
             let text = |key: &str| package[key].as_str().unwrap_or_default().to_owned();
             // Our own packages have their path in the list, so they do not match.
@@ -133,7 +131,7 @@ fn licence_files(package: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Returns the components that are not in `Cargo.lock`.
-fn outside_cargo() -> Result<Vec<Component>> {
+fn outside_cargo(target: &str) -> Result<Vec<Component>> {
     let rustc =
         |arguments: &[&str]| PlainCommand::new("rustc", arguments.to_vec()).quietly().read();
     let version = rustc(&["--version"])?;
@@ -147,10 +145,13 @@ fn outside_cargo() -> Result<Vec<Component>> {
     };
     let fonts = places::ui().join("fonts");
     let version = version.split(' ').nth(1).unwrap_or_default();
-    Ok(vec![
+    let mut components = vec![
         component("rust-std", version, "MIT OR Apache-2.0", rust_texts.join("licenses/MIT.txt")),
-        component("musl", "", "MIT", "/usr/share/doc/musl/copyright".into()),
         component("Inter", "", "OFL-1.1", fonts.join("Inter-OFL.txt")),
         component("JetBrains Mono", "", "OFL-1.1", fonts.join("JetBrainsMono-OFL.txt")),
-    ])
+    ];
+    if target.ends_with("musl") {
+        components.push(component("musl", "", "MIT", "/usr/share/doc/musl/copyright".into()));
+    }
+    Ok(components)
 }

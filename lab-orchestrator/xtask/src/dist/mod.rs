@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  page, book ─► static programs ─┬─► tarball, and a second one with the symbols
-//!  manuals, completions ──────────┼─► Debian packages
+//!  manuals, completions ──────────┼─► Debian packages, Python wheel
 //!  licences, SBOM ────────────────┴─► OCI image                        ─► SHA256SUMS
 //! ```
 //!
@@ -17,6 +17,7 @@ mod programs;
 mod release;
 mod tarball;
 mod tree;
+mod wheel;
 
 use std::fs;
 use std::path::PathBuf;
@@ -24,9 +25,9 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use crate::command::{PlainCommand, say};
-use crate::{book, page, places};
+use crate::{book, lab, page, places};
 use contents::Contents;
-use programs::ARCHITECTURES;
+use programs::{ARCHITECTURES, PROGRAMS, Program, TRAINING};
 use release::Release;
 use tree::Tree;
 
@@ -39,7 +40,10 @@ pub(crate) fn folder() -> PathBuf {
 pub(crate) fn build(only_native: bool) -> Result<()> {
     let mut architectures = Vec::from_iter(&ARCHITECTURES);
     architectures.sort_by_key(|architecture| !architecture.is_native());
-    anyhow::ensure!(architectures[0].is_native(), "build here: it needs x86-64 or arm64");
+    anyhow::ensure!(
+        cfg!(target_os = "linux") && architectures[0].is_native(),
+        "build here: it needs Linux on x86-64 or arm64. Elsewhere use `cargo dist --wheel`"
+    );
     architectures.truncate(if only_native { 1 } else { ARCHITECTURES.len() });
     for architecture in &architectures {
         architecture.provide_tools()?;
@@ -51,16 +55,35 @@ pub(crate) fn build(only_native: bool) -> Result<()> {
     let built = architectures.into_iter().map(|it| programs::build(it, &release));
     let built = built.collect::<Result<Vec<_>>>()?;
 
-    let (output, contents) = (Tree::empty(folder())?, Contents::read(&built[0])?);
+    let output = Tree::empty(folder())?;
+    let contents = Contents::read(&built[0].architecture.target())?;
     output.write("LICENSES.txt", contents.licences()?)?;
     output.write("raftlab.cdx.json", contents.sbom(&release))?;
     let manuals = manual::write_all(&built[0], &release)?;
     for programs in &built {
         tarball::write(programs, &manuals, &release, &output)?;
         debian::write(programs, &manuals, &release, &output)?;
+        let platforms = wheel::static_platforms(programs.architecture.processor);
+        wheel::write(&programs.files, &platforms, &output)?;
     }
     image::write(&built, &release, &output)?;
     write_checksums(&output)
+}
+
+/// Builds only a wheel, with the release programs of this machine.
+pub(crate) fn build_own_wheel() -> Result<()> {
+    lab::build()?;
+    lab::build_training_program()?;
+    let programs = Tree::temporary("programs-own")?;
+    for Program { name, .. } in PROGRAMS.into_iter().chain([TRAINING]) {
+        programs.copy_program(name, places::release(name))?;
+        PlainCommand::new("strip", [programs.path(name)]).quietly().run()?;
+    }
+    let host = PlainCommand::new("rustc", ["--print", "host-tuple"]).quietly().read()?;
+    let output = Tree::empty(folder())?;
+    output.write("LICENSES.txt", Contents::read(host.trim())?.licences()?)?;
+    wheel::write(&programs, &[wheel::own_platform()], &output)?;
+    print_sizes(&output)
 }
 
 fn write_checksums(output: &Tree) -> Result<()> {
@@ -68,7 +91,11 @@ fn write_checksums(output: &Tree) -> Result<()> {
     let names = files.iter().filter_map(|path| path.file_name()?.to_str());
     let sums = PlainCommand::new("sha256sum", names).in_folder(output.root()).quietly().read()?;
     output.write("SHA256SUMS", sums)?;
-    for path in files {
+    print_sizes(output)
+}
+
+fn print_sizes(output: &Tree) -> Result<()> {
+    for path in page::files_below(output.root())? {
         say(&format!("dist: {:>11} bytes  {}", fs::metadata(&path)?.len(), path.display()));
     }
     Ok(())

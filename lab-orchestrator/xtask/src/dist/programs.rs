@@ -43,7 +43,7 @@ pub(super) struct Architecture {
     /// The name in Debian and in OCI.
     pub(super) name: &'static str,
     /// The name in Rust and in GNU's tools.
-    processor: &'static str,
+    pub(super) processor: &'static str,
 }
 
 pub(super) static ARCHITECTURES: [Architecture; 2] = [
