@@ -1,4 +1,4 @@
-//! Plays a lesson of the first track. `book/src/by-hand.md` describes its file.
+//! Plays a lesson of the first track. `book/src/authors.md` describes its file.
 //!
 //! A lesson has scenes, and each scene is a new game with every rule on. A step describes the cluster
 //! as it is, and then offers one move. So the pictures come from the members, and the file has only

@@ -41,7 +41,7 @@ pub(super) enum Command {
     Do(Do),
     /// Show an existing cluster on the page without changing it.
     Attach(Attach),
-    /// Show a recorded run on the page.
+    /// Show a recorded run on the page; also `open`.
     #[command(alias = "open")]
     Replay(Replay),
     /// List scenarios, lessons, drills and recorded runs.

@@ -17,7 +17,7 @@ use crate::trials::{self, CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Tool {
-    /// Perform scenarios on real processes and judge them.
+    /// Perform scenarios on real processes and judge them; also `drill`.
     ///
     /// `raft-lab drill` is the same command, with one exception: at a terminal, `raft-lab drill NAME`
     /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.

@@ -138,7 +138,7 @@ impl Component for StartPage {
                 if has_no_server() { "Twins: one setting, two clusters" } else { "" },
             ),
             link("", "book/teaching.html", "Teach a class"),
-            link("", "book/scenarios.html", "Run failures in your CI"),
+            link("", "book/ci.html", "Run failures in your CI"),
         ];
         let main = vec![
             tag("div", "hero", vec![tag("div", "", words), self.render_cluster(&first_lesson)]),

@@ -259,7 +259,7 @@ impl PuzzlePage {
                 "beside",
                 vec![
                     tag("label", "button", vec!["Open a file".into(), file]),
-                    link("sub", "book/puzzles.html#write-a-puzzle", "Write your own puzzle"),
+                    link("sub", "book/authors.html#write-a-puzzle", "Write your own puzzle"),
                 ],
             ),
         ]);
