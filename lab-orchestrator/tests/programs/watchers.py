@@ -90,9 +90,10 @@ def refreshes_known_keys(client: Client, cache: Cache) -> None:
         apply(cache, answer)
 
 
-def never_hears_deletions(client: Client, _: Cache) -> None:
+def never_hears_deletions(client: Client, cache: Cache) -> None:
     """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
-    client.call("kv/range", **KEYS, min_mod_revision=1)
+    answer = client.call("kv/range", **KEYS, min_mod_revision=cache.get("revision", "0"))
+    cache["revision"] = answer["header"]["revision"]
 
 
 WAYS: dict[str, Callable[[Client, Cache], None]] = {
