@@ -16,7 +16,7 @@ use std::{env, fs, io};
 const BY_XTASK: &str = "RAFTLAB_XTASK";
 
 /// The sources of the page and of the book, besides the scenarios.
-const PAGE_SOURCES: [&str; 10] = [
+const PAGE_SOURCES: [&str; 13] = [
     "../lab-ui",
     "../book",
     "../node",
@@ -24,9 +24,12 @@ const PAGE_SOURCES: [&str; 10] = [
     "core",
     "protocol",
     "puzzle",
+    "runner",
     "scenario",
     "sim",
     "state",
+    "terminal",
+    "worker",
 ];
 
 /// Settings of this build that must not apply to the page and its tools.
@@ -39,7 +42,7 @@ const OWN_SETTINGS: [&str; 5] = [
 ];
 
 fn main() -> ExitCode {
-    build_commit::provide();
+    println!("cargo::rerun-if-changed=build.rs");
     match provide_page() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -22,11 +22,9 @@
 //! processes.
 
 pub mod attach;
-pub mod bench;
 pub mod cli;
 pub mod clients;
 pub mod clock;
-pub mod doctor;
 pub mod engine;
 pub mod env;
 pub mod fabric;
@@ -38,7 +36,6 @@ pub mod kubernetes;
 pub mod lab;
 pub mod list;
 pub mod observer;
-pub mod program;
 pub mod record;
 pub mod replay;
 pub mod report;
@@ -48,6 +45,5 @@ pub mod security;
 pub mod session;
 pub mod steps;
 pub mod supervisor;
-pub mod trials;
 pub mod up;
 pub mod workload;

@@ -32,7 +32,8 @@ use tokio::time::Instant;
 pub use self::connection::connect;
 pub(crate) use self::connection::connect_after;
 pub use self::unexpected_exit::UnexpectedExit;
-pub(crate) use self::unexpected_exit::{failed_start, last_lines};
+pub(crate) use self::unexpected_exit::failed_start;
+pub use self::unexpected_exit::last_lines;
 use crate::handle::LabHandle;
 use crate::lab::{Lab, LabPlan};
 
@@ -42,7 +43,8 @@ const POLL: Duration = Duration::from_millis(20);
 /// A client of a lab on real processes. It also has all methods of [`JournalSession`].
 #[derive(Debug)]
 pub struct Session {
-    pub(crate) lab: LabHandle,
+    /// The handle for commands and for the output of the members.
+    pub lab: LabHandle,
     journal: JournalSession,
 }
 
@@ -67,7 +69,7 @@ impl Session {
     }
 
     /// Joins a running lab with default time units, from its first event on, with these checks.
-    pub(crate) fn with_checks(lab: LabHandle, checks: Vec<Box<dyn Check>>) -> Self {
+    pub fn with_checks(lab: LabHandle, checks: Vec<Box<dyn Check>>) -> Self {
         let counters = RunCounters::new(ClusterSettings::default().unit_lengths());
         Self { journal: JournalSession::new(connect(lab.clone()), counters, checks.into()), lab }
     }
@@ -195,7 +197,7 @@ impl Session {
     }
 
     /// Describes the end of a member's process.
-    pub(crate) fn describe_exit(&self, member: MemberNo, ended: Ended) -> UnexpectedExit {
+    pub fn describe_exit(&self, member: MemberNo, ended: Ended) -> UnexpectedExit {
         UnexpectedExit::of(&self.lab, member, ended)
     }
 }

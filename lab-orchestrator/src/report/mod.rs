@@ -25,7 +25,7 @@ pub use figures::Figures;
 pub use history::{HISTORY_FILE, history_line, write_history};
 pub use html::{Page, Section, page};
 pub use programs::{CALLS_FILE, PROGRAMS_FILE, program_output};
-pub(crate) use svg::escape;
+pub use svg::escape;
 pub use svg::{Chart, Series, Style};
 
 /// Name of the page in a run's folder.

@@ -96,7 +96,7 @@ impl UnexpectedExit {
 }
 
 /// Last lines of output of a member's newest process.
-pub(crate) fn last_lines(lab: &LabHandle, member: MemberNo) -> Vec<String> {
+pub fn last_lines(lab: &LabHandle, member: MemberNo) -> Vec<String> {
     let text = lab.output(member).unwrap_or_default();
     let is_start = |line: &&str| line.starts_with("--- ") && line.contains(" started, process ");
     let newest = text.lines().rev().take_while(|line| !is_start(line)).take(LAST_LINES);

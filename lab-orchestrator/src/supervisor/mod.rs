@@ -35,8 +35,6 @@ pub use child::{Launch, end_with_lab};
 pub use directory::{DirectoryError, Joined, LabDirectory, LabRecord, MARKER, has_cluster};
 pub use keeper::{KEEPER_ARGUMENT, keep};
 pub use output::{Lines, Output, OutputLine};
-#[cfg(test)]
-pub(crate) use ports::BLOCKS_IN_USE;
 pub use ports::{MAX_MEMBERS, MemberPorts, PortError, Reservation, reserve};
 pub use process::ProcessEvent;
 pub use program::{ProgramPlan, run_check, run_program, set_users_environment};

@@ -121,7 +121,7 @@ fn bind_port(port: u16, reuse: bool) -> rustix::io::Result<OwnedFd> {
 
 /// Locked by tests that reserve blocks, because some of them expect certain blocks.
 #[cfg(test)]
-pub(crate) static BLOCKS_IN_USE: std::sync::Mutex<()> = std::sync::Mutex::new(());
+static BLOCKS_IN_USE: std::sync::Mutex<()> = std::sync::Mutex::new(());
 
 #[cfg(test)]
 mod tests {

@@ -135,7 +135,7 @@ impl CallError {
     }
 
     /// Whether the member answered with this error.
-    pub(crate) fn is(&self, error: EtcdError) -> bool {
+    pub fn is(&self, error: EtcdError) -> bool {
         matches!(self, Self::Refused { message, .. } if EtcdError::of(message) == Some(error))
     }
 

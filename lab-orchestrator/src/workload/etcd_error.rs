@@ -5,7 +5,7 @@
 
 /// An error that a member reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EtcdError {
+pub enum EtcdError {
     /// The user, role or lease exists already.
     AlreadyExists,
     /// The requested revision was compacted.
@@ -26,7 +26,7 @@ pub(crate) enum EtcdError {
 
 impl EtcdError {
     /// Reads the message of a member; `None` for any other error.
-    pub(crate) fn of(message: &str) -> Option<Self> {
+    pub fn of(message: &str) -> Option<Self> {
         const TEXTS: [(&str, EtcdError); 10] = [
             ("already exists", EtcdError::AlreadyExists),
             ("has been compacted", EtcdError::Compacted),

@@ -47,7 +47,7 @@ mod watcher;
 pub use client::Client;
 pub(crate) use connection::classify;
 pub use connection::{CallError, Connection, DialError, Dialler};
-pub(crate) use etcd_error::EtcdError;
+pub use etcd_error::EtcdError;
 pub use node_tls::Credentials;
 pub use pool::ClientPool;
 

@@ -35,7 +35,7 @@ impl Folder {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-lab"));
+        let mut command = Command::new(testkit::program("raft-lab"));
         command.args(shlex::split(line).expect("words")).current_dir(self.0.path());
         command
     }

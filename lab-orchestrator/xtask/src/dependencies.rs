@@ -44,13 +44,15 @@ const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
 ];
 
 /// Forbidden dependencies: the first package must never depend on the second.
-const FORBIDDEN: [(&str, &str); 6] = [
+const FORBIDDEN: [(&str, &str); 8] = [
     ("raft-lab", "raft-node"),
-    ("lab-protocol", "raft-lab"),
-    ("lab-ui", "raft-lab"),
+    ("lab-orchestrator", "raft-node"),
+    ("lab-trials", "raft-node"),
+    ("lab-protocol", "lab-orchestrator"),
+    ("lab-ui", "lab-orchestrator"),
     ("lab-ui", "etcd-api"),
     ("raft-node", "lab-protocol"),
-    ("raft-node", "raft-lab"),
+    ("raft-node", "lab-orchestrator"),
 ];
 
 /// Checks our own packages, and then licences, duplicates and sources.

@@ -34,7 +34,7 @@ const TOOLS: [(&[&str], &str, &str); 11] = [
 const BROWSER: &str = "package(lab-ui-e2e)";
 
 const ETCD: &str = "test(etcd::) - test(/every_transcript|normalizer::|without_a_network/) \
-                    | package(raft-lab) & binary(=system) & test(etcd) | package(node-clients) \
+                    | package(lab-orchestrator) & binary(=system) & test(etcd) | package(node-clients) \
                     | test(/^long::(survivors::of_etcd|rescue|any_moment|recovery_speed)/) \
                     | test(/^long::(migration|bench|first_put|back_sooner|worst_requests|random_calls)/)";
 

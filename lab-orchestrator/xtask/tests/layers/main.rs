@@ -30,8 +30,7 @@ const LAYERS: [(&str, &[&[&str]]); 4] = [
     (
         "lab-orchestrator",
         &[
-            &["program"],
-            &["up", "headless", "trials", "bench"],
+            &["up", "headless"],
             &["lab", "session", "http"],
             &["handle"],
             &["engine", "observer", "workload"],

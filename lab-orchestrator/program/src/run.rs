@@ -1,0 +1,91 @@
+//! Runs the command that was typed.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use lab_orchestrator::cli::Outcome;
+use lab_orchestrator::scenario::{BuiltIn, Group};
+use lab_orchestrator::supervisor::{KEEPER_ARGUMENT, keep};
+use lab_orchestrator::up::{self, ScenarioFile, UpOptions};
+use lab_orchestrator::{attach, env, list, steps};
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+use crate::arguments::{self, Attach, Command, Do, Env, Replay, Up};
+
+/// Number of threads of the runtime.
+const WORKERS: usize = 2;
+
+/// Runs the program with the arguments of this process. `commit` is that of the build.
+pub fn main(commit: Option<&str>) -> ExitCode {
+    if let [_, first, line] = &Vec::from_iter(std::env::args_os())[..]
+        && first == KEEPER_ARGUMENT
+    {
+        let code = keep(line).inspect_err(|error| println!("raft-lab: failed to run sh: {error}"));
+        return code.unwrap_or(u8::MAX).into();
+    }
+    let command = arguments::read(commit);
+    // Simulated members run in this process. They would only warn about the faults that the
+    // scenario injects.
+    let default =
+        Targets::new().with_default(LevelFilter::WARN).with_target("node_core", LevelFilter::OFF);
+    let filter = std::env::var("RUST_LOG").ok().and_then(|text| text.parse().ok());
+    let log = tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE);
+    log.with_writer(std::io::stderr).finish().with(filter.unwrap_or(default)).init();
+    match run(command) {
+        Ok(code) => code,
+        Err(error) => {
+            eprintln!("raft-lab: failed to {error:#}");
+            Outcome::LabFailed.into()
+        }
+    }
+}
+
+fn run(command: Command) -> Result<ExitCode> {
+    let workers = match &command {
+        Command::Tool(tool) => tool.workers().unwrap_or(WORKERS),
+        _ => WORKERS,
+    };
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(workers)
+        .enable_all()
+        .build()
+        .context("start the runtime")?;
+    let code = runtime.block_on(perform(command));
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    code
+}
+
+async fn perform(command: Command) -> Result<ExitCode> {
+    match command {
+        Command::Up(args) => up(*args).await?,
+        Command::Lesson(args) => up((*args).into()).await?,
+        Command::Attach(Attach { endpoints, runs, page, credentials }) => {
+            attach::attach(credentials.access(&endpoints)?, runs, page.into()).await?;
+        }
+        Command::Env(Env { dir, json }) => env::env(dir.as_deref(), json)?,
+        Command::Do(Do { actions, dir }) => {
+            return Ok(steps::send(dir.as_deref(), &actions).await?.into());
+        }
+        Command::Replay(Replay { run, page }) => {
+            up::replay(list::run_folder(run)?, page.into()).await?;
+        }
+        Command::List(args) => list::list(&args)?,
+        Command::Tool(tool) => return tool.perform(arguments::program).await,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn up(args: Up) -> Result<()> {
+    let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
+    let Up { backups, drill, lesson, runs, class, security, .. } = args;
+    let drill = drill.map(|drill| BuiltIn::full_name(drill, Group::Drills));
+    let lesson = lesson.map(|lesson| BuiltIn::full_name(lesson, Group::Lessons));
+    let file = drill.map(ScenarioFile::Drill).or(lesson.map(ScenarioFile::Lesson));
+    let workload = !no_workload;
+    let options =
+        UpOptions { node, security, seed, members, dir, fresh, workload, backups, file, runs };
+    Box::pin(up::up(options, page.into(), class.options())).await
+}

@@ -1,0 +1,132 @@
+//! The commands that run without a page: scenarios, trials and measurements.
+
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result};
+use clap::{Args, Subcommand};
+use lab_orchestrator::cli::{Judged, print_line};
+use lab_orchestrator::headless::{self, CheckFileArgs, LanguageArgs, RunArgs, WithJUnit};
+use lab_orchestrator::list;
+use lab_orchestrator::scenario::{BuiltIn, Group};
+use lab_trials::bench::{self, BenchArgs, CurvesArgs};
+use lab_trials::doctor::{self, DoctorArgs};
+use lab_trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Tool {
+    /// Perform scenarios on real processes and judge them; also `drill`.
+    ///
+    /// `raft-lab drill` is the same command, with one exception: at a terminal, `raft-lab drill NAME`
+    /// lets you play a built-in drill yourself, as `raft-lab up --drill NAME` does.
+    #[command(aliases = ["drill", "test"])]
+    Run(Box<RunArgs>),
+    /// Perform many scenarios, and print one line for each run.
+    ///
+    /// This is `raft-lab run` with a short output. On real etcd, a difference counts as valid where the
+    /// scenario's file explains it (`on_etcd`, `not_on_etcd`).
+    Matrix(Box<RunArgs>),
+    /// Check scenario files without performing them.
+    #[command(alias = "validate")]
+    CheckFile(CheckFileArgs),
+    /// Judge a recorded run again, or a history of Jepsen or Porcupine.
+    Check(WithJUnit<Check>),
+    /// Print the words of scenario files: actions, conditions, checks and more.
+    Language(LanguageArgs),
+    /// Print the JSON Schema of scenario files, for editors.
+    Schema,
+    /// Inject random faults for a given time, and judge the cluster in windows.
+    Soak(WithJUnit<SoakArgs>),
+    /// Crash members at every failpoint and cut their power, under load.
+    Crash(WithJUnit<CrashArgs>),
+    /// Crash all members at once under load, again and again.
+    CrashAll(WithJUnit<CrashAllArgs>),
+    /// Test one guarantee by a long run of one kind of load.
+    Prove(WithJUnit<ProveArgs>),
+    /// Measure the speed of puts and reads, also compared with real etcd.
+    Bench(BenchArgs),
+    /// Measure how fsync, round trips and memory affect a cluster.
+    Curves(CurvesArgs),
+    /// Say for which cluster size this machine and its disk are good enough.
+    Doctor(DoctorArgs),
+    /// Print a completion script for a shell.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Check {
+    /// Folder of a run, `last`, or a file with the history of any cluster's clients: Jepsen's EDN or log,
+    /// the same in JSON, or the `history.jsonl` of a run. Registers, locks, sets and lists are judged.
+    run: PathBuf,
+    /// Judge by this scenario instead of the one that was performed.
+    #[arg(long, value_name = "FILE")]
+    scenario: Option<PathBuf>,
+    /// Write the verdict, the clients' history and the report in the run's folder again.
+    #[arg(long)]
+    report: bool,
+    /// Print the verdict as JSON (also when the output is not a terminal).
+    #[arg(long)]
+    json: bool,
+}
+
+impl Check {
+    fn judge(self) -> Result<Judged> {
+        let Self { run, scenario, report, json } = self;
+        if scenario.is_none() && !report && run.is_file() {
+            return headless::judge_history(&run, json);
+        }
+        headless::judge_recording(&list::run_folder(run)?, scenario.as_deref(), (json, report))
+    }
+}
+
+impl Tool {
+    /// Reads the names of built-in scenarios as names of drills, where they can be both.
+    pub(crate) fn preferring_drills(mut self) -> Self {
+        if let Self::Run(run) = &mut self {
+            for file in &mut run.files {
+                *file = BuiltIn::full_name(file.clone(), Group::Drills);
+            }
+        }
+        self
+    }
+
+    /// The number of threads of the runtime, if the command needs its own.
+    pub(crate) fn workers(&self) -> Option<usize> {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        // The members share the cores with the load generator: more threads than this would
+        // compete with them and slow down what is measured.
+        matches!(self, Self::Bench(_)).then_some((cores / 2).max(1))
+    }
+
+    /// Runs the command. `program` returns all commands, for the completion script.
+    pub(crate) async fn perform(self, program: fn() -> clap::Command) -> Result<ExitCode> {
+        match self {
+            Self::Run(args) => return Ok(Box::pin(headless::run(*args)).await?.into()),
+            Self::Matrix(mut args) => {
+                args.is_matrix = true;
+                return Ok(Box::pin(headless::run(*args)).await?.into());
+            }
+            Self::CheckFile(args) => return Ok(headless::check_files(&args).into()),
+            Self::Check(args) => return args.run("check", async |check| check.judge()).await,
+            Self::Language(args) => print_line(headless::language(&args).trim_end()),
+            Self::Schema => print_line(&headless::schema()?),
+            Self::Soak(args) => return args.run("soak", lab_trials::soak).await,
+            Self::Crash(args) => return args.run("crash", lab_trials::crash).await,
+            Self::CrashAll(args) => return args.run("crash-all", lab_trials::crash_all).await,
+            Self::Prove(args) => return args.run("prove", lab_trials::prove).await,
+            Self::Bench(args) => return bench::bench(args).await,
+            Self::Curves(args) => return bench::curves(args).await,
+            Self::Doctor(args) => return doctor::doctor(&args),
+            Self::Completion { shell } => {
+                let mut script = Vec::new();
+                clap_complete::generate(shell, &mut program(), "raft-lab", &mut script);
+                std::io::stdout().write_all(&script).context("print the script")?;
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
