@@ -92,6 +92,9 @@ pub(crate) struct Up {
     /// Start without clients; they can be started on the page.
     #[arg(long)]
     pub(crate) no_workload: bool,
+    /// Puts a second, and as many reads, with which the free lab's clients start; 50 by default.
+    #[arg(long, overrides_with = "rate", value_parser = clap::value_parser!(u32).range(1..=2000))]
+    pub(crate) rate: Option<u32>,
     /// Play this drill, a file or a name such as two-disks: something happens to the
     /// cluster, and you recover it, on the page or with commands of your own. If it has questions,
     /// Enter skips them; without a terminal, they are skipped unless a page connects within 10 s.
@@ -148,6 +151,7 @@ impl From<Lesson> for Up {
             seed,
             workload: false,
             no_workload: false,
+            rate: None,
             drill: None,
             lesson: Some(name),
             backups: None,

@@ -9,6 +9,7 @@ use lab_orchestrator::scenario::{BuiltIn, Group};
 use lab_orchestrator::supervisor::{KEEPER_ARGUMENT, keep};
 use lab_orchestrator::up::{self, ScenarioFile, UpOptions};
 use lab_orchestrator::{attach, env, list, steps};
+use lab_protocol::WorkloadSpec;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -79,12 +80,17 @@ async fn perform(command: Command) -> Result<ExitCode> {
 }
 
 async fn up(args: Up) -> Result<()> {
-    let Up { members, page, dir, fresh, node, seed, no_workload, .. } = args;
+    let Up { members, page, dir, fresh, node, seed, no_workload, rate, .. } = args;
     let Up { backups, drill, lesson, runs, class, security, .. } = args;
     let drill = drill.map(|drill| BuiltIn::full_name(drill, Group::Drills));
     let lesson = lesson.map(|lesson| BuiltIn::full_name(lesson, Group::Lessons));
     let file = drill.map(ScenarioFile::Drill).or(lesson.map(ScenarioFile::Lesson));
-    let workload = !no_workload;
+    let with_rate = |rate| WorkloadSpec {
+        puts_per_second: rate,
+        reads_per_second: rate,
+        ..WorkloadSpec::default()
+    };
+    let workload = (!no_workload).then(|| rate.map(with_rate).unwrap_or_default());
     let options =
         UpOptions { node, security, seed, members, dir, fresh, workload, backups, file, runs };
     Box::pin(up::up(options, page.into(), class.options())).await

@@ -47,6 +47,7 @@ pub(super) fn secured_plan(options: &UpOptions) -> Result<LabPlan> {
 pub(super) async fn keep_workload_running(
     handle: &LabHandle,
     shown: &watch::Receiver<ServedRun>,
+    default: &WorkloadSpec,
     mut is_due: bool,
 ) -> Infallible {
     // While the lab starts over, it refuses the command. Then the next check tries again.
@@ -55,7 +56,7 @@ pub(super) async fn keep_workload_running(
     let mut run_with_workload = None;
     loop {
         let (run, is_ready, is_default) = handle.journal().with_state(|state| {
-            let is_default = state.workload.as_ref() == Some(&WorkloadSpec::default());
+            let is_default = state.workload.as_ref() == Some(default);
             let is_ready = (is_due || state.leader().is_some())
                 && state.authentication != Authentication::Planned;
             (state.run.clone(), is_ready, is_default)
@@ -63,7 +64,7 @@ pub(super) async fn keep_workload_running(
         let is_shown = shown.borrow().lab.as_ref().is_some_and(|lab| lab.is_same_lab(handle));
         let has_workload = run_with_workload.as_ref() == Some(&run);
         if is_shown && !has_workload && is_ready {
-            if set(WorkloadSpec::default()).await {
+            if set(default.clone()).await {
                 (run_with_workload, is_due) = (Some(run), false);
             }
         } else if !is_shown && has_workload && is_default && set(WorkloadSpec::idle()).await {

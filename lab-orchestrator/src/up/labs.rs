@@ -211,10 +211,10 @@ impl Labs {
         let mut lab =
             HostedLab::start(free::secured_plan(options)?, token, runs.as_deref()).await?;
         print_other_lab("the secured lab", &lab.lab, &lab.token_file);
-        if options.workload {
+        if let Some(workload) = options.workload.clone() {
             let shown = self.shown_run();
             lab.begin(async move |handle| {
-                match free::keep_workload_running(&handle, &shown, false).await {}
+                match free::keep_workload_running(&handle, &shown, &workload, false).await {}
             });
         }
         self.show(None, Some(lab));
@@ -259,16 +259,18 @@ impl Labs {
     }
 
     fn begin_free(&mut self) {
-        let (shown, has_workload) = (self.shown_run(), self.starter.options.workload);
+        let shown = self.shown_run();
+        let workload = self.starter.options.workload.clone();
         let (is_first, must_start) = (self.is_first, self.is_first && !self.is_resumed);
         let Some(free) = &mut self.free else { return };
         free.begin(async move |handle| {
             let none = BTreeSet::new();
-            tokio::select! {
+            let clients = async {
                 // The command has already waited for the leader of the first lab.
-                never = free::keep_workload_running(&handle, &shown, is_first), if has_workload => {
-                    match never {}
-                }
+                Some(free::keep_workload_running(&handle, &shown, &workload?, is_first).await)
+            };
+            tokio::select! {
+                Some(never) = clients => match never {},
                 exit = failed_start(&handle, &none), if must_start => Err(start_error(&exit)),
                 else => Ok(()),
             }

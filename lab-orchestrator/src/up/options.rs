@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use lab_protocol::WorkloadSpec;
+
 use crate::cli::NodeChoice;
 use crate::security::SecurityArgs;
 
@@ -21,8 +23,8 @@ pub struct UpOptions {
     pub dir: Option<PathBuf>,
     /// Deletes the cluster that is in `dir`, when the free lab starts.
     pub fresh: bool,
-    /// The free lab's clients write and read at the default rates from the start of each run.
-    pub workload: bool,
+    /// The workload with which each run of the free lab starts; `None` for no clients.
+    pub workload: Option<WorkloadSpec>,
     /// Interval between backups in the free lab and in the runs of `file`; `None` for no backups.
     pub backups: Option<Duration>,
     /// The scenario of the first lab. With `None`, the first lab is the free lab.

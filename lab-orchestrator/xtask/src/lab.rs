@@ -18,6 +18,9 @@ pub(crate) const PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab";
 /// dependencies again.
 const QUICK_PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab -p xtask -p book-builder";
 
+/// The load of a lab that is not optimised. The default rate would keep more than one core busy.
+const QUICK_RATE: &str = "--rate=10";
+
 /// The programs that users get.
 pub(crate) const PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab";
 
@@ -81,6 +84,7 @@ pub(crate) fn run(release: bool, arguments: &[String]) -> Result<()> {
     };
     say("everything is built; the lab starts and prints the address of the page");
     let lab = PlainCommand::new(program, ["up"])
+        .with((!release).then_some(QUICK_RATE))
         .with(arguments.iter().filter(|argument| *argument != "--").cloned());
     match become_program(&lab)? {}
 }
@@ -105,6 +109,7 @@ fn build_puzzles_in_the_background() -> Result<()> {
 /// Builds `raft-lab` without optimisation, and becomes it.
 pub(crate) fn run_any_command(arguments: &[String]) -> Result<()> {
     build_quickly()?;
+    say("where a message names the command `raft-lab`, type `cargo raft-lab`");
     let here = std::env::current_dir().context("find the working directory")?;
     let lab = PlainCommand::new(quick("raft-lab"), arguments.iter().cloned()).in_folder(&here);
     match become_program(&lab)? {}

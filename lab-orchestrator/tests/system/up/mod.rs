@@ -33,6 +33,15 @@ fn clients_write_and_read_from_the_start() {
     }
 }
 
+/// `cargo lab` gives a rate before the arguments of its user.
+#[test]
+fn the_clients_start_with_the_last_given_rate() {
+    let lab = Up::start(&["--members=1", "--rate=10", "--rate=7"]);
+    let rates = r#""workload":{"puts_per_second":7,"reads_per_second":7,"#;
+    wait_for("the given rate", || lab.get("/api/state").contains(rates));
+    lab.end();
+}
+
 #[test]
 fn no_client_writes_with_no_workload() {
     let lab = Up::start(&["--no-workload"]);
