@@ -7,7 +7,8 @@ use std::time::Instant;
 use node_recover::archive::time_prefix;
 use node_recover::{At as _, Result, refuse};
 use quick_xml::escape::escape;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 use tempfile::NamedTempFile;
 
 use crate::commands::clock::now;
@@ -30,6 +31,23 @@ td { overflow-wrap: anywhere }
 </style>
 "#;
 
+/// Version of the JSON file's format.
+const VERSION: u64 = 1;
+
+/// The content of the JSON file.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RecordFile<'a> {
+    /// [`VERSION`].
+    restore_test: u64,
+    passed: bool,
+    error: Option<&'a str>,
+    /// The facts that the test has found until its end.
+    #[serde(flatten)]
+    facts: Map<String, Value>,
+}
+
+/// A record whose test still runs.
 pub(super) struct Record {
     /// The JSON file and the page, each with its final path.
     files: [(NamedTempFile, PathBuf); 2],
@@ -72,7 +90,7 @@ impl Record {
     /// Writes both files, and returns the output of the command.
     pub(super) fn write(self, error: Option<&str>) -> Result<TextOrJson> {
         let title = if error.is_none() { "Restore test passed" } else { "Restore test failed" };
-        let mut json = json!({ "restoreTest": 1, "passed": error.is_none(), "error": error });
+        let mut facts = Map::new();
         let verdict = escape(error.unwrap_or(PASSED));
         let mut page = format!("{PAGE_HEAD}<h1>{title}</h1>\n<p>{verdict}</p>\n<table>\n");
         let mut text = format!("{title}\n");
@@ -80,13 +98,15 @@ impl Record {
             let shown = value.as_str().map_or(value.to_string(), str::to_owned);
             page += &format!("<tr><th scope=\"row\">{label}<td>{}\n", escape(&shown));
             text += &format!("  {label}: {shown}\n");
-            json[name] = value;
+            facts.insert(name.to_owned(), value);
         }
         text += &format!(
             "The record is in {} and {}",
             self.files[0].1.display(),
             self.files[1].1.display()
         );
+        let file = RecordFile { restore_test: VERSION, passed: error.is_none(), error, facts };
+        let json = serde_json::to_value(file).expect("all keys are strings");
         let contents = [format!("{json:#}\n"), page + "</table>\n"];
         for ((mut file, path), content) in self.files.into_iter().zip(contents) {
             file.write_all(content.as_bytes())
