@@ -5,7 +5,7 @@ use std::path::Path;
 use node_restore::report::{LogSummary, Report};
 use serde::{Deserialize, Serialize};
 
-use super::survivor::{Obstacle, Survivor, SurvivorContent, Unusable};
+use super::survivor::{Obstacle, Survivor, SurvivorContent, TO_REVISION, Unusable};
 use crate::database::SnapshotFacts;
 use crate::error::{At as _, Result};
 use crate::refuse;
@@ -86,7 +86,9 @@ impl ReportedBackup {
                 log: None,
             }),
         };
-        Survivor { host, arguments, ..Survivor::new(path, content) }
+        // The format has no field for this.
+        let is_moment = arguments.iter().any(|word| word == TO_REVISION);
+        Survivor { host, arguments, is_moment, ..Survivor::new(path, content) }
     }
 }
 
@@ -138,5 +140,20 @@ impl ReportFile {
                 .extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
         database.into_iter().chain([directory]).chain(backups).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_moment_is_still_a_moment_after_a_report() {
+        let reported =
+            |survivor| ReportedBackup::of(survivor).expect("a backup").into_survivor(None);
+        let mut survivor = ReportedBackup::default().into_survivor(None);
+        assert!(!reported(survivor.clone()).is_moment);
+        survivor.name_as_moment("backups".into(), 7);
+        assert!(reported(survivor).is_moment);
     }
 }

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::database::SnapshotFacts;
 
+/// The flag that names a moment of a backup among the arguments of a survivor.
+pub(super) const TO_REVISION: &str = "--to-revision";
+
 /// One input of a plan.
 #[derive(Clone, Debug)]
 pub struct Survivor {
@@ -14,6 +17,8 @@ pub struct Survivor {
     pub host: Option<String>,
     /// The arguments that name it to `snapshot save --data-dir` or to `snapshot restore`.
     pub arguments: Vec<String>,
+    /// Whether the arguments name a revision of a backup, and not a whole file.
+    pub is_moment: bool,
     /// Whether its member had a `--wal-dir`.
     pub has_wal_dir: bool,
     /// The result of reading it.
@@ -58,7 +63,20 @@ pub enum Obstacle {
 impl Survivor {
     /// Returns a survivor on this machine, which its path names alone.
     pub fn new(path: String, content: SurvivorContent) -> Self {
-        Self { arguments: vec![path.clone()], path, host: None, has_wal_dir: false, content }
+        Self {
+            arguments: vec![path.clone()],
+            path,
+            host: None,
+            is_moment: false,
+            has_wal_dir: false,
+            content,
+        }
+    }
+
+    /// Names the survivor to a restore as this revision of `source`, a snapshot or a place with backups.
+    pub fn name_as_moment(&mut self, source: String, revision: i64) {
+        self.arguments = vec![source, TO_REVISION.to_owned(), revision.to_string()];
+        self.is_moment = true;
     }
 
     /// The report, if this is a usable directory.

@@ -9,7 +9,6 @@ use node_restore::bolt::schema::Member;
 use node_restore::report::Report;
 use serde_json::{Value, json};
 
-use super::survivors::TO_REVISION;
 use crate::quote::shell_word;
 use crate::store::Store;
 
@@ -50,9 +49,10 @@ fn unlisted(plan: &RecoveryPlan) -> impl Iterator<Item = String> {
 /// database, or any file beside the reports of these machines.
 fn can_be_confused(plan: &RecoveryPlan, facts: &SnapshotFacts) -> bool {
     let choice = plan.choice();
-    let is_moment = choice.arguments.iter().any(|word| word == TO_REVISION);
     let has_reports = plan.ranked.iter().any(|survivor| survivor.host.is_some());
-    !is_moment && !Store::is_remote(choice.path.as_ref()) && (facts.hash.is_none() || has_reports)
+    !choice.is_moment
+        && !Store::is_remote(choice.path.as_ref())
+        && (facts.hash.is_none() || has_reports)
 }
 
 impl NewCluster {

@@ -21,9 +21,6 @@ use crate::store::Store;
 /// A larger file is not a report.
 const MAX_REPORT_BYTES: u64 = 4 << 20;
 
-/// The flag that names a moment of a backup among the arguments of a survivor.
-pub(super) const TO_REVISION: &str = "--to-revision";
-
 /// The extensions of snapshots and of archives.
 const FILES_OF_KEYS: [&str; 7] = ["db", "gz", "tgz", "tar", "xz", "zst", "zip"];
 
@@ -37,9 +34,12 @@ pub(super) fn print_report(
         true => path.to_owned(),
         false => std::path::absolute(path).unwrap_or(path.to_owned()),
     };
-    let [wal_dir, backup, identity] =
-        [&flags.wal_dir, &flags.backup, &flags.identity].map(|path| path.as_deref().map(absolute));
-    let flags = DirectoryFlags { wal_dir, backup, identity, disputed: flags.disputed.clone() };
+    let flags = DirectoryFlags {
+        wal_dir: flags.wal_dir.as_deref().map(absolute),
+        backup: flags.backup.as_deref().map(absolute),
+        identity: flags.identity.as_deref().map(absolute),
+        disputed: flags.disputed.clone(),
+    };
     let backups = Vec::from_iter(flags.backup.clone());
     let file = read_directory(&absolute(dir), &flags, &backups, &work.meter);
     let of_backup = read_all(&[], &flags, &work.meter).unwrap_or_else(|error| {
@@ -50,6 +50,7 @@ pub(super) fn print_report(
     let backups = of_backup.into_iter().filter_map(ReportedBackup::of).collect();
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let file = ReportFile { host: host.trim().to_owned(), backups, ..file };
+    // The conversion to a JSON value sorts the fields by name.
     print(format!("{}\n", serde_json::json!(file)))?;
     file.error.map_or(Ok(()), |why| Err(Failure::error(why)))
 }
@@ -65,15 +66,16 @@ pub(super) fn read_all(
     let paths: Vec<_> = paths.iter().chain(of_flag).collect();
     let mut by_path = vec![Vec::new(); paths.len()];
     let mut directories = Vec::new();
-    for (at, path) in paths.iter().enumerate() {
+    for (position, path) in paths.iter().enumerate() {
         match SourceKind::of(path)? {
-            SourceKind::Member | SourceKind::Nothing => directories.push(at),
-            SourceKind::Backups => by_path[at] = read_backups(path, flags, meter),
+            SourceKind::Member | SourceKind::Nothing => directories.push(position),
+            SourceKind::Backups => by_path[position] = read_backups(path, flags, meter),
             SourceKind::Folder(files) => {
-                by_path[at] = files.iter().map(|file| read_snapshot(file, flags, meter)).collect();
+                by_path[position] =
+                    files.iter().map(|file| read_snapshot(file, flags, meter)).collect();
             }
             SourceKind::File => {
-                by_path[at] = match read_report(path)? {
+                by_path[position] = match read_report(path)? {
                     Some(report) => report.survivors(),
                     None => vec![read_snapshot(path, flags, meter)],
                 };
@@ -86,17 +88,22 @@ pub(super) fn read_all(
         return Err(Failure::bad_args(text));
     }
     // A log is applied to the newest backup that it continues.
-    let is_backup = |it: &&Survivor| it.snapshot().is_some_and(|facts| facts.hash.is_some());
-    let mut snapshots: Vec<_> = by_path.iter().flatten().filter(is_backup).collect();
+    let mut snapshots: Vec<_> =
+        by_path.iter().flatten().filter(|survivor| is_verified_snapshot(survivor)).collect();
     snapshots.sort_by_key(|survivor| survivor.snapshot().map(|facts| -facts.revision));
     // The backup of a report is on another machine.
     snapshots.retain(|survivor| survivor.host.is_none() || Path::new(&survivor.path).exists());
     let snapshots = snapshots.iter().map(|survivor| PathBuf::from(&survivor.arguments[0]));
     let backups: Vec<_> = flags.backup.clone().into_iter().chain(snapshots).collect();
-    for at in directories {
-        by_path[at] = read_directory(paths[at], flags, &backups, meter).survivors();
+    for position in directories {
+        by_path[position] = read_directory(paths[position], flags, &backups, meter).survivors();
     }
     Ok(by_path.concat())
+}
+
+/// Whether this is a snapshot with a verified hash. A copied database has none.
+fn is_verified_snapshot(survivor: &Survivor) -> bool {
+    survivor.snapshot().is_some_and(|facts| facts.hash.is_some())
 }
 
 /// Returns the entries of the named directories that look like a member's directory, a snapshot or an
@@ -109,8 +116,8 @@ pub(super) fn left_out(paths: &[PathBuf], survivors: &[Survivor]) -> BTreeSet<Pa
     };
     let can_have_keys = |entry: &PathBuf| {
         let name = entry.file_name().unwrap_or_default().to_string_lossy();
-        let is_file_of_keys =
-            entry.extension().is_some_and(|it| FILES_OF_KEYS.iter().any(|known| it == *known));
+        let extension = entry.extension().unwrap_or_default();
+        let is_file_of_keys = FILES_OF_KEYS.iter().any(|known| extension == *known);
         member_dir(entry).is_some() || is_file_of_keys && BackupName::parse(&name).is_none()
     };
     let entries = paths.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
@@ -156,6 +163,7 @@ fn read_directory(
     let skips_disputed = flags.disputed.is_none();
     let reading = Reading { skips_disputed, ..Reading::default() };
     let mut result = member.report(&reading, meter);
+    // Results are compared by trust, then by the end of the log, then by revision.
     let quality = |result: &Result<Report, Failure>| {
         let report = result.as_ref().ok()?;
         Some((report.evidence.as_ref()?.trust, report.log.last, report.revision))
@@ -179,7 +187,9 @@ fn read_directory(
     file.has_linked_log = member.has_linked_log();
     match result {
         Ok(report) => {
-            if skips_disputed && report.evidence.as_ref().is_some_and(|it| it.is_disputed) {
+            if skips_disputed
+                && report.evidence.as_ref().is_some_and(|evidence| evidence.is_disputed)
+            {
                 file.disputed = Some("skip".to_owned());
             }
             ReportFile { member: Some(report), ..file }
@@ -194,40 +204,73 @@ fn read_directory(
             // etcd makes a database without keys before it finds that it cannot start.
             database: SnapshotFacts::read(&member.database(), meter)
                 .ok()
-                .filter(|it| it.revision > 1),
+                .filter(|facts| facts.revision > 1),
             database_path: Some(text(&member.database())),
             ..file
         },
     }
 }
 
+/// Returns a survivor that is damaged or cannot be read.
 fn unusable(path: &Path, why: String) -> Survivor {
     let unusable = Unusable { why, obstacle: Obstacle::Damage, log: None };
     Survivor::new(path.display().to_string(), SurvivorContent::Unusable(unusable))
 }
 
-/// Returns a moment as a survivor. `arguments` returns those that name it to a restore.
+/// How the arguments of a restore name a backup.
+#[derive(Clone, Copy)]
+enum NamedBy<'a> {
+    /// Its path alone.
+    Path,
+    /// This place with backups, and a revision.
+    PlaceAndRevision(&'a Path),
+    /// The snapshot that it continues, and a revision.
+    SnapshotAndRevision,
+}
+
+/// Returns a moment of a backup as a survivor, which is unusable if the moment cannot be read.
 fn of_moment(
     moment: Result<BackupMoment, Failure>,
     path: &Path,
     flags: &DirectoryFlags,
-    arguments: impl FnOnce(&BackupMoment) -> Vec<String>,
+    named_by: NamedBy<'_>,
 ) -> Survivor {
-    let read = moment.and_then(|mut moment| Ok((moment.facts()?, arguments(&moment))));
-    match read {
-        Ok((facts, mut arguments)) => {
-            let identity = flags.identity.iter().map(|file| file.display().to_string());
-            arguments.extend(identity.flat_map(|file| ["--identity".to_owned(), file]));
-            let content = SurvivorContent::Snapshot(Box::new(facts));
-            Survivor { arguments, ..Survivor::new(path.display().to_string(), content) }
+    let (facts, moment) = match moment.and_then(|mut moment| Ok((moment.facts()?, moment))) {
+        Ok(read) => read,
+        Err(error) => return unusable(path, error.text),
+    };
+    let content = SurvivorContent::Snapshot(Box::new(facts));
+    let mut survivor = Survivor::new(path.display().to_string(), content);
+    match named_by {
+        NamedBy::Path => {}
+        NamedBy::PlaceAndRevision(place) => {
+            survivor.name_as_moment(place.display().to_string(), moment.revision);
         }
-        Err(error) => unusable(path, error.text),
+        NamedBy::SnapshotAndRevision => {
+            survivor.name_as_moment(moment.snapshot_name().to_owned(), moment.revision);
+        }
     }
+    if let Some(identity) = &flags.identity {
+        survivor.arguments.extend(["--identity".to_owned(), identity.display().to_string()]);
+    }
+    survivor
 }
 
+/// Reads a snapshot or a copied database.
 fn read_snapshot(path: &Path, flags: &DirectoryFlags, meter: &Meter) -> Survivor {
     let moment = source::open_backup(path, flags.identity.as_deref(), meter);
-    of_moment(moment, path, flags, |_| vec![path.display().to_string()])
+    of_moment(moment, path, flags, NamedBy::Path)
+}
+
+/// Whether a revision names only one state of the cluster in this place. Several histories can have
+/// the same revision. Users and alarms change without a new one, so two snapshots can differ too.
+fn has_unique_revisions(place: &Path, catalog: &Catalog) -> bool {
+    let newest_two = Vec::from_iter(catalog.snapshots.iter().rev().take(2));
+    let is_repeated = matches!(newest_two[..], [last, before] if last.revision == before.revision);
+    !is_repeated
+        && catalog.chains().len() <= 1
+        && catalog.earlier_histories(&BTreeSet::new()).is_empty()
+        && source::earlier_histories(place, catalog).is_empty()
 }
 
 /// Returns the newest moment of a place with backups, that of each earlier history, its doubtful
@@ -240,36 +283,28 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
         Ok(opened) => opened,
         Err(error) => return vec![unusable(place, error.0)],
     };
-    // If several histories have a revision, a snapshot names one of them. Users and alarms change
-    // without a new revision, so two snapshots of one revision can differ too.
-    let newest_two = Vec::from_iter(catalog.snapshots.iter().rev().take(2));
-    let is_repeated = matches!(newest_two[..], [last, before] if last.revision == before.revision);
-    let is_unique = !is_repeated
-        && catalog.chains().len() <= 1
-        && catalog.earlier_histories(&BTreeSet::new()).is_empty()
-        && source::earlier_histories(place, &catalog).is_empty();
-    let arguments = |moment: &BackupMoment| {
-        let source = if is_unique { &place.display().to_string() } else { moment.snapshot_name() };
-        vec![source.to_owned(), TO_REVISION.to_owned(), moment.revision.to_string()]
+    let named_by = match has_unique_revisions(place, &catalog) {
+        true => NamedBy::PlaceAndRevision(place),
+        false => NamedBy::SnapshotAndRevision,
     };
     let mut survivors = Vec::new();
     if !catalog.snapshots.is_empty() || catalog.doubtful.is_empty() {
         let newest =
             BackupMoment::open(&store, &catalog, When::Newest, meter).map_err(Failure::from);
         let is_damaged = newest.is_err();
-        survivors.push(of_moment(newest, place, flags, arguments));
+        survivors.push(of_moment(newest, place, flags, named_by));
         if is_damaged {
             let paths =
                 catalog.snapshots.iter().rev().map(|name| store.describe(&name.to_string()));
             let mut older = paths.map(|path| read_snapshot(path.as_ref(), flags, meter));
-            survivors.extend(older.find(|it| it.snapshot().is_some_and(|it| it.hash.is_some())));
+            survivors.extend(older.find(is_verified_snapshot));
         }
     }
     for earlier in source::earlier_histories(place, &catalog) {
         let path = PathBuf::from(store.describe(&earlier.snapshot.to_string()));
         let moment = MomentFlags { to_revision: Some(earlier.revision), to_time: None };
         let moment = source::open(&path, &moment, flags, meter);
-        survivors.push(of_moment(moment, &path, flags, arguments));
+        survivors.push(of_moment(moment, &path, flags, named_by));
     }
     let doubtful = catalog.doubtful.iter().map(|name| store.describe(&format!("{name}{DOUBTFUL}")));
     survivors.extend(doubtful.map(|path| read_snapshot(path.as_ref(), flags, meter)));
@@ -305,7 +340,7 @@ fn decode_text(bytes: &[u8]) -> String {
     match bytes.strip_prefix(b"\xff\xfe") {
         Some(rest) => {
             let units: Vec<_> =
-                rest.as_chunks().0.iter().map(|it| u16::from_le_bytes(*it)).collect();
+                rest.as_chunks().0.iter().map(|pair| u16::from_le_bytes(*pair)).collect();
             String::from_utf16_lossy(&units)
         }
         None => String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').to_owned(),
