@@ -21,10 +21,21 @@ thread_local! {
     static LAST_TICKET: Cell<u32> = const { Cell::new(0) };
 }
 
+/// The kind of a request to `lab-puzzle`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PlayRequest {
+    /// The view of a puzzle after some moves.
+    Puzzle,
+    /// The same view with its twin, which takes longer.
+    Twin,
+    /// All steps of a lesson.
+    Lesson,
+}
+
 /// An input of such a page.
 pub enum Input {
-    /// The first word of a request, and the bytes of its answer; none if it has failed.
-    Answer(&'static str, Vec<u8>),
+    /// The kind of a request, and the bytes of its answer; none if it has failed.
+    Answer(PlayRequest, Vec<u8>),
     /// An action: the `data-do` of a button, the key `Escape`, or the end of a timer.
     Do(String),
 }
@@ -38,23 +49,28 @@ pub(super) fn address_of_page() -> String {
 
 /// Sends a request. Its file is at a path, unless the address has it in base64.
 pub(super) fn request(
-    wish: &'static str,
+    kind: PlayRequest,
     moves: &str,
     (path, base64): (&str, Option<&str>),
     page: Callback<Input>,
 ) {
+    let word = match kind {
+        PlayRequest::Puzzle => "puzzle",
+        PlayRequest::Twin => "twin",
+        PlayRequest::Lesson => "lesson",
+    };
     // The line of a request ends at its first line break.
-    let line = [wish, " ", &moves.replace('\n', " ")].concat();
+    let line = [word, " ", &moves.replace('\n', " ")].concat();
     let answer = JsFuture::from(course::play(&line, path, base64));
     spawn_local(async move {
         let bytes = answer.await.map(|bytes| Uint8Array::new(&bytes).to_vec());
-        page.emit(Input::Answer(wish, bytes.unwrap_or_default()));
+        page.emit(Input::Answer(kind, bytes.unwrap_or_default()));
     });
 }
 
 /// Asks for all steps of a file in `track`.
 pub(super) fn request_lesson(name: &str, page: Callback<Input>) {
-    request("lesson", "", (&["track/", name, ".toml"].concat(), None), page);
+    request(PlayRequest::Lesson, "", (&["track/", name, ".toml"].concat(), None), page);
 }
 
 /// Reads the answer to [`request_lesson`].

@@ -8,12 +8,15 @@ use yew::prelude::*;
 use super::board::with;
 use super::course::CourseProps;
 use super::elements::{after, find, focus};
-use super::play::{self, Film, Input, address_of_page};
+use super::play::{self, Film, Input, PlayRequest, address_of_page};
 use crate::model::{course::Achieved, fragment};
 use crate::{course, feed::replace_fragment};
 
 /// Time between two moves of a shared solution.
 const REPLAY_MILLIS: i32 = 1_200;
+
+/// A number of moves that includes all moves of any game.
+const ALL_MOVES: usize = usize::MAX;
 
 /// The page of a puzzle.
 #[derive(Default)]
@@ -33,11 +36,67 @@ pub struct PuzzlePage {
     twin_film: Film,
     /// The place whose menu is open.
     open: String,
+    /// Number of the hints that are shown.
     hints: usize,
-    /// The action whose result the page waits for: `move`, `back` or `replay`; else empty.
-    waiting_for: &'static str,
+    /// The change whose result the page waits for.
+    waiting_for: Option<Change>,
     /// The selector of the element that gets the focus after the next rendering.
     next_focus: String,
+}
+
+/// A change of the list of moves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    /// The player makes a move.
+    Move,
+    /// The player takes moves back.
+    Undo,
+    /// A shared solution makes its next move.
+    Replay,
+}
+
+/// A click, a key, or the end of a timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action<'a> {
+    /// Ends the frame with this ticket.
+    Frame(&'a str),
+    /// Opens or closes the menu of this place.
+    Open(&'a str),
+    /// Makes the move with this id.
+    Move(&'a str),
+    /// Keeps only this number of moves.
+    Back(usize),
+    /// Makes the next move of a shared solution.
+    Replay,
+    /// Shows one more hint.
+    Hint,
+    /// Copies the address in the field with this id.
+    Copy(&'a str),
+    /// Goes to the explanation.
+    Why,
+    /// Closes the menu, and returns the focus to its button.
+    Escape,
+    /// A click elsewhere, which only closes the menu and ends the film.
+    Other,
+}
+
+impl<'a> Action<'a> {
+    /// Parses `VERB:OBJECT`, as in the `data-do` of a button.
+    fn parse(text: &'a str) -> Self {
+        let (verb, object) = text.split_once(':').unwrap_or((text, ""));
+        match verb {
+            "frame" => Self::Frame(object),
+            "open" => Self::Open(object),
+            "move" => Self::Move(object),
+            "back" => Self::Back(object.parse().unwrap_or(0)),
+            "replay" => Self::Replay,
+            "hint" => Self::Hint,
+            "copy" => Self::Copy(object),
+            "why" => Self::Why,
+            "Escape" => Self::Escape,
+            _ => Self::Other,
+        }
+    }
 }
 
 impl Component for PuzzlePage {
@@ -48,11 +107,12 @@ impl Component for PuzzlePage {
         let CourseProps { course, progress, .. } = context.props();
         let hash = address_of_page();
         let value = |name| fragment::value(&hash, name).unwrap_or_default();
+        let mut puzzles = course.puzzles.iter();
         let position = match value("puzzle") {
-            "" => course.puzzles.iter().position(|it| progress.of(&it.name).is_none()).or(Some(0)),
-            name => course.puzzles.iter().position(|it| it.name.eq_ignore_ascii_case(name)),
+            "" => puzzles.position(|puzzle| progress.of(&puzzle.name).is_none()).or(Some(0)),
+            name => puzzles.position(|puzzle| puzzle.name.eq_ignore_ascii_case(name)),
         };
-        let entry = position.and_then(|at| course.puzzles.get(at));
+        let entry = position.and_then(|position| course.puzzles.get(position));
         let address = match entry {
             Some(entry) => fragment::with("", "puzzle", &entry.name),
             None => fragment::with("puzzle=own", "file", value("file")),
@@ -65,7 +125,7 @@ impl Component for PuzzlePage {
             ..Self::default()
         };
         if entry.is_some() || !value("file").is_empty() {
-            page.request(context, "puzzle", value("moves"));
+            page.request(context, PlayRequest::Puzzle, value("moves"));
         } else {
             page.view.problem = "There is no such puzzle. Choose one by its number.".into();
         }
@@ -74,9 +134,9 @@ impl Component for PuzzlePage {
 
     fn update(&mut self, context: &Context<Self>, input: Input) -> bool {
         match input {
-            Input::Do(action) => self.act(context, &action),
-            Input::Answer(wish, bytes) => match postcard::from_bytes(&bytes) {
-                Ok(view) if wish == "twin" => self.show_twin(context, view),
+            Input::Do(action) => self.act(context, Action::parse(&action)),
+            Input::Answer(kind, bytes) => match postcard::from_bytes(&bytes) {
+                Ok(view) if kind == PlayRequest::Twin => self.show_twin(context, view),
                 Ok(view) => self.show(context, view),
                 Err(_) if self.view.title.is_empty() => {
                     self.view.problem =
@@ -100,7 +160,7 @@ impl Component for PuzzlePage {
     }
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
-        if self.waiting_for.is_empty() && !self.film.is_playing() && !self.next_focus.is_empty() {
+        if self.waiting_for.is_none() && !self.film.is_playing() && !self.next_focus.is_empty() {
             let selector = std::mem::take(&mut self.next_focus);
             // A message is gone after its delivery.
             focus(if find(&selector).is_some() { &selector } else { "button.face" });
@@ -108,57 +168,63 @@ impl Component for PuzzlePage {
     }
 }
 
+/// Returns the callback that sends the text of an [`Action`] to the page.
 fn actions(context: &Context<PuzzlePage>) -> Callback<String> {
     context.link().callback(Input::Do)
 }
 
 impl PuzzlePage {
-    fn act(&mut self, context: &Context<Self>, action: &str) {
-        let (verb, object) = action.split_once(':').unwrap_or((action, ""));
-        if verb == "frame" {
-            return self.show_next_frame(context, object);
+    /// Performs an action. Each one but the end of a frame first closes the menu and ends the film.
+    fn act(&mut self, context: &Context<Self>, action: Action<'_>) {
+        if let Action::Frame(ticket) = action {
+            return self.show_next_frame(context, ticket);
         }
         let was_open = std::mem::take(&mut self.open);
-        if !was_open.is_empty() && matches!(verb, "move" | "Escape") {
+        if !was_open.is_empty() && matches!(action, Action::Move(_) | Action::Escape) {
             self.next_focus = format!("button[data-do='open:{was_open}']");
         }
-        if matches!(verb, "move" | "back") {
+        if matches!(action, Action::Move(_) | Action::Back(_)) {
             self.replay.clear();
         }
         if self.film.is_playing() {
             self.film.stop();
             self.after_move(context);
         }
-        match verb {
-            "open" if was_open != object => {
-                self.open = object.into();
-                self.next_focus = match self.view.offers.iter().any(|it| it.place == object) {
+        match action {
+            Action::Open(place) if was_open != place => {
+                self.open = place.into();
+                self.next_focus = match self.view.offers.iter().any(|offer| offer.place == place) {
                     true => ".possible>button".into(),
                     false => String::new(),
                 };
             }
-            "move" => self.ask(context, "move", usize::MAX, object),
-            "back" => self.ask(context, "back", object.parse().unwrap_or(0), ""),
-            "replay" if !self.replay.is_empty() => {
+            Action::Move(id) => self.ask(context, Change::Move, ALL_MOVES, id),
+            Action::Back(kept) => self.ask(context, Change::Undo, kept, ""),
+            Action::Replay if !self.replay.is_empty() => {
                 let all = std::mem::take(&mut self.replay);
                 let (next, rest) = all.split_once(',').unwrap_or((&all, ""));
                 self.replay = rest.into();
-                self.ask(context, "replay", usize::MAX, next);
+                self.ask(context, Change::Replay, ALL_MOVES, next);
             }
-            "hint" => {
+            Action::Hint => {
                 self.hints = self.view.hints.len().min(self.hints + 1);
                 self.next_focus = ".clues>:last-child".into();
             }
-            "copy" => _ = super::share::copy_address(object, "copied"),
-            "why" => {
+            Action::Copy(field_id) => _ = super::share::copy_address(field_id, "copied"),
+            Action::Why => {
                 // A focus alone does not scroll to an element whose top is in sight.
-                find("#why").inspect(|it| it.scroll_into_view());
+                find("#why").inspect(|element| element.scroll_into_view());
                 focus("#why");
             }
-            _ => {}
+            Action::Frame(_)
+            | Action::Open(_)
+            | Action::Replay
+            | Action::Escape
+            | Action::Other => {}
         }
     }
 
+    /// Advances the film whose timer has this ticket.
     fn show_next_frame(&mut self, context: &Context<Self>, ticket: &str) {
         self.twin_film.go_on(ticket, &actions(context));
         if self.film.go_on(ticket, &actions(context)) {
@@ -168,34 +234,39 @@ impl PuzzlePage {
 
     /// Returns the first moves of the shown game, as an address has them.
     fn first_moves(&self, count: usize) -> String {
-        let ids: Vec<&str> = self.view.moves.iter().take(count).map(|it| &*it.id).collect();
+        let ids: Vec<&str> = self.view.moves.iter().take(count).map(|played| &*played.id).collect();
         ids.join(",")
     }
 
     /// Asks for the view after some of the moves so far, and after one more unless it is empty.
-    fn ask(&mut self, context: &Context<Self>, action: &'static str, count: usize, next: &str) {
-        self.waiting_for = action;
-        self.request(context, "puzzle", &[&self.first_moves(count), ",", next].concat());
+    fn ask(&mut self, context: &Context<Self>, change: Change, count: usize, next: &str) {
+        self.waiting_for = Some(change);
+        self.request(context, PlayRequest::Puzzle, &[&self.first_moves(count), ",", next].concat());
     }
 
-    fn request(&self, context: &Context<Self>, wish: &'static str, moves: &str) {
+    /// Sends the puzzle and these moves to `lab-puzzle`. The result is an [`Input::Answer`].
+    fn request(&self, context: &Context<Self>, kind: PlayRequest, moves: &str) {
         let path = ["puzzles/", self.name(), ".toml"].concat();
         let file = fragment::value(&self.address, "file");
-        play::request(wish, moves, (&path, file), context.link().callback(|input| input));
+        play::request(kind, moves, (&path, file), context.link().callback(|input| input));
     }
 
+    /// Returns the puzzle's name in the address.
     fn name(&self) -> &str {
         fragment::value(&self.address, "puzzle").unwrap_or_default()
     }
 
+    /// Shows a new view: updates the address, records a win, and plays the last move.
     fn show(&mut self, context: &Context<Self>, view: PuzzleView) {
         self.view = view;
         self.twin_film.stop();
-        let (view, moves) = (&self.view, self.first_moves(usize::MAX));
+        let view = &self.view;
+        let moves = self.first_moves(ALL_MOVES);
         let address = fragment::with(&self.address, "lesson", &self.lesson);
         replace_fragment(&fragment::with(&address, "moves", &moves));
-        let action = std::mem::take(&mut self.waiting_for);
-        if action == "move" && !view.harm.is_empty() {
+        let change = self.waiting_for.take();
+        let is_won = !view.harm.is_empty();
+        if change == Some(Change::Move) && is_won {
             self.next_focus = "#won".into();
             course::report_puzzle(&view.title, &view.goal, &moves, self.hints);
             if self.position.is_some() {
@@ -203,10 +274,11 @@ impl PuzzlePage {
                 course::save_result(self.name(), Achieved { score, of: 100 });
             }
         }
-        if action == "back" || !view.harm.is_empty() {
-            self.request(context, "twin", &moves);
+        if change == Some(Change::Undo) || is_won {
+            self.request(context, PlayRequest::Twin, &moves);
         }
-        let is_new = matches!(action, "move" | "replay") && view.problem.is_empty();
+        let is_new =
+            matches!(change, Some(Change::Move | Change::Replay)) && view.problem.is_empty();
         self.film.start(if is_new { view.frames.len() } else { 0 }, &actions(context));
         if !self.film.is_playing() {
             self.after_move(context);
@@ -223,6 +295,7 @@ impl PuzzlePage {
         }
     }
 
+    /// Starts the film of the twin, if there is one.
     fn play_twin(&mut self, context: &Context<Self>) {
         let count = self.view.twin.as_ref().map_or(0, |twin| twin.frames.len());
         self.twin_film.start(count, &actions(context));
@@ -233,6 +306,24 @@ impl PuzzlePage {
         self.play_twin(context);
         if !self.replay.is_empty() && self.view.problem.is_empty() {
             after(REPLAY_MILLIS, actions(context).reform(|()| "replay:".into()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_button_is_an_action() {
+        for (text, action) in [
+            ("move:cut-m1-m2", Action::Move("cut-m1-m2")),
+            ("back:3", Action::Back(3)),
+            ("back:", Action::Back(0)),
+            ("Escape", Action::Escape),
+            ("", Action::Other),
+        ] {
+            assert_eq!(Action::parse(text), action);
         }
     }
 }
