@@ -49,8 +49,8 @@ pub use lesson::{
     TransferChoice,
 };
 pub use mix::{Endpoints, MixSpec, Shares};
-pub use operation::{Answer, Call, ClientNo, OpId, Outcome};
-pub use process::{Ended, Process};
+pub use operation::{Answer, Call, ClientNo, OpId, Outcome, TimeoutKind};
+pub use process::{Ended, LastOutput, Process};
 pub use program::{
     CallEvent, CopySettings, Coverage, ProgramEvent, beginning_of_cut_value, key_family,
     short_value,

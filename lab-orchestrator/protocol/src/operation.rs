@@ -145,6 +145,26 @@ impl Outcome {
     }
 }
 
+/// The time limit that has ended an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeoutKind {
+    /// The member's limit for a request.
+    Request,
+    /// The client's deadline.
+    Deadline,
+}
+
+impl TimeoutKind {
+    /// Parses an error in the words of etcd or gRPC, from an [`Outcome`] or the output of a tool.
+    /// Returns `None` if it is no timeout.
+    pub fn parse(error: &str) -> Option<Self> {
+        match error.contains("timed out") {
+            true => Some(Self::Request),
+            false => error.contains("deadline").then_some(Self::Deadline),
+        }
+    }
+}
+
 /// The response to a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
@@ -158,4 +178,20 @@ pub struct Answer {
     /// For an expired lease, the answer to [`Call::LeaseTimeToLive`] is -1, and the answer to
     /// [`Call::LeaseKeepAlive`] is 0.
     pub number: i64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_shows_which_time_limit_has_passed() {
+        for (error, kind) in [
+            ("etcdserver: request timed out", Some(TimeoutKind::Request)),
+            ("context deadline exceeded", Some(TimeoutKind::Deadline)),
+            ("etcdserver: no leader", None),
+        ] {
+            assert_eq!(TimeoutKind::parse(error), kind);
+        }
+    }
 }

@@ -38,3 +38,26 @@ pub enum Ended {
     /// it could not wait for.
     Unseen,
 }
+
+/// The last output of a process that ended by itself. The journal has it as the text of an
+/// [`Event::Note`](crate::Event::Note), which `lab_terminal::describe_end` writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastOutput<'a> {
+    /// Name of the process, such as `m2`.
+    pub process: &'a str,
+    /// The lines, separated by ` | `.
+    pub lines: &'a str,
+}
+
+impl<'a> LastOutput<'a> {
+    /// Returns `None` for any other note.
+    pub fn parse(note: &'a str) -> Option<Self> {
+        let (sentence, lines) = note.split_once("; its last lines: ")?;
+        Some(Self { process: sentence.split(' ').next()?, lines })
+    }
+
+    /// Returns the last of the lines.
+    pub fn last_line(self) -> &'a str {
+        self.lines.rsplit(" | ").next().unwrap_or_default()
+    }
+}

@@ -8,7 +8,10 @@ use lab_protocol::{
     Call, Command, Compare, CompareResult, CompareTarget, EngineKind, Event, Grudge, Link,
     LinkCondition, MemberNo, TerminalOutput, TxnOp, WorkloadSpec,
 };
-use lab_scenario::{Action, KeyWrite, LinkTarget, MemberVerb, Span, Target, Verb};
+use lab_scenario::{
+    Action, KeyWrite, LinkTarget, MemberVerb, RevisionVariable, Span, Target, Verb,
+};
+use lab_state::story::RefusalKind;
 use lab_state::terminal::LineResult;
 
 use crate::runner::Runner;
@@ -180,7 +183,7 @@ impl Runner<'_> {
     /// change its members because the voters have not been connected for long enough.
     async fn type_line(&mut self, line: &str, must_fail: bool) -> Result<(), ActionError> {
         // The terminal takes `$M1_REVISION` from a status, which can be older than the last write.
-        if line.contains("_REVISION") {
+        if RevisionVariable::first_in(line).is_some() {
             self.session.wait_for_new_statuses(STATUS_AGE).await?;
         }
         let healthy_by = self.session.now() + ETCD_HEALTHY_TIMEOUT;
@@ -191,7 +194,7 @@ impl Runner<'_> {
                 Err(ActionError::Violated(why))
                     if is_etcd
                         && !must_fail
-                        && why.contains("unhealthy cluster")
+                        && RefusalKind::of(&why) == RefusalKind::Unhealthy
                         && self.session.now() < healthy_by =>
                 {
                     self.say("     etcd wants all voters to be connected for 5 s; trying again");

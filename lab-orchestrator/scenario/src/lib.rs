@@ -37,6 +37,7 @@ mod only_the_lab;
 mod program;
 mod puzzle;
 mod quantity;
+mod revision_variable;
 mod span;
 mod spelling;
 mod target;
@@ -67,6 +68,7 @@ pub use program::{
 };
 pub use puzzle::{Move, MoveKind, Puzzle};
 pub use quantity::{Amount, Bound, Comparison, Operations, Operator, Quantile, Quantity, Unit};
+pub use revision_variable::RevisionVariable;
 pub use span::{Span, TimeUnit, TimeUnitLengths};
 pub use spelling::{normal_width, usual_spelling};
 pub use target::{LinkTarget, Target};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lab_protocol::{MemberNo, MemberPlan, Process, without_scheme};
-use lab_scenario::{API_SERVER, nearest};
+use lab_scenario::{API_SERVER, RevisionVariable, nearest};
 use lab_state::{LabState, Standing};
 
 /// The addresses that the lab has reserved for a member.
@@ -98,7 +98,7 @@ impl Variables {
         for (no, member) in &state.members {
             self.processes.insert(*no, member.process.clone());
             if let Some(status) = &member.status {
-                values.insert(format!("M{}_REVISION", no.0), status.revision.to_string());
+                values.insert(RevisionVariable(*no).to_string(), status.revision.to_string());
             }
             values.extend(member.id.map(|(id, _)| (format!("M{}_ID", no.0), id.to_string())));
         }

@@ -33,6 +33,7 @@ pub fn timed_out(id: CommandId) -> TerminalOutput {
 }
 
 /// Describes the end of a process that the lab did not ask to end.
+/// [`lab_protocol::LastOutput`] reads the lines back.
 pub fn describe_end(member: MemberNo, ended: &Ended, lines: &[String]) -> String {
     let how = match ended {
         Ended::Exit { code } => format!("ended by itself with exit code {code}"),
@@ -62,4 +63,21 @@ pub fn with_causes(error: &dyn std::error::Error) -> String {
         source = cause.source();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use lab_protocol::LastOutput;
+
+    use super::*;
+
+    #[test]
+    fn the_last_output_is_read_back_from_the_note() {
+        let note = |lines: &[String]| describe_end(MemberNo(2), &Ended::Exit { code: 1 }, lines);
+        let lines = ["a".to_owned(), "b".to_owned()];
+        let text = note(&lines);
+        let output = LastOutput::parse(&text).expect("it has lines");
+        assert_eq!((output.process, output.lines, output.last_line()), ("m2", "a | b", "b"));
+        assert_eq!(LastOutput::parse(&note(&[])), None);
+    }
 }

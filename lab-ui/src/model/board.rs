@@ -11,14 +11,12 @@ use lab_state::{
     puzzle::{Board, BoardMember, Piece},
     tape::{FaultSpan, TapeFault},
 };
-use node_protocol::{Role, Status};
+use node_protocol::{EntryContent, Role, Status};
 
 use super::{
     Flights,
     clients::{self, Fate},
-    gauges,
-    logs::{self, Content},
-    parts, requests, wording,
+    gauges, logs, parts, requests, wording,
 };
 
 /// Number of entries in a row of a log.
@@ -245,7 +243,7 @@ impl BoardView<'_> {
         let Some(status) = status else { return Vec::new() };
         let mut words =
             self.text().split(|it: char| !it.is_alphanumeric() && !['=', '/'].contains(&it));
-        let meant = words.find(|word| word.contains(['=', '/'])).map(Content::Put);
+        let meant = words.find(|word| word.contains(['=', '/'])).map(EntryContent::Put);
         let entry = |index: u64| {
             let content = logs::content(self.state, member, index);
             let (look, detail) = match index {
@@ -256,7 +254,7 @@ impl BoardView<'_> {
             };
             let is_known = index >= status.first.0;
             Piece {
-                text: content.filter(|_| is_known).map_or("…", Content::label).into(),
+                text: content.filter(|_| is_known).map_or("…", logs::label).into(),
                 detail: detail.into(),
                 look: [
                     look,

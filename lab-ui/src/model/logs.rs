@@ -4,42 +4,18 @@
 //! They are the result of the puts up to its applied index, as far as all these entries are known.
 
 use lab_state::{LabState, MemberState, subjects::WORKLOAD_PREFIX};
-use node_protocol::{Index, Status};
+use node_protocol::{EntryContent, Index, Status};
 
-/// The content of an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Content<'a> {
-    /// A put: `x=1`, or only the key if the value is long.
-    Put(&'a str),
-    /// The first entry of a new leader.
-    Empty,
-    /// A member announces its name and its addresses.
-    Name,
-    /// A change of the members.
-    Members,
-    /// Any other command, as the member has described it.
-    Other(&'a str),
-}
-
-impl<'a> Content<'a> {
-    fn parse(text: &'a str) -> Self {
-        match text {
-            "" => Self::Empty,
-            "change of members" => Self::Members,
-            _ if text.starts_with("publish ") => Self::Name,
-            _ => text.strip_prefix("put ").map_or(Self::Other(text), Self::Put),
+/// Returns the text in an entry's box.
+pub fn label(content: EntryContent<'_>) -> &str {
+    match content {
+        EntryContent::Put(text) => text,
+        EntryContent::Restriction(text) | EntryContent::Other(text) => {
+            text.split(' ').next().unwrap_or(text)
         }
-    }
-
-    /// Returns the text in the entry's box.
-    pub fn label(self) -> &'a str {
-        match self {
-            Self::Put(text) => text,
-            Self::Other(text) => text.split(' ').next().unwrap_or(text),
-            Self::Empty => "new term",
-            Self::Name => "address",
-            Self::Members => "members",
-        }
+        EntryContent::Empty => "new term",
+        EntryContent::Name => "address",
+        EntryContent::Members => "members",
     }
 }
 
@@ -56,13 +32,17 @@ pub fn term_at(status: &Status, index: u64) -> u64 {
 
 /// Returns the content of a member's entry. Any member of its cluster can have described it,
 /// because entries with the same index and term are equal.
-pub fn content<'a>(state: &'a LabState, member: &MemberState, index: u64) -> Option<Content<'a>> {
+pub fn content<'a>(
+    state: &'a LabState,
+    member: &MemberState,
+    index: u64,
+) -> Option<EntryContent<'a>> {
     let term = term_at(status(member)?, index);
     let cluster = |member: &MemberState| member.id.map(|(_, cluster)| cluster);
     let peers = state.members.values().filter(|other| cluster(other) == cluster(member));
     let mut briefs = peers.flat_map(|peer| &peer.briefs);
     let brief = briefs.find(|brief| (brief.index.0, brief.term.0) == (index, term))?;
-    Some(Content::parse(&brief.text))
+    Some(EntryContent::parse(&brief.text))
 }
 
 /// Returns the index of the first single put, and the first index to show if `count` entries fit. The
@@ -71,8 +51,9 @@ pub fn first_indexes(state: &LabState, count: u64) -> (u64, u64) {
     let statuses = state.members.values().filter_map(status);
     let newest = statuses.map(|status| status.last.0).max().unwrap_or(0);
     let briefs = state.members.values().flat_map(|member| &member.briefs);
-    let puts = briefs.filter(|brief| {
-        brief.text.strip_prefix("put ").is_some_and(|key| !key.starts_with(WORKLOAD_PREFIX))
+    let puts = briefs.filter(|brief| match EntryContent::parse(&brief.text) {
+        EntryContent::Put(key) => !key.starts_with(WORKLOAD_PREFIX),
+        _ => false,
     });
     let first_put = puts.map(|brief| brief.index.0).min().unwrap_or(newest + 1);
     (first_put, first_put.max((newest + 1).saturating_sub(count)))
@@ -85,15 +66,18 @@ pub fn keys<'a>(state: &'a LabState, member: &MemberState) -> Vec<&'a str> {
     let mut puts: Vec<&str> = Vec::new();
     for index in (1..=status(member).map_or(0, |status| status.applied.0)).rev() {
         match content(state, member, index) {
-            Some(Content::Put(put)) if puts.iter().all(|newer| key(newer) != key(put)) => {
+            Some(EntryContent::Put(put)) if puts.iter().all(|newer| key(newer) != key(put)) => {
                 puts.push(put);
             }
             // A put fails during an alarm, or without the right to it.
-            Some(Content::Other(text)) if text.starts_with("alarm") || text.starts_with("auth") => {
-                return Vec::new();
-            }
-            Some(Content::Other(_)) | None => break,
-            Some(Content::Put(_) | Content::Empty | Content::Name | Content::Members) => {}
+            Some(EntryContent::Restriction(_)) => return Vec::new(),
+            Some(EntryContent::Other(_)) | None => break,
+            Some(
+                EntryContent::Put(_)
+                | EntryContent::Empty
+                | EntryContent::Name
+                | EntryContent::Members,
+            ) => {}
         }
     }
     puts.retain(|put| put.contains('='));

@@ -1,7 +1,9 @@
 //! The single requests of a lesson: those of its steps, and terminal lines such as
 //! `raft-ctl --endpoints $M1 put x 1`.
 
-use lab_protocol::{Call, Compare, CompareTarget, MemberNo, Outcome, PicturePart, TxnOp};
+use lab_protocol::{
+    Call, Compare, CompareTarget, MemberNo, Outcome, PicturePart, TimeoutKind, TxnOp,
+};
 use lab_state::{
     LabState,
     puzzle::Piece,
@@ -117,8 +119,7 @@ fn read(key: &str, value: Option<&str>) -> String {
 }
 
 fn failed(error: &str) -> SingleReply {
-    let is_timeout = error.contains("deadline") || error.contains("timed out");
-    if is_timeout { SingleReply::Timeout } else { SingleReply::Error }
+    TimeoutKind::parse(error).map_or(SingleReply::Error, |_| SingleReply::Timeout)
 }
 
 fn of_operation(single: &SingleOperation) -> Option<SingleRequest> {

@@ -163,7 +163,10 @@ fn way_out(
             let member = members.iter().find(|it| it.standing == Standing::Learner)?.no;
             Some((format!("Promote {member}"), Command::PromoteMember { member }))
         }
-        RefusalKind::LearnerBehind | RefusalKind::TooFewVoters | RefusalKind::NoAnswer => {
+        RefusalKind::LearnerBehind
+        | RefusalKind::TooFewVoters
+        | RefusalKind::Unhealthy
+        | RefusalKind::NoAnswer => {
             has_faults.then(|| ("Undo the faults first".to_owned(), Command::UndoFaults))
         }
         // The headline offers the replacement of a wiped member.

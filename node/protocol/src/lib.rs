@@ -11,7 +11,9 @@
 pub mod frame;
 mod ids;
 pub mod telemetry;
+mod texts;
 
 pub use frame::{FrameHeader, FrameKind};
 pub use ids::{ClusterId, Index, MemberId, Revision, Term};
 pub use telemetry::{Role, Status, TelemetryFrame, TraceEvent};
+pub use texts::{EntryContent, PreVoteCause, VoteRefusal};

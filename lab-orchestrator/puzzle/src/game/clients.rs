@@ -1,7 +1,8 @@
 //! The clients of a game. Each makes one request: it writes x, reads x, or asks for the lock.
 
 use lab_protocol::{
-    Call, Command, Compare, CompareResult, CompareTarget, MemberNo, OpId, Outcome, TxnOp,
+    Call, Command, Compare, CompareResult, CompareTarget, MemberNo, OpId, Outcome, TimeoutKind,
+    TxnOp,
 };
 use lab_state::puzzle::Piece;
 
@@ -19,6 +20,8 @@ pub(super) struct Client {
     call: Call,
     op: Option<OpId>,
     lease: i64,
+    /// Whether it has got the lock. Its lease can have expired since then.
+    got_lock: bool,
     piece: Piece,
 }
 
@@ -62,7 +65,14 @@ impl Game {
             look: "muted".into(),
             ..Piece::default()
         };
-        self.clients.push(Client { member, call: call.clone(), op: None, lease: 0, piece });
+        self.clients.push(Client {
+            member,
+            call: call.clone(),
+            op: None,
+            lease: 0,
+            got_lock: false,
+            piece,
+        });
         self.invoke(member, call);
     }
 
@@ -99,10 +109,13 @@ impl Game {
             (_, Outcome::Ok(_)) => ("holds", "OK".into()),
             (_, Outcome::Txn(answer)) if answer.succeeded => {
                 self.ask_for_other_leases(position);
+                self.clients[position].got_lock = true;
                 ("holds", "has the lock for 10 minutes".into())
             }
             (_, Outcome::Txn(_)) => ("fault", "refused, the lock is taken".into()),
-            (_, Outcome::Info { error }) if error.contains("timed out") => {
+            (_, Outcome::Info { error })
+                if TimeoutKind::parse(error) == Some(TimeoutKind::Request) =>
+            {
                 ("unknown", "timed out".into())
             }
             (_, Outcome::Info { .. }) => ("unknown", "ended without an answer".into()),
@@ -130,7 +143,7 @@ impl Game {
 
     /// Shows the checks whether an earlier holder of the lock has lost its lease too early.
     fn ask_for_other_leases(&mut self, position: usize) {
-        let holders = self.clients.iter().filter(|it| it.lease != 0 && it.piece.look == "holds");
+        let holders = self.clients.iter().filter(|client| client.got_lock);
         for lease in holders.map(|holder| holder.lease).collect::<Vec<_>>() {
             self.invoke(self.clients[position].member, Call::LeaseTimeToLive { lease });
         }

@@ -16,6 +16,13 @@ use super::{Game, Sign, is_shown};
 /// Maximum number of frames in one move. The board after the move shows the result of the rest.
 const MAX_FRAMES: usize = 12;
 
+/// How a message is drawn on its way.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FlightLook {
+    Flying,
+    Lost,
+}
+
 /// The frames of one move.
 #[derive(Default)]
 pub(super) struct Frames {
@@ -33,8 +40,8 @@ impl Frames {
     }
 
     /// Returns false for a message that only repeats an earlier one of this move.
-    fn is_news(&mut self, message: &Message, piece: &Piece) -> bool {
-        if piece.look == "lost" {
+    fn is_news(&mut self, message: &Message, piece: &Piece, look: FlightLook) -> bool {
+        if look == FlightLook::Lost {
             let lost = (message.link, piece.text.clone());
             let is_new = !self.lost.contains(&lost);
             self.lost.push(lost);
@@ -69,9 +76,9 @@ impl Game {
     pub(super) fn record_released_messages(&mut self, one: &Move) {
         let [from, to] = ends(one);
         let (directions, look) = match one.kind {
-            MoveKind::Deliver => (vec![(from, to)], "flying"),
-            MoveKind::Drop => (vec![(from, to)], "lost"),
-            MoveKind::Heal => (vec![(from, to), (to, from)], "flying"),
+            MoveKind::Deliver => (vec![(from, to)], FlightLook::Flying),
+            MoveKind::Drop => (vec![(from, to)], FlightLook::Lost),
+            MoveKind::Heal => (vec![(from, to), (to, from)], FlightLook::Flying),
             _ => return,
         };
         for (from, to) in directions {
@@ -112,7 +119,7 @@ impl Game {
     }
 
     /// Returns how a new message is drawn; `None` if it is not drawn on its way.
-    fn look_of_flight(&self, message: &Message) -> Option<&'static str> {
+    fn look_of_flight(&self, message: &Message) -> Option<FlightLook> {
         let Link { from, to } = message.link;
         // A heartbeat is drawn only if it brings a new term.
         let has_new_term = self.driver(to).is_some_and(|it| it.state().term < message.term);
@@ -120,18 +127,26 @@ impl Game {
             is_shown(message.kind) || message.kind == FrameKind::Heartbeat && has_new_term;
         let is_empty = message.kind == FrameKind::Append && message.entries == 0;
         match (self.condition(from, to), message.fate) {
-            (LinkCondition::Open, Delivery::Lands { .. }) => is_wanted.then_some("flying"),
-            (LinkCondition::Cut, _) => (is_shown(message.kind) && !is_empty).then_some("lost"),
+            (LinkCondition::Open, Delivery::Lands { .. }) => {
+                is_wanted.then_some(FlightLook::Flying)
+            }
+            (LinkCondition::Cut, _) => {
+                (is_shown(message.kind) && !is_empty).then_some(FlightLook::Lost)
+            }
             // The message waits, or is still on its way when the move ends.
             _ => None,
         }
     }
 
-    fn record_message(&mut self, message: &Message, look: &str) {
+    fn record_message(&mut self, message: &Message, look: FlightLook) {
         let Some(mut frames) = self.frames.take() else { return };
+        let class = match look {
+            FlightLook::Flying => "flying",
+            FlightLook::Lost => "lost",
+        };
         let piece =
-            Piece { look: look.into(), fields: Vec::new(), ..self.describe_message(message) };
-        if frames.is_news(message, &piece) {
+            Piece { look: class.into(), fields: Vec::new(), ..self.describe_message(message) };
+        if frames.is_news(message, &piece, look) {
             frames.add(message.link, piece, self.board());
         }
         self.frames = Some(frames);

@@ -2,7 +2,8 @@
 
 use lab_protocol::{Event, Fault, Link, LinkCondition, MemberNo, Message, Numbered, ReadBack};
 use lab_state::puzzle::Piece;
-use node_protocol::{FrameKind, Index, Role, TraceEvent};
+use node_core::replica::FatalKind;
+use node_protocol::{FrameKind, Index, Role, TraceEvent, VoteRefusal};
 
 use super::{Game, Sign};
 
@@ -13,6 +14,8 @@ pub(crate) struct Line {
     pub(crate) at_micros: u64,
     /// The message, if the effect is a refusal.
     pub(crate) refusal: Option<Piece>,
+    /// Whether the effect is the end of a client's request.
+    is_answer: bool,
 }
 
 impl Game {
@@ -49,13 +52,17 @@ impl Game {
             _ => return,
         };
         let refusal = self.refusal_in(event);
+        let is_answer = matches!(event, Event::Returned { .. });
         for text in texts {
             if self.story.iter().all(|line| line.text != text) {
                 // While its clock runs, a leader reports a commit only at its next tick.
-                let answers = self.story.iter().rev().take_while(|it| {
-                    matches!(event, Event::Status { .. }) && it.text.starts_with("Client")
-                });
-                let line = Line { text, at_micros: *at_micros, refusal: refusal.clone() };
+                let answers = self
+                    .story
+                    .iter()
+                    .rev()
+                    .take_while(|line| matches!(event, Event::Status { .. }) && line.is_answer);
+                let line =
+                    Line { text, at_micros: *at_micros, refusal: refusal.clone(), is_answer };
                 self.story.insert(self.story.len() - answers.count(), line);
             }
         }
@@ -72,16 +79,21 @@ impl Game {
                 ));
             }
             for peer in self.peers(member) {
-                let is_old_leader = self
-                    .driver(peer)
-                    .is_some_and(|it| it.is_leader() && it.state().term < driver.state().term);
+                let is_old_leader = self.driver(peer).is_some_and(|other| {
+                    other.is_leader() && other.state().term < driver.state().term
+                });
                 if is_old_leader && self.condition(peer, member) == LinkCondition::Open {
                     texts.push(format!("{member} ignores the leader {peer}, whose term is older."));
                 }
             }
         }
         let at_micros = self.lab.now_micros();
-        self.story.extend(texts.into_iter().map(|text| Line { text, at_micros, refusal: None }));
+        self.story.extend(texts.into_iter().map(|text| Line {
+            text,
+            at_micros,
+            refusal: None,
+            is_answer: false,
+        }));
     }
 
     /// Reports a change of x at the newest leader.
@@ -95,7 +107,12 @@ impl Game {
                 }
                 false => format!("The leader {member} has x = {value}."),
             };
-            self.story.push(Line { text, at_micros: self.lab.now_micros(), refusal: None });
+            self.story.push(Line {
+                text,
+                at_micros: self.lab.now_micros(),
+                refusal: None,
+                is_answer: false,
+            });
         }
     }
 
@@ -128,27 +145,32 @@ impl Game {
             TraceEvent::VoteCast { candidate, granted, why, pre: false, .. } => {
                 let candidate = self.lab.state().member_of(*candidate)?;
                 // The member names its earlier vote first, also if only its log is in the way.
-                let has_voted = why.contains("voted");
                 let may_vote_again = self.bug.as_deref() == Some("vote-twice");
-                match (granted, has_voted && !may_vote_again, has_voted || why.contains("log")) {
-                    (true, ..) => format!("{member} votes for {candidate}."),
-                    (_, true, _) => {
+                match VoteRefusal::parse(why) {
+                    _ if *granted => format!("{member} votes for {candidate}."),
+                    VoteRefusal::AlreadyVoted { .. } if !may_vote_again => {
                         format!("{member} refuses {candidate}: it has voted in this term.")
                     }
-                    (.., true) => format!("{member} refuses {candidate}: its own log is newer."),
-                    _ => format!("{member} refuses {candidate}: it follows a leader."),
+                    VoteRefusal::AlreadyVoted { .. } | VoteRefusal::NewerLog => {
+                        format!("{member} refuses {candidate}: its own log is newer.")
+                    }
+                    VoteRefusal::Unexplained | VoteRefusal::Other => {
+                        format!("{member} refuses {candidate}: it follows a leader.")
+                    }
                 }
             }
             TraceEvent::Truncated { .. } => {
                 format!("{member} overwrites the end of its log.")
             }
-            TraceEvent::Fatal { why } if why.contains("permanently") => {
-                format!("{member} learns that it was removed, and exits.")
-            }
-            TraceEvent::Fatal { why } if why.contains("acknowledged") => {
-                format!("{member} learns from the leader that it has lost entries, and exits.")
-            }
-            TraceEvent::Fatal { why } => format!("{member} exits with an error: {why}."),
+            TraceEvent::Fatal { why } => match FatalKind::parse(why) {
+                FatalKind::Removed => {
+                    format!("{member} learns that it was removed, and exits.")
+                }
+                FatalKind::LostEntries => {
+                    format!("{member} learns from the leader that it has lost entries, and exits.")
+                }
+                FatalKind::Other => format!("{member} exits with an error: {why}."),
+            },
             _ => return None,
         })
     }

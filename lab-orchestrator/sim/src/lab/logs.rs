@@ -1,11 +1,11 @@
 //! The output of simulated members, for the terminal's `logs`.
 //!
 //! A worker contains none of the log lines of `raft-node`. So these lines describe the events that
-//! the member has reported, and its last words at an exit.
+//! the member has reported, and its last output at an exit.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use lab_protocol::{Event, MemberNo, Numbered};
+use lab_protocol::{Event, LastOutput, MemberNo, Numbered};
 use node_protocol::TraceEvent;
 
 /// Maximum number of lines of one member.
@@ -16,20 +16,24 @@ const MAX_LINES: usize = 300;
 pub(super) struct MemberLogs(BTreeMap<MemberNo, VecDeque<String>>);
 
 impl MemberLogs {
+    /// Adds the line for an event, if it has one. The line begins with the lab's time in seconds.
     pub(super) fn observe(&mut self, numbered: &Numbered) {
         let Some((member, text)) = describe(&numbered.event) else { return };
-        let (lines, millis) = (self.0.entry(member).or_default(), numbered.at_micros / 1_000);
+        let lines = self.0.entry(member).or_default();
         if lines.len() == MAX_LINES {
             lines.pop_front();
         }
+        let millis = numbered.at_micros / 1_000;
         lines.push_back(format!("{:>4}.{:03} {text}\n", millis / 1_000, millis % 1_000));
     }
 
+    /// Returns the lines of a member as one text, the oldest first.
     pub(super) fn of(&self, member: MemberNo) -> String {
         self.0.get(&member).into_iter().flatten().map(String::as_str).collect()
     }
 }
 
+/// Returns the member that would log this event, and the line without its time.
 fn describe(event: &Event) -> Option<(MemberNo, String)> {
     match event {
         Event::Identified { member, id, cluster } => {
@@ -37,13 +41,14 @@ fn describe(event: &Event) -> Option<(MemberNo, String)> {
         }
         Event::Trace { member, traced } => Some((*member, describe_trace(&traced.event)?)),
         Event::Note { text } => {
-            let (end, lines) = text.split_once("; its last lines: ")?;
-            Some((end.split(' ').next()?.parse().ok()?, format!("ERROR {lines}")))
+            let LastOutput { process, lines } = LastOutput::parse(text)?;
+            Some((process.parse().ok()?, format!("ERROR {lines}")))
         }
         _ => None,
     }
 }
 
+/// Returns the level and the message for a trace event; `None` if it is not logged.
 fn describe_trace(event: &TraceEvent) -> Option<String> {
     Some(match event {
         TraceEvent::Started { last, applied, .. } => {

@@ -21,9 +21,6 @@ use crate::plan::Action;
 /// Interval between two checks of the members.
 const CHECK_INTERVAL_MICROS: u64 = 100_000;
 
-/// Part of the error with which a removed member stops: [`node_core::replica::Fatal::Removed`].
-pub(super) const REMOVED: &str = "permanently removed";
-
 /// A request to change the members, to raise or clear an alarm, or to grant a lease.
 pub(super) struct PendingChange {
     /// The member that received the request.

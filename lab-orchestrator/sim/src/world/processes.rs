@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use lab_protocol::{Ended, Event, Process, TelemetryState};
 use node_core::clock::Clock as _;
+use node_core::replica::FatalKind;
 use node_protocol::{MemberId, Status};
 use rand::Rng;
 
-use super::members::REMOVED;
 use super::{
     Member, Running, ScheduledEvent, Violation, World, catch_panic, drop_as_if_killed, error_chain,
     member_no,
@@ -40,7 +40,7 @@ impl World {
         if std::mem::take(&mut member.sync_fails) {
             return self.stop(member_index, false);
         }
-        if why.contains(REMOVED) {
+        if FatalKind::parse(why) == FatalKind::Removed {
             member.is_removed = true;
             self.record_note(format!(
                 "{} learned that it was removed, and ends.",

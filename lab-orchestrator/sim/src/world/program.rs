@@ -6,6 +6,7 @@ use lab_protocol::{Ended, Process};
 use lab_terminal::describe_end;
 use node_core::causes::with_causes;
 use node_core::flush::FlushItem;
+use node_core::replica::FatalKind;
 use node_core::settings::MemberSettings;
 use node_core::storage::{DataDirectory, DirectoryError};
 use node_protocol::TraceEvent;
@@ -16,7 +17,6 @@ use node_service::stay_down;
 use tokio::sync::oneshot;
 
 use super::connections::SimulatedPeers;
-use super::members::REMOVED;
 use super::{Member, Running, ScheduledEvent, World, catch_panic, member_no};
 use crate::service::Service;
 
@@ -93,7 +93,7 @@ impl World {
             stay_down::record(&self.machine.files, &service.data_dir, running.shared()).ok();
         }
         self.record_trace(member_index);
-        let code = if why.contains(REMOVED) { 0 } else { 1 };
+        let code = if FatalKind::parse(why) == FatalKind::Removed { 0 } else { 1 };
         self.end_process(member_index, false, Ended::Exit { code }, false);
         self.record_exit(member_index, code, &format!("raft-node: {why}"));
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use lab_protocol::Ended;
 use node_core::inbox::Input;
 use node_core::links::LinkStatus;
+use node_core::replica::FatalKind;
 use node_core::storage::MemoryDisk;
 use rand::Rng;
 
@@ -20,9 +21,6 @@ use crate::plan::{Action, Saved};
 
 /// Time after which an action that was not possible is tried again.
 const RETRY_MICROS: u64 = 5_000;
-
-/// Part of the error with which a member stops whose leader remembers its lost entries.
-const LOST_ENTRIES: &str = "lost acknowledged entries";
 
 /// A saved machine.
 pub(super) struct SavedMachine {
@@ -141,7 +139,9 @@ impl World {
         member_index: usize,
         why: &str,
     ) -> Result<bool, Violation> {
-        if !self.members[member_index].was_rolled_back || !why.contains(LOST_ENTRIES) {
+        if !self.members[member_index].was_rolled_back
+            || FatalKind::parse(why) != FatalKind::LostEntries
+        {
             return Ok(false);
         }
         self.record_note(format!(

@@ -95,9 +95,9 @@ impl BoardView<'_> {
                 // In a later term the sender can have other entries.
                 let status = logs::status(sender).filter(|status| status.term.0 == flight.term)?;
                 let last = flight.index + u64::from(flight.entries);
-                let label = logs::content(self.state, sender, last)
-                    .filter(|_| last <= status.last.0)?
-                    .label();
+                let content =
+                    logs::content(self.state, sender, last).filter(|_| last <= status.last.0)?;
+                let label = logs::label(content);
                 return Some((format!("store: {label}"), logs::term_at(status, last)));
             }
             _ => return None,

@@ -131,6 +131,8 @@ pub fn sent(message: &Message, state: &ElectionState) -> Option<TraceEvent> {
 
 #[cfg(test)]
 mod tests {
+    use node_protocol::{PreVoteCause, VoteRefusal};
+
     use super::*;
 
     fn state(role: Role, term: u64, leader: u64) -> ElectionState {
@@ -168,5 +170,29 @@ mod tests {
         explain(&state(Role::Follower, 2, 0), &state(Role::Follower, 2, 3), &mut events);
         explain(&state(Role::Follower, 2, 3), &state(Role::Follower, 2, 3), &mut events);
         assert_eq!(events, [TraceEvent::LeaderSeen { term: Term(2), leader: Some(MemberId(3)) }]);
+    }
+
+    #[test]
+    fn readers_of_the_telemetry_recognise_the_reasons() {
+        let follower = state(Role::Follower, 2, 0);
+        let cause = why(&follower, &state(Role::PreCandidate, 2, 0));
+        assert_eq!(PreVoteCause::parse(&cause), PreVoteCause::ElectionTimeout);
+
+        let mut refusal = Message { to: 2, term: 2, reject: true, ..Message::default() };
+        refusal.set_msg_type(MessageType::MsgRequestVoteResponse);
+        let candidate = &MemberId(3).to_string();
+        for (voter, expected) in [
+            (follower, VoteRefusal::NewerLog),
+            (state(Role::Follower, 2, 3), VoteRefusal::Other),
+            (
+                ElectionState { vote: Some(MemberId(3)), ..follower },
+                VoteRefusal::AlreadyVoted { candidate, term: "2" },
+            ),
+        ] {
+            let Some(TraceEvent::VoteCast { why, .. }) = sent(&refusal, &voter) else {
+                panic!("no event for {voter:?}");
+            };
+            assert_eq!(VoteRefusal::parse(&why), expected);
+        }
     }
 }

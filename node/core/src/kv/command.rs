@@ -402,6 +402,7 @@ fn readable(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
     use etcd_api::etcdserverpb::{RequestOp, request_op::Request};
+    use node_protocol::EntryContent;
 
     fn put_request(key: &str) -> PutRequest {
         PutRequest { key: Bytes::from(key.to_owned()), value: "v".into(), ..Default::default() }
@@ -488,5 +489,19 @@ mod tests {
         let cut = good.slice(..good.len() - 1);
         assert!(matches!(Command::decode(&cut), Err(CommandError::Malformed(_))));
         assert_eq!(brief(&cut), "unreadable");
+    }
+
+    #[test]
+    fn readers_of_the_telemetry_recognise_the_descriptions() {
+        for (op, text) in samples() {
+            let expected = match op {
+                Op::Put(_) => EntryContent::Put(&text["put ".len()..]),
+                Op::Publish { .. } => EntryContent::Name,
+                Op::ChangeMembers(_) => EntryContent::Members,
+                Op::Alarm(_) => EntryContent::Restriction(text),
+                _ => EntryContent::Other(text),
+            };
+            assert_eq!(EntryContent::parse(text), expected);
+        }
     }
 }

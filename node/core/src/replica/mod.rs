@@ -115,6 +115,30 @@ pub enum Fatal {
     Raft(#[from] raft::Error),
 }
 
+/// The kind of a [`Fatal`] of which only the text is left, as in the telemetry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FatalKind {
+    /// [`Fatal::Removed`].
+    Removed,
+    /// [`Fatal::LostEntries`].
+    LostEntries,
+    /// Any other error, or a panic.
+    Other,
+}
+
+impl FatalKind {
+    /// Parses the text of an error, which can include its context and its causes.
+    pub fn parse(why: &str) -> Self {
+        if why.contains("permanently removed") {
+            Self::Removed
+        } else if why.contains("lost acknowledged entries") {
+            Self::LostEntries
+        } else {
+            Self::Other
+        }
+    }
+}
+
 /// Result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -620,4 +644,20 @@ impl Replica {
 
 fn packets(messages: Vec<Message>) -> impl Iterator<Item = (MemberId, Packet)> {
     messages.into_iter().map(|message| (MemberId(message.to), Packet::Raft(Box::new(message))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_fatal_error_shows_its_kind() {
+        for (fatal, kind) in [
+            (Fatal::Removed, FatalKind::Removed),
+            (Fatal::LostEntries(MessageError::OtherEntry(Index(7))), FatalKind::LostEntries),
+            (Fatal::WentBack(Index(7)), FatalKind::Other),
+        ] {
+            assert_eq!(FatalKind::parse(&fatal.to_string()), kind);
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! Explains refused commands, and members that refuse to start, in plain words.
 
+use lab_protocol::LastOutput;
+
 use super::{Kind, Story, Tone};
 use crate::LabState;
 
@@ -16,6 +18,8 @@ pub enum RefusalKind {
     LearnerBehind,
     /// Too few voters work for a change of the members.
     TooFewVoters,
+    /// Too few voters have been connected for long enough for a change of the members.
+    Unhealthy,
     /// A member that has run before was started with an empty disk.
     EmptyDisk,
     /// The request got no answer, so its outcome is unknown.
@@ -32,7 +36,7 @@ impl RefusalKind {
             ("unknown whether", RefusalKind::NoAnswer),
             ("too many learner members", RefusalKind::TooManyLearners),
             ("in sync with leader", RefusalKind::LearnerBehind),
-            ("unhealthy cluster", RefusalKind::TooFewVoters),
+            ("unhealthy cluster", RefusalKind::Unhealthy),
             ("not enough started members", RefusalKind::TooFewVoters),
             (EMPTY_DISK, RefusalKind::EmptyDisk),
         ];
@@ -45,7 +49,7 @@ pub fn explain_refusal(why: &str) -> String {
     let meaning = match RefusalKind::of(why) {
         RefusalKind::TooManyLearners => "Promote or remove the learner before you add another.",
         RefusalKind::LearnerBehind => "A learner gets a vote only when it has the leader's log.",
-        RefusalKind::TooFewVoters => {
+        RefusalKind::TooFewVoters | RefusalKind::Unhealthy => {
             "A majority of the voters must work, both before and after a change of the members."
         }
         RefusalKind::EmptyDisk => {
@@ -73,13 +77,13 @@ impl Story {
         if self.refuses_to_start(state, text, at_micros) {
             return;
         }
-        let Some((start, lines)) = text.split_once("; its last lines: ") else {
+        let Some(output) = LastOutput::parse(text) else {
             return self.add_line(at_micros, Tone::Asked, text.to_owned());
         };
-        let member = start.split(' ').next().unwrap_or_default();
+        let member = output.process;
         // The end of a removed member is expected, and has its own line.
         if state.current_members().any(|(no, _)| no.to_string() == member) {
-            let line = lines.rsplit(" | ").next().unwrap_or_default();
+            let line = output.last_line();
             self.add_line(at_micros, Tone::Seen, format!("The last output of {member}: {line}"));
         }
     }

@@ -1,6 +1,6 @@
 //! Sentences for the story's lines, and the format of their numbers and names.
 
-use node_protocol::{MemberId, Status, Term};
+use node_protocol::{MemberId, PreVoteCause, Status, Term, VoteRefusal};
 
 use super::Ballot;
 use crate::{LabState, MemberState};
@@ -22,9 +22,7 @@ pub fn format_duration(micros: u64) -> String {
 
 /// Returns the line for a member that begins a pre-vote.
 pub(super) fn pre_vote_begins(member: MemberNo, status: Option<&Status>, why: &str) -> String {
-    // A member also starts a pre-vote when a command makes it campaign, and in a new cluster. Then
-    // no election timeout has passed.
-    let timed_out = why.is_empty() || why.starts_with("heard nothing");
+    let timed_out = PreVoteCause::parse(why) == PreVoteCause::ElectionTimeout;
     let Some(status) = status.filter(|status| timed_out && status.election_timeout_ticks > 0)
     else {
         return format!("{member} asks the others whether it could win{}.", colon_reason(why));
@@ -195,18 +193,19 @@ pub(super) fn colon_reason(why: &str) -> String {
 /// member reports it. It usually lacks a subject (`has voted for 8e9e05c5 in term 8`), so this adds
 /// `it`, and replaces the id by the member's name.
 pub(super) fn reason_of_refusal(state: &LabState, why: &str) -> String {
-    let voted = why.strip_prefix("has voted for ").and_then(|rest| rest.split_once(" in term "));
-    let named = voted.and_then(|(id, term)| {
-        let known = |(_, member): &(_, &MemberState)| {
-            member.id.is_some_and(|(known, _)| known.to_string() == id)
-        };
-        let (no, _) = state.members.iter().find(known)?;
-        Some(format!("it has already voted for {no} in term {term}"))
-    });
-    named.unwrap_or_else(|| match why.is_empty() || why.starts_with("its ") {
-        true => why.to_owned(),
-        false => format!("it {why}"),
-    })
+    match VoteRefusal::parse(why) {
+        VoteRefusal::AlreadyVoted { candidate, term } => {
+            let is_candidate = |(_, member): &(_, &MemberState)| {
+                member.id.is_some_and(|(id, _)| id.to_string() == candidate)
+            };
+            if let Some((no, _)) = state.members.iter().find(is_candidate) {
+                return format!("it has already voted for {no} in term {term}");
+            }
+        }
+        VoteRefusal::NewerLog | VoteRefusal::Unexplained => return why.to_owned(),
+        VoteRefusal::Other => {}
+    }
+    format!("it {why}")
 }
 
 pub(super) fn member_name(state: &LabState, id: MemberId) -> String {
