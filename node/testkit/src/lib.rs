@@ -5,6 +5,7 @@
 //! | a program of this workspace | [`program`] |
 //! | ports | [`free_ports`] |
 //! | a child process that ends with the test | [`Process`] |
+//! | one member as a process, and calls to it | [`Member`], [`url_flags`] |
 //! | to wait | [`wait_for`], [`eventually`], [`in_time`] |
 //! | a short and a full length | [`long`] |
 //! | real etcd, and the same cluster of `raft-node` | [`Programs`], [`Cluster`] |
@@ -19,6 +20,7 @@ mod certificates;
 mod cluster;
 mod etcd;
 pub mod long;
+mod member;
 mod ports;
 mod process;
 mod scrape;
@@ -29,6 +31,7 @@ mod workspace;
 pub use certificates::Certificates;
 pub use cluster::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS};
 pub use etcd::Programs;
+pub use member::{Member, url_flags};
 pub use ports::free_ports;
 pub use process::Process;
 pub use scrape::{Scrape, Series, http_get};

@@ -2,11 +2,11 @@
 
 use etcd_api::etcdserverpb::RangeRequest;
 use etcd_api::etcdserverpb::kv_client::KvClient;
-use testkit::eventually;
+use testkit::{Member, eventually};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 
 /// Number of puts. The last one has revision `PUTS + 1`.
 const PUTS: u8 = 20;

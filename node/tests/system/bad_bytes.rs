@@ -12,11 +12,12 @@ use node_protocol::frame::HEADER_BYTES;
 use node_protocol::{ClusterId, FrameHeader, FrameKind, Index, MemberId, Term};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use testkit::Member;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 
 /// Number of connections to each port, and number of gRPC calls.
 const ATTEMPTS: u64 = 1_500;

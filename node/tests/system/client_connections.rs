@@ -11,10 +11,10 @@ use futures_util::{StreamExt, stream};
 use prost::Message;
 use rustix::process::Signal;
 use tempfile::TempDir;
-use testkit::{Scrape, TIMEOUT};
+use testkit::{Member, Scrape, TIMEOUT};
 use tonic::{Streaming, transport::Channel};
 
-use crate::member::{Member, Urls};
+use crate::member::Urls;
 
 /// Types and flags of HTTP/2 frames (RFC 9113 §6).
 const DATA: u8 = 0;

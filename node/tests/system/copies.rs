@@ -13,9 +13,9 @@ use node_identity::urls::Url;
 use node_restore::files::RealFiles;
 use node_restore::{Integrity, Restore, RestoreError, Status, directory};
 use node_service::copy::COPY_DELAY;
-use testkit::eventually;
+use testkit::{Member, eventually};
 
-use super::member::{Member, Urls};
+use super::member::{Urls, start_alone};
 use super::tools::{file_versions, restore_alone, succeed};
 
 /// Restores a copied file as the only member of a new cluster. Without `skip_hash_check` the
@@ -58,7 +58,7 @@ async fn a_copy_has_all_keys_up_to_its_revision_and_is_complete_after_a_clean_st
     let folder = tempfile::tempdir().expect("a directory");
     let data = folder.path().join("data");
     let database = data.join("member/snap/db");
-    let mut member = Member::start(&data);
+    let mut member = start_alone(&data);
     member.put("key0", "first".into()).await;
     // After its start, the member writes the first `snap/db` in the background.
     eventually("the first copy", async || database.is_file()).await;
@@ -120,7 +120,7 @@ async fn compact(member: &Member, revision: i64) {
 async fn a_deleted_key_does_not_return_if_its_deletion_is_compacted_before_it_is_copied() {
     let folder = tempfile::tempdir().expect("a directory");
     let data = folder.path().join("data");
-    let mut member = Member::start(&data);
+    let mut member = start_alone(&data);
     member.put("kept", vec![1; 500_000]).await;
     member.put("deleted", "value".into()).await;
     await_copy(&data, |copy| copy.revision == 3).await;

@@ -18,10 +18,10 @@ use node_core::kv::{Change, Op, Table};
 use node_core::recover;
 use node_core::storage::{DataDirectory, Disk, FlushBatch, State, StateError, StateOptions};
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{Member, eventually};
 use tonic::Code;
 
-use super::member::{Member, Urls, change_members};
+use super::member::{Urls, change_members};
 
 const CHECK_FLAG: &str = "--experimental-initial-corrupt-check";
 

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_api::etcdserverpb::{CompactionRequest, SnapshotRequest};
+use testkit::Member;
 
-use super::member::{Member, Urls, find_leader};
+use super::member::{Urls, find_leader, start_alone};
 
 /// A value that is easy to find in the files.
 const NEEDLE: &str = "a value that is easily found again";
@@ -68,7 +69,7 @@ fn check_error(log: &str, path: &Path) {
 
 /// Creates a member, writes two keys, and stops the member cleanly.
 async fn stopped_member(folder: &Path) {
-    let mut member = Member::start(folder);
+    let mut member = start_alone(folder);
     member.put("key", NEEDLE.into()).await;
     member.put("later", "x".into()).await;
     let (code, log) = member.stop();
@@ -84,7 +85,7 @@ async fn the_error_for_a_damaged_log_names_the_file() {
     let damaged: Vec<PathBuf> =
         files.map(|file| file.path()).filter(|path| damage(path) > 0).collect();
     let [damaged] = &damaged[..] else { panic!("{damaged:?} had the value") };
-    let (code, log) = Member::start(folder.path()).wait_for_exit();
+    let (code, log) = start_alone(folder.path()).wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     check_error(&log, damaged);
 }
@@ -94,7 +95,7 @@ async fn the_error_for_a_damaged_state_names_the_file() {
     let folder = tempfile::tempdir().expect("a directory");
     stopped_member(folder.path()).await;
     assert!(damage(&state_file(folder.path())) > 0);
-    let (code, log) = Member::start(folder.path()).wait_for_exit();
+    let (code, log) = start_alone(folder.path()).wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     check_error(&log, &state_file(folder.path()));
 }
@@ -103,7 +104,7 @@ async fn the_error_for_a_damaged_state_names_the_file() {
 async fn a_running_member_stops_when_its_state_is_damaged() {
     let folder = tempfile::tempdir().expect("a directory");
     without_copies(folder.path());
-    let mut member = Member::start(folder.path());
+    let mut member = start_alone(folder.path());
     put_large_values(&member, LARGE_VALUES).await;
     assert!(damage(&state_file(folder.path())) >= LARGE_VALUES);
     let mut error = None;
@@ -127,7 +128,7 @@ async fn a_running_member_stops_when_its_state_is_damaged() {
 async fn a_member_stops_when_the_snapshot_for_a_client_finds_damage() {
     let folder = tempfile::tempdir().expect("a directory");
     without_copies(folder.path());
-    let mut member = Member::start(folder.path());
+    let mut member = start_alone(folder.path());
     // More than the cache of the state holds.
     put_large_values(&member, 34).await;
     damage(&state_file(folder.path()));

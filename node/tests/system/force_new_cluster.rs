@@ -3,9 +3,9 @@
 
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::{Member as Listed, MemberAddRequest, MemberListRequest};
-use testkit::eventually;
+use testkit::{Member, eventually};
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 
 /// Requests the cluster id and the members from one member.
 async fn list_members(member: &Member) -> (u64, Vec<Listed>) {

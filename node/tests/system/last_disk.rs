@@ -21,7 +21,7 @@ use etcd_api::mvccpb::KeyValue;
 use node_restore::bolt::{Reader, schema};
 use prost::Message as _;
 use rand::{Rng as _, SeedableRng as _};
-use testkit::{Process, eventually};
+use testkit::{Process, eventually, url_flags};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
@@ -72,8 +72,7 @@ fn start(n: usize, addresses: &[[String; 2]], data_dir: &Path) -> Process {
     let mut command = Command::new(testkit::raft_node());
     command
         .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof", "--log-level", "error"])
-        .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-        .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+        .args(url_flags(&client, &peer))
         .args(["--initial-cluster", &initial.collect::<Vec<_>>().join(",")])
         .arg("--data-dir")
         .arg(data_dir);

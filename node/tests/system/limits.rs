@@ -7,9 +7,9 @@ use etcd_api::etcdserverpb::auth_client::AuthClient;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{AuthRoleAddRequest, PutRequest};
 use node_service::config::MAX_COMMAND_BYTES;
-use testkit::Process;
+use testkit::{Member, url_flags};
 
-use super::member::{Member, Urls};
+use super::member::{Urls, start_alone};
 use super::tools::{raft_ctl, restore_alone, succeed};
 
 fn put_of(bytes: usize) -> PutRequest {
@@ -73,9 +73,9 @@ async fn idle_connections_leave_files_for_the_log() {
         "-",
         &testkit::raft_node(),
     ]);
-    command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-    command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-    let member = Member::of(Process::start(command.current_dir(folder.path())), client);
+    command.args(url_flags(&client, &peer));
+    command.current_dir(folder.path());
+    let member = Member::start(command);
     member.put("small", "x".into()).await;
     let mut old_client = KvClient::new(member.channel().await);
     old_client.put(put_of(1)).await.unwrap();
@@ -96,7 +96,7 @@ async fn idle_connections_leave_files_for_the_log() {
 #[tokio::test]
 async fn an_empty_member_reserves_little_memory() {
     let folder = tempfile::tempdir().unwrap();
-    let member = crate::member::Member::start(folder.path());
+    let member = start_alone(folder.path());
     member.put("key", vec![]).await;
     let status = std::fs::read_to_string(format!("/proc/{}/status", member.process.id())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmData:")).unwrap();

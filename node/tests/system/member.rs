@@ -1,20 +1,10 @@
-//! Starts members as processes of `raft-node`, and calls them.
+//! Starts clusters of `raft-node` with the flags that most tests use.
 
 use std::path::Path;
 use std::process::Command;
 
-use etcd_api::etcdserverpb::kv_client::KvClient;
-use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_api::etcdserverpb::{PutRequest, RangeRequest, StatusRequest};
-use testkit::{Process, eventually};
-use tonic::transport::{Channel, Endpoint};
+use testkit::{Member, eventually, url_flags};
 use tonic::{Response, Status};
-
-/// A member as a process.
-pub(crate) struct Member {
-    pub(crate) process: Process,
-    client_url: String,
-}
 
 /// URLs of the members of a cluster, for clients and for peers.
 pub(crate) struct Urls(Vec<[String; 2]>);
@@ -77,14 +67,13 @@ impl Urls {
             .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof"])
             .arg("--data-dir")
             .arg(data_dir)
-            .args(["--listen-client-urls", client, "--advertise-client-urls", client])
-            .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
+            .args(url_flags(client, peer))
             .args(["--initial-cluster", &initial.join(",")])
             // Keep few entries, so that a member that was down needs a snapshot.
             .args(["--snapshot-count", "10", "--experimental-snapshot-catchup-entries", "5"])
             .args(flags)
             .envs(variables.iter().copied());
-        Member { process: Process::start_with_input(&mut command), client_url: client.clone() }
+        Member::start_with_input(command)
     }
 }
 
@@ -112,64 +101,7 @@ pub(crate) async fn find_leader(members: &[Member]) -> usize {
     .await
 }
 
-impl Member {
-    /// Starts a cluster with one member.
-    pub(crate) fn start(data_dir: &Path) -> Self {
-        Urls::of(1).start(0, data_dir)
-    }
-
-    /// Takes a process that serves clients at this URL.
-    pub(crate) fn of(process: Process, client_url: String) -> Self {
-        Self { process, client_url }
-    }
-
-    /// Kills the process.
-    pub(crate) fn crash(&mut self) {
-        self.process.crash();
-    }
-
-    /// Closes the standard input and waits for the end of the process. Returns its exit code and
-    /// its log.
-    pub(crate) fn stop(&mut self) -> (Option<i32>, String) {
-        drop(self.process.stdin.take());
-        self.wait_for_exit()
-    }
-
-    /// Waits until the process ends by itself. Returns its exit code and its log.
-    pub(crate) fn wait_for_exit(&mut self) -> (Option<i32>, String) {
-        (self.process.wait_for_exit().code(), self.process.output())
-    }
-
-    pub(crate) async fn channel(&self) -> Channel {
-        let endpoint = Endpoint::from_shared(self.client_url.clone()).expect("a URL");
-        eventually("a connection", async || endpoint.connect().await).await
-    }
-
-    /// Whether this member reports itself as the leader.
-    pub(crate) async fn leads(&self) -> bool {
-        let mut client = MaintenanceClient::new(self.channel().await);
-        let status = client.status(StatusRequest {}).await.expect("it answers").into_inner();
-        status.leader != 0 && status.header.is_some_and(|header| header.member_id == status.leader)
-    }
-
-    /// Reads a key. Repeats this until there is a leader.
-    pub(crate) async fn read(&self, key: &str) -> Vec<u8> {
-        eventually("a read", async || self.get(key).await).await
-    }
-
-    /// Tries once to read a key.
-    pub(crate) async fn get(&self, key: &str) -> Result<Vec<u8>, Status> {
-        let mut client = KvClient::new(self.channel().await);
-        let request = RangeRequest { key: key.to_owned().into(), ..RangeRequest::default() };
-        let answer = client.range(request).await?.into_inner();
-        Ok(answer.kvs.first().map(|kv| kv.value.to_vec()).unwrap_or_default())
-    }
-
-    /// Writes a key. Repeats this until there is a leader.
-    pub(crate) async fn put(&self, key: &str, value: Vec<u8>) {
-        let mut client = KvClient::new(self.channel().await);
-        let (key, value) = (key.to_owned().into(), value.into());
-        let request = PutRequest { key, value, ..PutRequest::default() };
-        eventually("a write", async || client.put(request.clone()).await).await;
-    }
+/// Starts a cluster with one member.
+pub(crate) fn start_alone(data_dir: &Path) -> Member {
+    Urls::of(1).start(0, data_dir)
 }

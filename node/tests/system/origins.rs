@@ -6,9 +6,9 @@ use std::process::Command;
 
 use etcd_api::etcdserverpb::StatusRequest;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use testkit::wait_for;
+use testkit::{Member, wait_for};
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 use super::tools::{raft_ctl, restore_alone, succeed};
 
 const READY: &str = "ready to serve client requests";

@@ -7,13 +7,13 @@ use std::process::Command;
 
 use testkit::{Process, Programs, wait_for};
 
-use super::member::{Member, Urls};
+use super::member::{Urls, start_alone};
 use super::tools::{fail, file_versions, raft_ctl, restore_alone, save_directory, succeed};
 
 /// Starts `raft-node`, which must refuse the directory and leave it unchanged. Returns its log.
 fn refused_start(data_dir: &Path) -> String {
     let before = file_versions(data_dir);
-    let (code, log) = Member::start(data_dir).wait_for_exit();
+    let (code, log) = start_alone(data_dir).wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     assert_eq!(file_versions(data_dir), before, "{log}");
     log
@@ -49,7 +49,7 @@ fn other_files(snapshot: &[u8]) -> Vec<(Vec<u8>, &'static str)> {
 async fn each_kind_of_file_is_named_by_all_commands() {
     let folder = tempfile::tempdir().expect("a directory");
     let path = |name: &str| folder.path().join(name);
-    let mut member = Member::start(&path("data"));
+    let mut member = start_alone(&path("data"));
     member.put("a", b"line\r\nline\r\n".repeat(50)).await;
     let refusal = fail(&mut save_directory(&path("data"), &path("good.db")), 5);
     assert!(refusal.contains("a member runs on"), "{refusal}");
@@ -109,8 +109,7 @@ mod with_etcd {
             command
                 .args(["--snapshot-count", snapshot_count])
                 .args(["--heartbeat-interval", "10", "--election-timeout", "100"])
-                .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-                .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+                .args(testkit::url_flags(&client, &peer))
                 .args(["--initial-cluster", &format!("default={peer}"), "--data-dir"]);
             let etcd = Process::start(command.arg(&data_dir));
             for _ in 0..8 {

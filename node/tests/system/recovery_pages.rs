@@ -6,7 +6,7 @@ use std::process::Command;
 
 use testkit::Programs;
 
-use super::member::Member;
+use super::member::start_alone;
 use super::tools::{raft_ctl, save_directory, succeed};
 
 const RECOVERY: &str = include_str!("../../../book/src/disaster-recovery.md");
@@ -22,7 +22,7 @@ fn block_after(heading: &str) -> &'static str {
 async fn the_restore_works_beside_the_directory_of_a_survivor() {
     let folder = tempfile::tempdir().expect("a directory");
     let path = |name: &str| folder.path().join(name);
-    let mut survivor = Member::start(&path("m1.etcd"));
+    let mut survivor = start_alone(&path("m1.etcd"));
     survivor.put("key", "value".into()).await;
     survivor.crash();
     succeed(&mut save_directory(&path("m1.etcd"), &path("backup.db")));

@@ -3,12 +3,12 @@
 use etcd_api::etcdserverpb::lease_client::LeaseClient;
 use etcd_api::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest};
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{Member, eventually};
 use tokio::io::{self, AsyncReadExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 
 /// Number of bytes that the relay passes on for each caller. It drops the rest.
 const PASSED_BYTES: u64 = 100_000;

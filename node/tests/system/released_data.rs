@@ -16,9 +16,9 @@ use etcd_api::etcdserverpb::{
 };
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::{Process, eventually, wait_for};
+use testkit::{Member, Process, eventually, wait_for};
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 use super::tools::{fail, raft_ctl, restore_alone, succeed};
 
 /// Client port and peer port of each member. The data contains URLs with these ports.

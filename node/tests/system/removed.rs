@@ -2,8 +2,9 @@
 
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
+use testkit::Member;
 
-use super::member::{Member, Urls, change_members, find_leader};
+use super::member::{Urls, change_members, find_leader};
 
 /// etcd-io/etcd#13196, etcd-io/website#1095: removed members returned and took part again.
 #[tokio::test]

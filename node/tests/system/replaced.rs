@@ -14,10 +14,9 @@ use etcd_api::etcdserverpb::{
     HashKvRequest, MemberAddRequest, MemberRemoveRequest, PutRequest, StatusRequest, StatusResponse,
 };
 use futures_util::future::join_all;
-use rustix::process::Signal;
-use testkit::{Process, TIMEOUT, eventually, eventually_within};
+use testkit::{Member, TIMEOUT, eventually, eventually_within, url_flags};
 use tokio::task::JoinSet;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 use super::member::{Urls, change_members};
 
@@ -30,60 +29,50 @@ const WRITERS: u64 = 8;
 /// Entries between two compactions of the log, and entries that a compaction keeps.
 const LOG_ENTRIES: u64 = 10;
 
-/// A member as a process, with a connection to it.
-struct ConnectedMember {
-    process: Process,
-    channel: Channel,
+/// Starts member `n` of `cluster`. Member 3 joins the running cluster.
+fn start_member(urls: &Urls, folder: &Path, n: usize, cluster: [usize; 3]) -> Member {
+    let client = format!("http://{}", urls.client(n));
+    let peer = format!("http://{}", urls.peer(n));
+    let cluster = cluster.map(|n| format!("m{n}=http://{}", urls.peer(n))).join(",");
+    let mut command = Command::new(testkit::raft_node());
+    command
+        .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof", "--data-dir"])
+        .arg(folder.join(format!("m{n}")))
+        .args(url_flags(&client, &peer))
+        .args(["--initial-cluster", &cluster])
+        .args(["--initial-cluster-state", if n == 3 { "existing" } else { "new" }])
+        .arg(format!("--snapshot-count={LOG_ENTRIES}"))
+        .arg(format!("--experimental-snapshot-catchup-entries={LOG_ENTRIES}"))
+        // The log of a follower is not kept, so the leader must not change on a busy machine.
+        .args(["--heartbeat-interval=500", "--election-timeout=5000"]);
+    Member::start_with_input(command)
 }
 
-impl ConnectedMember {
-    /// Starts member `n` of `cluster`. Member 3 joins the running cluster.
-    fn start(urls: &Urls, folder: &Path, n: usize, cluster: [usize; 3]) -> Self {
-        let client = format!("http://{}", urls.client(n));
-        let peer = format!("http://{}", urls.peer(n));
-        let cluster = cluster.map(|n| format!("m{n}=http://{}", urls.peer(n))).join(",");
-        let mut command = Command::new(testkit::raft_node());
-        command
-            .args(["--name", &format!("m{n}"), "--exit-on-stdin-eof", "--data-dir"])
-            .arg(folder.join(format!("m{n}")))
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &cluster])
-            .args(["--initial-cluster-state", if n == 3 { "existing" } else { "new" }])
-            .arg(format!("--snapshot-count={LOG_ENTRIES}"))
-            .arg(format!("--experimental-snapshot-catchup-entries={LOG_ENTRIES}"))
-            // The log of a follower is not kept, so the leader must not change on a busy machine.
-            .args(["--heartbeat-interval=500", "--election-timeout=5000"]);
-        let process = Process::start_with_input(&mut command);
-        Self { process, channel: Endpoint::from_shared(client).expect("a URL").connect_lazy() }
-    }
+/// Waits until the member's status fulfils a condition.
+async fn await_status(
+    member: &Member,
+    limit: Duration,
+    holds: impl Fn(&StatusResponse) -> bool,
+) -> StatusResponse {
+    eventually_within(limit, "another status", async || {
+        match member.maintenance().status(StatusRequest {}).await {
+            Ok(status) if holds(status.get_ref()) => Ok(status.into_inner()),
+            other => Err(other),
+        }
+    })
+    .await
+}
 
-    /// Waits until the member's status fulfils a condition.
-    async fn await_status(
-        &self,
-        limit: Duration,
-        holds: impl Fn(&StatusResponse) -> bool,
-    ) -> StatusResponse {
-        eventually_within(limit, "another status", async || {
-            match MaintenanceClient::new(self.channel.clone()).status(StatusRequest {}).await {
-                Ok(status) if holds(status.get_ref()) => Ok(status.into_inner()),
-                other => Err(other),
-            }
-        })
-        .await
-    }
+async fn status_with_leader(member: &Member) -> StatusResponse {
+    await_status(member, TIMEOUT, |status| status.leader != 0).await
+}
 
-    async fn status(&self) -> StatusResponse {
-        self.await_status(TIMEOUT, |status| status.leader != 0).await
-    }
-
-    /// Sends SIGTERM, and returns the time until the process has ended.
-    fn stop(mut self) -> Duration {
-        let since = Instant::now();
-        self.process.signal(Signal::TERM);
-        assert!(self.process.wait_for_exit().success());
-        since.elapsed()
-    }
+/// Sends SIGTERM, and returns the time until the process has ended.
+fn stop(mut member: Member) -> Duration {
+    let since = Instant::now();
+    member.terminate();
+    assert!(member.process.wait_for_exit().success());
+    since.elapsed()
 }
 
 /// Starts clients that make `puts` puts in all. Also returns the number of acknowledged puts.
@@ -118,17 +107,17 @@ async fn a_member_that_is_replaced_under_writes_needs_one_snapshot() {
 pub(crate) async fn replace(megabytes: u64) -> Duration {
     let folder = tempfile::tempdir().expect("a directory");
     let urls = Urls::of(4);
-    let start = |n, cluster| ConnectedMember::start(&urls, folder.path(), n, cluster);
+    let start = |n, cluster| start_member(&urls, folder.path(), n, cluster);
     let mut members = Vec::from([0, 1, 2].map(|n| start(n, [0, 1, 2])));
     let id = |status: &StatusResponse| status.header.as_ref().expect("a header").member_id;
-    let leader_id = members[0].status().await.leader;
-    let statuses = join_all(members.iter().map(ConnectedMember::status)).await;
+    let leader_id = status_with_leader(&members[0]).await.leader;
+    let statuses = join_all(members.iter().map(status_with_leader)).await;
     let leader = statuses.iter().position(|status| id(status) == leader_id).expect("a member");
-    let channel = members[leader].channel.clone();
+    let channel = members[leader].shared_channel();
     write(&channel, megabytes * 1_000_000 / VALUE_BYTES, VALUE_BYTES).0.join_all().await;
 
     let (stays, lost) = ((leader + 1) % 3, (leader + 2) % 3);
-    let remove = MemberRemoveRequest { id: id(&members[lost].status().await) };
+    let remove = MemberRemoveRequest { id: id(&status_with_leader(&members[lost]).await) };
     members[lost].process.kill().expect("it runs");
     let mut cluster = ClusterClient::new(channel.clone());
     change_members(async || cluster.member_remove(remove).await).await;
@@ -140,13 +129,13 @@ pub(crate) async fn replace(megabytes: u64) -> Duration {
     let since = Instant::now();
     let new = start(3, [leader, stays, 3]);
     let limit = TIMEOUT + Duration::from_millis(300 * megabytes);
-    new.await_status(limit, |status| status.raft_applied_index > 0).await;
+    await_status(&new, limit, |status| status.raft_applied_index > 0).await;
     let installed = since.elapsed();
-    let leading = members[leader].status().await;
-    new.await_status(limit, |status| status.raft_applied_index >= leading.raft_index).await;
+    let leading = status_with_leader(&members[leader]).await;
+    await_status(&new, limit, |status| status.raft_applied_index >= leading.raft_index).await;
     let (caught_up, puts) = (since.elapsed(), acknowledged.load(Ordering::Relaxed));
     // The log is so short that a slow old follower may have needed a snapshot, too.
-    let sent = format!("sends a snapshot to={:x} ", id(&new.status().await));
+    let sent = format!("sends a snapshot to={:x} ", id(&status_with_leader(&new).await));
     let log = members[leader].process.output();
     let sent = log.matches(&sent).count();
     let installs = new.process.output().matches("snapshot installed").count();
@@ -166,15 +155,15 @@ pub(crate) async fn replace(megabytes: u64) -> Duration {
         client.hash_kv(HashKvRequest { revision }).await.expect("a hash").into_inner().hash
     };
     let expected = hash(&channel).await;
-    assert_eq!(hash(&new.channel).await, expected);
+    assert_eq!(hash(&new.shared_channel()).await, expected);
 
     members.remove(lost);
     members.push(new);
-    let stops: Vec<_> = members.into_iter().map(ConnectedMember::stop).collect();
+    let stops: Vec<_> = members.into_iter().map(stop).collect();
     println!("clean stops took {stops:.1?}");
     for member in &[leader, stays].map(|n| start(n, [0, 1, 2])) {
-        member.await_status(limit, |status| status.raft_applied_index >= leading.raft_index).await;
-        assert_eq!(hash(&member.channel).await, expected);
+        await_status(member, limit, |status| status.raft_applied_index >= leading.raft_index).await;
+        assert_eq!(hash(&member.shared_channel()).await, expected);
     }
     stops.into_iter().max().expect("three members have stopped")
 }

@@ -5,9 +5,9 @@ use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_api::etcdserverpb::{StatusRequest, StatusResponse};
 use futures_util::future::join_all;
-use testkit::eventually;
+use testkit::{Member, eventually};
 
-use super::member::{Member, Urls, find_leader};
+use super::member::{Urls, find_leader};
 
 /// Number of entries in the log. A member refuses writes if more than 5,000 entries wait to be
 /// applied.

@@ -8,33 +8,23 @@ use std::process::Command;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{PutRequest, RangeRequest};
 use node_tls::TlsOptions;
-use testkit::{Process, eventually};
+use testkit::{Member, eventually};
 use tonic::transport::Channel;
 
 /// The page whose commands the tests run.
 pub(crate) const GUIDE: &str = include_str!("../../../book/src/securing.md");
 
-/// A member that is configured by `ETCD_` variables.
-pub(crate) struct LoggedMember(Process);
+/// Starts a member in the working directory `dir`, configured by `ETCD_` variables.
+pub(crate) fn start_member(dir: &Path, settings: &BTreeMap<String, String>) -> Member {
+    let mut command = Command::new(testkit::raft_node());
+    command.arg("--exit-on-stdin-eof").envs(settings).current_dir(dir);
+    Member::start_with_input(command)
+}
 
-impl LoggedMember {
-    /// Starts a member in the working directory `dir`.
-    pub(crate) fn start(dir: &Path, settings: &BTreeMap<String, String>) -> Self {
-        let mut command = Command::new(testkit::raft_node());
-        command.arg("--exit-on-stdin-eof").envs(settings).current_dir(dir);
-        Self(Process::start_with_input(&mut command))
-    }
-
-    pub(crate) async fn wait_for_log(&self, text: &str) {
-        eventually(&format!("`{text}` in the log"), async || self.0.output().contains(text)).await;
-    }
-
-    /// Stops the member in order, and waits for its end.
-    pub(crate) async fn stop(&mut self) {
-        drop(self.0.stdin.take());
-        eventually("the end of the member", async || !self.0.is_running()).await;
-        assert!(self.0.wait_for_exit().success());
-    }
+/// Stops a member in order, without blocking the other tasks of the test.
+pub(crate) async fn stop_member(member: &mut Member) {
+    drop(member.process.stdin.take());
+    assert_eq!(member.exit_code().await, Some(0));
 }
 
 /// Returns the variables in words of the form `NAME=VALUE`; other words are left out.

@@ -16,7 +16,7 @@ use node::config_file;
 use node_service::config::{Config, LogOutput};
 use node_tls::TlsOptions;
 use serde_json::Value;
-use testkit::{Certificates, Process, eventually, in_time};
+use testkit::{Certificates, Process, eventually, in_time, url_flags};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -37,8 +37,7 @@ impl Started {
         let url = format!("{scheme}://127.0.0.1:{}", ports[0]);
         let peer = format!("http://127.0.0.1:{}", ports[1]);
         let mut command = Command::new(testkit::raft_node());
-        command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
-        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        command.args(url_flags(&url, &peer));
         command.current_dir(dir).env_clear().stdin(Stdio::null());
         command.stderr(File::create(dir.join("stderr")).unwrap());
         Self { process: Process::spawn(configure(&mut command)), url }

@@ -11,8 +11,9 @@ use node::disk::RealDisk;
 use node_core::kv::{Change, RowKey, Table};
 use node_core::storage::{Applied, FlushBatch, Identity, State, StateError, StateOptions};
 use node_protocol::{ClusterId, Index, MemberId, Term};
+use testkit::Member;
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 
 /// Size of the rows of each case.
 const ROW_BYTES: usize = 4_000_000;

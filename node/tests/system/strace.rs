@@ -12,9 +12,9 @@ use etcd_api::etcdserverpb::{
 };
 use futures_util::{StreamExt as _, stream};
 use tempfile::TempDir;
-use testkit::Process;
+use testkit::{Member, url_flags};
 
-use crate::member::{Member, Urls};
+use crate::member::Urls;
 
 /// A member below strace.
 struct Traced {
@@ -33,10 +33,9 @@ impl Traced {
                 .current_dir(folder.path())
                 .args(format!("-D -f --seccomp-bpf -s 600 -o calls {strace_flags}").split(' '))
                 .args([&testkit::raft_node(), "--exit-on-stdin-eof", "--name", &format!("m{n}")])
-                .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-                .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+                .args(url_flags(&client, &peer))
                 .args(["--initial-cluster", &all.join(",")]);
-            Self { member: Member::of(Process::start_with_input(&mut command), client), folder }
+            Self { member: Member::start_with_input(command), folder }
         };
         (0..members).map(start).collect()
     }

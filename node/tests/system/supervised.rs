@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use rustix::process::Signal;
 use tempfile::TempDir;
-use testkit::in_time;
+use testkit::{Member, in_time};
 use tokio::net::UnixDatagram;
 use tokio::time::timeout;
 
-use super::member::{Member, Urls, find_leader};
+use super::member::{Urls, find_leader};
 
 /// With these flags, no election timeout passes within [`BEFORE_ANY_TIMEOUT`].
 const LONG_TIMEOUT: &[&str] = &["--election-timeout", "50000"];
@@ -16,10 +15,6 @@ const BEFORE_ANY_TIMEOUT: Duration = Duration::from_secs(45);
 
 fn folders() -> [TempDir; 3] {
     [(); 3].map(|()| tempfile::tempdir().expect("a directory"))
-}
-
-fn terminate(member: &Member) {
-    member.process.signal(Signal::TERM);
 }
 
 async fn put_before_any_timeout(member: &Member, situation: &str) {
@@ -63,7 +58,7 @@ async fn systemd_hears_that_a_member_is_ready_only_when_it_has_a_quorum() {
         let _second = urls.start(1, folders[1].path());
         assert!(next_report(&socket).await.starts_with("READY=1\n"));
         member.put("key", "value".into()).await;
-        terminate(&member);
+        member.terminate();
         assert!(next_report(&socket).await.starts_with("STOPPING=1\n"));
         assert_eq!(member.wait_for_exit().0, Some(0));
     }
@@ -79,14 +74,14 @@ async fn no_stop_or_restart_waits_for_an_election_timeout() {
     }
 
     let leader = find_leader(&members).await;
-    terminate(&members[leader]);
+    members[leader].terminate();
     let (code, log) = members[leader].wait_for_exit();
     assert_eq!(code, Some(0), "{log}");
     put_before_any_timeout(&members[(leader + 1) % 3], "SIGTERM to the leader").await;
     members[leader] = start(leader);
     put_before_any_timeout(&members[leader], "the former leader is back").await;
 
-    members.iter().for_each(terminate);
+    members.iter().for_each(Member::terminate);
     for member in &mut members {
         let (code, log) = member.wait_for_exit();
         assert_eq!(code, Some(0), "{log}");

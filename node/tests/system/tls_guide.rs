@@ -8,11 +8,11 @@ use std::path::Path;
 
 use node_tls::TlsOptions;
 use parking_lot::Mutex;
-use testkit::eventually;
+use testkit::{Member, eventually};
 
 use super::secured::{
-    GUIDE, LoggedMember, client, code_blocks, connect, count_keys, put, put_over, run, shell,
-    variables,
+    GUIDE, client, code_blocks, connect, count_keys, put, put_over, run, shell, start_member,
+    stop_member, variables,
 };
 
 /// With this election timeout, only a restart changes the leader.
@@ -73,7 +73,7 @@ struct Operator<'a> {
     /// Client port and peer port of each member.
     ports: Vec<u16>,
     settings: [BTreeMap<String, String>; 3],
-    members: Vec<LoggedMember>,
+    members: Vec<Member>,
     writer: &'a Mutex<Writer>,
 }
 
@@ -109,8 +109,8 @@ impl Operator<'_> {
 
     async fn restart(&mut self, n: usize) {
         self.writer.lock().may_fail = true;
-        self.members[n].stop().await;
-        self.members[n] = LoggedMember::start(self.dir, &self.settings[n]);
+        stop_member(&mut self.members[n]).await;
+        self.members[n] = start_member(self.dir, &self.settings[n]);
         self.wait_until_healthy(n).await;
         self.wait_for_writes().await;
         self.writer.lock().may_fail = false;
@@ -177,7 +177,7 @@ async fn a_running_cluster_is_secured_and_gets_a_new_ca_without_a_failed_write()
     for n in 0..3 {
         operator.settings[n] = variables(&operator.localized(FIRST_MEMBERS));
         operator.configure(n, FIRST_SETTINGS);
-        operator.members.push(LoggedMember::start(dir, &operator.settings[n]));
+        operator.members.push(start_member(dir, &operator.settings[n]));
     }
     for n in 0..3 {
         operator.wait_until_healthy(n).await;

@@ -16,7 +16,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::member::change_members;
-use super::secured::{LoggedMember, client, connect, count_keys, put, put_over, variables};
+use super::secured::{
+    client, connect, count_keys, put, put_over, start_member, stop_member, variables,
+};
 
 const PEER_FILES: &str =
     "ETCD_PEER_CERT_FILE=m.crt ETCD_PEER_KEY_FILE=m.key ETCD_PEER_TRUSTED_CA_FILE=ca.crt";
@@ -84,7 +86,7 @@ async fn member_list_snapshot_and_hash_are_sent_over_tls() {
         "{PEER_FILES} ETCD_SNAPSHOT_COUNT=5 ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES=1 \
          ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true"
     );
-    let _first = LoggedMember::start(dir, &urls.settings(0, 1, &flags));
+    let _first = start_member(dir, &urls.settings(0, 1, &flags));
     let channel = eventually("a connection", async || connect(&urls.0[0][0], &plain).await).await;
     // Each value is many records of TLS.
     let write = async |n: u8| put_over(channel.clone(), &n.to_string(), vec![n; 300_000]).await;
@@ -95,14 +97,14 @@ async fn member_list_snapshot_and_hash_are_sent_over_tls() {
     let add = MemberAddRequest { peer_urls: vec![urls.0[1][1].clone()], is_learner: false };
     change_members(async || cluster.member_add(add.clone()).await).await;
     let joining = urls.settings(1, 2, &format!("{flags} ETCD_INITIAL_CLUSTER_STATE=existing"));
-    let mut second = LoggedMember::start(dir, &joining);
+    let mut second = start_member(dir, &joining);
     second.wait_for_log("snapshot installed").await;
     for n in 20..30 {
         eventually("a write", async || write(n).await).await;
     }
     assert_eq!(eventually("a read", async || count_keys(&urls.0[1][0], &plain).await).await.1, 30);
-    second.stop().await;
-    LoggedMember::start(dir, &joining).wait_for_log("has the same keys").await;
+    stop_member(&mut second).await;
+    start_member(dir, &joining).wait_for_log("has the same keys").await;
 }
 
 #[tokio::test]
@@ -116,7 +118,7 @@ async fn peers_with_the_wrong_scheme_both_name_the_cause() {
     urls.0[1][1] = plaintext(&listen_1);
     let start = |n, listen: &str| {
         let more = format!("{PEER_FILES} ETCD_LISTEN_PEER_URLS={listen}");
-        LoggedMember::start(dir, &urls.settings(n, 2, &more))
+        start_member(dir, &urls.settings(n, 2, &more))
     };
     let (without_tls, with_tls) = (start(0, &listen_0), start(1, &listen_1));
     without_tls.wait_for_log("this port has no TLS, but the caller speaks TLS").await;
@@ -131,13 +133,13 @@ async fn members_with_self_signed_certificates_form_a_cluster_and_keep_them() {
     let (dir, mut urls) = (folder.path(), Addresses::of(2));
     urls.0[0][0] = urls.0[0][0].replace("http", "https");
     let flags = "ETCD_AUTO_TLS=true ETCD_PEER_AUTO_TLS=1 ETCD_TLS_MAX_VERSION=TLS1.2";
-    let start = |n| LoggedMember::start(dir, &urls.settings(n, 2, flags));
+    let start = |n| start_member(dir, &urls.settings(n, 2, flags));
     let mut members = [start(0), start(1)];
     eventually("a write", async || put(&urls.0[0][0], &without_verification(), "a").await).await;
     let key = dir.join("m0.etcd/fixtures/client/key.pem");
     assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
     let first_key = fs::read(&key).unwrap();
-    members[0].stop().await;
+    stop_member(&mut members[0]).await;
     members[0] = start(0);
     eventually("a write", async || put(&urls.0[0][0], &without_verification(), "b").await).await;
     assert!(fs::read(&key).unwrap() == first_key);
@@ -160,7 +162,7 @@ async fn each_kind_of_port_serves_its_pages_with_and_without_tls() {
         both(peer).join(",")
     );
     let settings = Addresses(vec![[grpc.clone(), peer.clone()]]).settings(0, 1, &more);
-    let member = LoggedMember::start(dir, &settings);
+    let member = start_member(dir, &settings);
     member.wait_for_log("published the member's name").await;
     for url in both(grpc) {
         put(&url, &without_verification(), "k").await.unwrap();
@@ -198,7 +200,7 @@ async fn bad_files_keep_the_last_good_certificate() {
     write_certificates(dir, "ca");
     write_certificates(&next, "next-ca");
     let flags = "ETCD_CERT_FILE=m.crt ETCD_KEY_FILE=m.key ETCD_PEER_AUTO_TLS=true";
-    let member = LoggedMember::start(dir, &urls.settings(0, 1, flags));
+    let member = start_member(dir, &urls.settings(0, 1, flags));
     let (old, new) = (client(dir, "ca.crt", None), client(&next, "next-ca.crt", None));
     eventually("a write", async || put(url, &old, "k").await).await;
 

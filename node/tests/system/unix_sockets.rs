@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use testkit::{Certificates, Process, wait_for};
+use testkit::{Certificates, Process, url_flags, wait_for};
 
 use super::tools::{raft_ctl, succeed};
 
@@ -16,8 +16,7 @@ fn a_cluster_runs_on_unix_sockets_and_starts_again_after_a_crash() {
     let start = |(name, client, peer): (&str, &str, &str)| {
         let mut command = Command::new(testkit::raft_node());
         command.args(["--name", name, "--initial-cluster=m1=unixs://localhost:1,m2=unix://m2:0"]);
-        command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
-        command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
+        command.args(url_flags(client, peer));
         for flag in ["--", "--peer-"] {
             command.arg(format!("{flag}cert-file={}", files.path("member.pem")));
             command.arg(format!("{flag}key-file={}", files.path("member-key.pem")));

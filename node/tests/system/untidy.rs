@@ -11,9 +11,9 @@ use etcd_api::etcdserverpb::{
 };
 use rustix::process::Signal;
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{Member, eventually};
 
-use super::member::{Member, Urls, change_members, find_leader};
+use super::member::{Urls, change_members, find_leader};
 use super::tools::{raft_ctl, save_directory, succeed};
 
 fn folders<const N: usize>() -> [TempDir; N] {

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::member::{Member, Urls};
+use testkit::Member;
+
+use super::member::Urls;
 
 fn start(urls: &Urls, data_dir: &Path, wal_dir: &Path) -> Member {
     urls.start_with(0, data_dir, &["--wal-dir", wal_dir.to_str().expect("it is text")])

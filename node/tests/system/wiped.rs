@@ -2,9 +2,9 @@
 
 use etcd_api::etcdserverpb::MemberListRequest;
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
-use testkit::eventually;
+use testkit::{Member, eventually};
 
-use super::member::{Member, Urls};
+use super::member::Urls;
 
 /// A leader from before the loss knows the member's match index; a new leader does not. So each
 /// member is wiped in turn, including the leader.

@@ -8,9 +8,10 @@ use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberRemoveRequest, MemberUpdateRequest, PutRequest,
 };
+use testkit::Member;
 use tonic::Request;
 
-use super::member::{Member, Urls, change_members};
+use super::member::{Urls, change_members};
 
 /// Time limit for a write that must not be acknowledged.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);

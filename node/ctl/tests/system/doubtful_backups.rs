@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use testkit::{Process, free_ports, program, wait_for};
+use testkit::{Process, free_ports, program, url_flags, wait_for};
 
 /// Members on one machine, and a folder for their data and backups.
 struct Members {
@@ -31,8 +31,7 @@ impl Members {
         let mut command = Command::new(program("raft-node"));
         command.current_dir(self.folder.path()).arg(format!("--name=m{member}"));
         command.args(["--data-dir", data, "--initial-cluster-token", token]);
-        command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
-        command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
+        command.args(url_flags(client, peer));
         command.args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")]);
         command
     }

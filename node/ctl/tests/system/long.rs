@@ -11,10 +11,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use etcd_api::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
-use testkit::{Process, long, raft_node};
+use testkit::{Member, Process, long, raft_node};
 use tokio::task::JoinSet;
 
-use crate::member::Member;
+use crate::member::{save_snapshot, start_member};
 use crate::recovery::{self, group};
 
 /// Maximum memory above the idle memory, in MiB.
@@ -118,18 +118,18 @@ async fn restore() {
         passed &= above <= ALLOWED_MIB;
     };
 
-    let member = Member::start(node, folder.path(), "first", None).await;
+    let member = start_member(node, folder.path(), "first", None).await;
     let since = Instant::now();
     fill(&member, keys).await;
     println!("{keys} keys of {VALUE_BYTES} bytes put in {:.1} s", since.elapsed().as_secs_f64());
     tokio::time::sleep(IDLE_TIME).await;
-    let idle = memory_mib(member.process(), "VmRSS");
-    reset_peak(member.process());
+    let idle = memory_mib(member.process.id(), "VmRSS");
+    reset_peak(member.process.id());
     let since = Instant::now();
-    let saved = member.save(ctl, &folder.path().join("saved.db"));
+    let saved = save_snapshot(&member, ctl, &folder.path().join("saved.db"));
     check_memory(
         "serving member, while it is saved",
-        memory_mib(member.process(), "VmHWM"),
+        memory_mib(member.process.id(), "VmHWM"),
         idle,
         since.elapsed(),
     );
@@ -143,12 +143,12 @@ async fn restore() {
     fs::remove_dir_all(&data).expect("it was made");
 
     let since = Instant::now();
-    let restored = Member::start(node, folder.path(), "second", Some((ctl, &saved))).await;
+    let restored = start_member(node, folder.path(), "second", Some((ctl, &saved))).await;
     let took = since.elapsed();
     let found = count_keys(&restored).await;
     tokio::time::sleep(IDLE_TIME).await;
-    let idle = memory_mib(restored.process(), "VmRSS");
-    let peak = memory_mib(restored.process(), "VmHWM");
+    let idle = memory_mib(restored.process.id(), "VmRSS");
+    let peak = memory_mib(restored.process.id(), "VmHWM");
     check_memory("first start of the restored member", peak, idle, took);
     println!("{found} of {keys} keys are served");
     assert_eq!(found, keys as i64);

@@ -8,17 +8,15 @@ use std::process::{Command, Stdio};
 use etcd_api::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::request_op::Request;
-use testkit::{Process, Programs, eventually, free_ports, raft_node};
-use tonic::transport::{Channel, Endpoint};
+use testkit::{Member, Process, Programs, eventually, free_ports, raft_node, url_flags};
+use tonic::transport::Channel;
 
 use crate::raft_ctl;
 
 /// A cluster of one member.
 struct Cluster {
-    process: Option<Process>,
-    /// The client port and the peer port.
-    ports: Vec<u16>,
-    folder: tempfile::TempDir,
+    member: Member,
+    _folder: tempfile::TempDir,
 }
 
 /// Each key's value and the revision of its last change.
@@ -27,37 +25,20 @@ type Keys = BTreeMap<String, (String, i64)>;
 impl Cluster {
     fn start() -> Self {
         let folder = tempfile::tempdir().expect("a directory");
-        let mut cluster = Self { process: None, ports: free_ports(2), folder };
-        cluster.run();
-        cluster
-    }
-
-    fn run(&mut self) {
-        let [client, peer] = [0, 1].map(|at| format!("http://127.0.0.1:{}", self.ports[at]));
+        let ports = free_ports(2);
+        let [client, peer] = [0, 1].map(|at| format!("http://127.0.0.1:{}", ports[at]));
         let mut command = Command::new(raft_node());
         command
             // A mirror writes key by key, and a crash of a process needs no sync.
             .args(["--unsafe-no-fsync", "--data-dir"])
-            .arg(self.folder.path())
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+            .arg(folder.path())
+            .args(url_flags(&client, &peer))
             .args(["--initial-cluster", &format!("default={peer}")]);
-        self.process = Some(Process::start(&mut command));
-    }
-
-    /// Kills the member and starts it again.
-    fn crash_and_restart(&mut self) {
-        self.process = None;
-        self.run();
-    }
-
-    fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports[0])
+        Self { member: Member::start(command), _folder: folder }
     }
 
     async fn client(&self) -> KvClient<Channel> {
-        let endpoint = Endpoint::from_shared(format!("http://{}", self.address())).expect("a URL");
-        KvClient::new(eventually("a connection", async || endpoint.connect().await).await)
+        KvClient::new(self.member.channel().await)
     }
 
     /// Runs the operations in one transaction, and retries until there is a leader. Returns the
@@ -139,9 +120,9 @@ fn make_mirror(program: &Path, source: &Cluster, destination: &Cluster, more: &[
     let mut command = Command::new(program);
     command
         .env("ETCDCTL_API", "3")
-        .args(["--endpoints", &source.address(), "make-mirror"])
+        .args(["--endpoints", source.member.address(), "make-mirror"])
         .args(more)
-        .arg(destination.address())
+        .arg(destination.member.address())
         .stdin(Stdio::null())
         .stdout(Stdio::null());
     command
@@ -184,7 +165,7 @@ async fn mirror_all(program: &Path) {
     source.write((0..100).map(|n| put(format!("together/{n:02}"), "1")).collect()).await;
     source.write((0..50).map(|n| delete(&format!("together/{n:02}"))).collect()).await;
     source.write(vec![put("other", "1"), delete("together/99"), put("together/50", "2")]).await;
-    source.crash_and_restart();
+    source.member.restart();
     source.write(vec![delete("other")]).await;
     source.write(vec![put("after", "the crash"), put("together/51", "3")]).await;
     let [source_keys, own_keys] = destination.await_same("", &source, "", same_key).await;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use testkit::{Process, Programs, free_ports, raft_node, wait_for};
+use testkit::{Process, Programs, free_ports, raft_node, url_flags, wait_for};
 
 use crate::tools::succeed;
 
@@ -15,8 +15,7 @@ fn start(program: &Path, dir: &Path, name: &str) -> (Process, String) {
     let (client, peer) = (format!("https://{address}"), format!("http://127.0.0.1:{}", ports[1]));
     let mut command = Command::new(program);
     command.args(["--name", name, "--initial-cluster", &format!("{name}={peer}")]);
-    command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-    command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+    command.args(url_flags(&client, &peer));
     command.args(["--cert-file=server.crt", "--key-file=server.key"]);
     command.args(["--trusted-ca-file=trusted.crt", "--client-cert-auth"]);
     let process = Process::start(command.current_dir(dir));

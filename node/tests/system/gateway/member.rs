@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
-use testkit::{Process, eventually, free_ports, raft_node};
+use testkit::{Process, eventually, free_ports, raft_node, url_flags};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
@@ -39,8 +39,7 @@ impl Member {
             command
                 .current_dir(folder.path())
                 .args(["--name", &format!("m{at}"), "--initial-cluster", &peers.join(",")])
-                .args(["--listen-client-urls", client, "--advertise-client-urls", client])
-                .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
+                .args(url_flags(client, peer))
                 .args(["--heartbeat-interval", "20", "--election-timeout", election_millis])
                 .args(["--bcrypt-cost", "4"])
                 .args(flags);

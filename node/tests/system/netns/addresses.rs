@@ -7,7 +7,9 @@ use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use testkit::{Programs, eventually, program};
 
 use super::machines::{Machine, create_subnet, in_own_network, set_host, shell};
-use crate::network::node::{Node, call, client_flags, members, wait_for_writes};
+use crate::network::node::{
+    call, client_flags, members, start_behind, start_member, wait_for_writes,
+};
 
 /// Returns the peer URL and the client URL that a lone member advertises.
 async fn advertised(address: &str) -> [String; 2] {
@@ -29,7 +31,7 @@ fn a_wildcard_serves_both_ip_versions() {
             "http://0.0.0.0:3379,http://[::]:3379",
             "http://0.0.0.0:3379,http://[::1]:3379",
         ] {
-            let _node = Node::start(&format!(
+            let _node = start_member(&format!(
                 "--listen-client-urls {listen} --advertise-client-urls http://127.0.0.1:3379"
             ));
             wait_for_writes(&["127.0.0.1:3379", "[::1]:3379"]).await;
@@ -58,14 +60,14 @@ fn a_wildcard_advertises_the_address_of_the_default_route() {
             ),
         ] {
             shell(change).await;
-            let _node = Node::start(flags);
+            let _node = start_member(flags);
             let expected = [3380, 3379].map(|port| format!("http://{host}:{port}"));
             assert_eq!(advertised("127.0.0.1:3379").await, expected, "after {change}");
         }
 
         // A list with `localhost` describes members on one machine.
         let _nodes = [("m1", 2379, 2380), ("m2", 3379, 3380)].map(|(name, client, peer)| {
-            Node::start(&format!(
+            start_member(&format!(
                 "--name {name} {} --listen-peer-urls http://0.0.0.0:{peer} \
                  --initial-advertise-peer-urls http://localhost:{peer} \
                  --initial-cluster m1=http://localhost:2380,m2=http://localhost:3380",
@@ -80,7 +82,7 @@ fn a_wildcard_advertises_the_address_of_the_default_route() {
 fn names_and_addresses_are_compared_after_resolving_them() {
     in_own_network(async || {
         let first = |advertised: &str, listed: &str| {
-            Node::start(&format!(
+            start_member(&format!(
                 "--name m1 {} --listen-peer-urls http://127.0.0.1:3380 \
                  --initial-advertise-peer-urls http://{advertised}:3380 \
                  --initial-cluster m1=http://{listed}:3380",
@@ -105,7 +107,7 @@ fn names_and_addresses_are_compared_after_resolving_them() {
             MemberAddRequest { peer_urls: vec!["http://two.test:4380".into()], is_learner: false };
         let add = |channel| async { ClusterClient::new(channel).member_add(request.clone()).await };
         eventually("the new member to be added", async || call("127.0.0.1:3379", add).await).await;
-        let _second = Node::start(&format!(
+        let _second = start_member(&format!(
             "--name m2 {} --listen-peer-urls http://127.0.0.2:4380 --initial-cluster-state existing \
              --initial-cluster m1=http://127.0.0.1:3380,m2=http://127.0.0.2:4380",
             client_flags("127.0.0.1:4379")
@@ -128,12 +130,12 @@ fn a_member_waits_for_its_address_but_not_for_a_port_in_use() {
     in_own_network(async || {
         let flags =
             format!("{} --listen-peer-urls http://[fd00::7]:3380", client_flags("10.79.0.7:3379"));
-        let mut node = Node::start(&flags);
+        let mut node = start_member(&flags);
         node.wait_for_log("waits for a listen address").await;
         node.terminate();
         assert_eq!(node.exit_code().await, Some(0));
 
-        let node = Node::start(&flags);
+        let node = start_member(&flags);
         node.wait_for_log("fd00::7").await;
         shell("ip address add fd00::7/128 dev lo; ip address add 10.79.0.7/32 dev lo").await;
         wait_for_writes(&["10.79.0.7:3379"]).await;
@@ -144,7 +146,7 @@ fn a_member_waits_for_its_address_but_not_for_a_port_in_use() {
             (format!("{other_client} --listen-peer-urls http://[::]:3380"), "(--listen-peer-urls)"),
             (format!("{other_client} --listen-peer-urls http://:4379"), "(--listen-peer-urls)"),
         ] {
-            let mut second = Node::start(&flags);
+            let mut second = start_member(&flags);
             assert_eq!(second.exit_code().await, Some(1), "{flags}");
             let log = second.log();
             assert!(log.contains(&format!("{flag}: another program has this port")), "{log}");
@@ -163,7 +165,7 @@ mod with_etcd {
             let flags = "--listen-peer-urls http://0.0.0.0:3380 --listen-client-urls \
                          http://0.0.0.0:2379 --advertise-client-urls http://localhost:2379";
             let first = Machine::new(0, 1).await;
-            let mut nodes = vec![Node::start_behind(&first.prefix(), flags)];
+            let mut nodes = vec![start_behind(&first.prefix(), flags)];
             wait_for_writes(&["10.78.0.1:2379"]).await;
 
             for (number, tool) in (2..).zip([program("raft-ctl"), Programs::find().etcdctl]) {
@@ -185,7 +187,7 @@ mod with_etcd {
                     printed.lines().filter(|line| line.starts_with("ETCD_")).collect();
                 let prefix =
                     format!("{} env {}", machine.prefix(), lines.join(" ").replace('"', ""));
-                nodes.push(Node::start_behind(&prefix, flags));
+                nodes.push(start_behind(&prefix, flags));
                 wait_for_writes(&[format!("{}:2379", machine.address)]).await;
             }
         });

@@ -1,7 +1,7 @@
 //! The flags of `contrib/kubernetes.yaml`, on three machines with the names of its pods.
 
 use super::machines::{Machine, create_subnet, in_own_network, set_host};
-use crate::network::node::{Node, wait_for_writes};
+use crate::network::node::{start_behind, wait_for_writes};
 
 const MANIFEST: &str = include_str!("../../../../contrib/kubernetes.yaml");
 
@@ -16,7 +16,7 @@ fn the_flags_of_the_stateful_set_form_a_cluster() {
         // As in Kubernetes, the name of a pod resolves only when the pod is there.
         for n in 0..3 {
             let (machine, pod) = (Machine::new(0, n + 1).await, format!("raft-node-{n}"));
-            nodes.push(Node::start_behind(&machine.prefix(), &flags.replace("$(POD)", &pod)));
+            nodes.push(start_behind(&machine.prefix(), &flags.replace("$(POD)", &pod)));
             set_host(n, &machine.address, &format!("{pod}.raft-node-peers.default.svc"));
             machines.push(machine);
         }

@@ -10,12 +10,14 @@ use etcd_api::etcdserverpb::{MemberUpdateRequest, MoveLeaderRequest, StatusReque
 use futures_util::future::join_all;
 use node_tls::{CertificateAuthority, CertificateSpec};
 use parking_lot::Mutex;
-use testkit::eventually;
+use testkit::{Member, eventually};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::machines::{Machine, create_subnet, in_own_network, set_host, shell};
-use crate::network::node::{Node, call, keys, metric, put, wait_for_metric, wait_for_writes};
+use crate::network::node::{
+    call, keys, metric, put, start_behind, wait_for_metric, wait_for_writes,
+};
 
 /// Time after the return of a machine in which all members must work again.
 const RETURN_LIMIT: Duration = Duration::from_secs(10);
@@ -30,7 +32,7 @@ struct Cluster {
     has_names: bool,
     scheme: &'static str,
     machines: Vec<Machine>,
-    nodes: Vec<Node>,
+    nodes: Vec<Member>,
     ids: Vec<u64>,
 }
 
@@ -74,7 +76,7 @@ impl Cluster {
                 initial.join(","),
                 cluster.tls_flags(n, &ca),
             );
-            cluster.nodes.push(Node::start_behind(&cluster.machines[n].prefix(), &flags));
+            cluster.nodes.push(start_behind(&cluster.machines[n].prefix(), &flags));
         }
         wait_for_writes(&cluster.clients()).await;
         for n in 0..3 {
@@ -257,7 +259,7 @@ async fn run_cluster(
             cluster.peer_url(0)
         );
         if used > RETURN_LIMIT {
-            cluster.nodes.iter().for_each(Node::print_end_of_log);
+            cluster.nodes.iter().for_each(Member::print_end_of_log);
         }
         times.push([healthy, used]);
     }

@@ -1,13 +1,12 @@
-//! A member that is started from a command line, and single requests to any address.
+//! Starts a member from a line of flags, and makes single requests to any address.
 
 use std::process::Command;
 use std::time::Duration;
 
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use etcd_api::etcdserverpb::kv_client::KvClient;
-use etcd_api::etcdserverpb::{Member, MemberListRequest, PutRequest, RangeRequest};
-use tempfile::TempDir;
-use testkit::{Process, eventually};
+use etcd_api::etcdserverpb::{Member as Listed, MemberListRequest, PutRequest, RangeRequest};
+use testkit::{Member, eventually};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::Status;
@@ -16,69 +15,19 @@ use tonic::transport::{Channel, Endpoint};
 /// Time limit for one request. Callers repeat requests that fail.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A process with its own working directory.
-pub(crate) struct Node {
-    command: Command,
-    process: Process,
-    _folder: TempDir,
+/// Starts `raft-node` in its own working directory. The flags are separated by spaces.
+pub(crate) fn start_member(flags: &str) -> Member {
+    start_behind("", flags)
 }
 
-impl Node {
-    /// Starts `raft-node` with these flags, which are separated by spaces.
-    pub(crate) fn start(flags: &str) -> Self {
-        Self::start_behind("", flags)
-    }
-
-    /// Starts `raft-node` through a program that executes its arguments, such as `env`.
-    pub(crate) fn start_behind(prefix: &str, flags: &str) -> Self {
-        let program = testkit::raft_node();
-        let own = [program.as_str(), "--exit-on-stdin-eof"];
-        let mut words = prefix.split_whitespace().chain(own).chain(flags.split_whitespace());
-        let mut command = Command::new(words.next().expect("there is a program"));
-        command.args(words);
-        Self::run(command)
-    }
-
-    /// Starts any program.
-    pub(crate) fn run(mut command: Command) -> Self {
-        let folder = tempfile::tempdir().expect("a directory");
-        let process = Process::start_with_input(command.current_dir(folder.path()));
-        Self { command, process, _folder: folder }
-    }
-
-    pub(crate) fn crash(&mut self) {
-        self.process.crash();
-    }
-
-    /// Starts the same command again, in the same directory.
-    pub(crate) fn restart(&mut self) {
-        self.crash();
-        self.process = Process::start_with_input(&mut self.command);
-    }
-
-    pub(crate) fn terminate(&self) {
-        self.process.signal(rustix::process::Signal::TERM);
-    }
-
-    /// Waits for the end of the process.
-    pub(crate) async fn exit_code(&mut self) -> Option<i32> {
-        eventually("the end of the member", async || !self.process.is_running()).await;
-        self.process.wait_for_exit().code()
-    }
-
-    pub(crate) fn log(&self) -> String {
-        self.process.output()
-    }
-
-    pub(crate) fn print_end_of_log(&self) {
-        let log = self.log();
-        let lines: Vec<&str> = log.lines().collect();
-        println!("{:?}\n{}", self.command, lines[lines.len().saturating_sub(15)..].join("\n"));
-    }
-
-    pub(crate) async fn wait_for_log(&self, text: &str) {
-        eventually(&format!("`{text}` in the log"), async || self.log().contains(text)).await;
-    }
+/// Like [`start_member`], through a program that executes its arguments, such as `env`.
+pub(crate) fn start_behind(prefix: &str, flags: &str) -> Member {
+    let program = testkit::raft_node();
+    let own = [program.as_str(), "--exit-on-stdin-eof"];
+    let mut words = prefix.split_whitespace().chain(own).chain(flags.split_whitespace());
+    let mut command = Command::new(words.next().expect("there is a program"));
+    command.args(words);
+    Member::start_in_own_folder(command)
 }
 
 /// Returns the flags with which a member serves clients at `host:port`.
@@ -120,7 +69,7 @@ pub(crate) async fn keys(address: &str) -> Result<Vec<String>, String> {
     Ok(found.await?.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()).collect())
 }
 
-pub(crate) async fn members(address: &str) -> Result<Vec<Member>, String> {
+pub(crate) async fn members(address: &str) -> Result<Vec<Listed>, String> {
     let request = MemberListRequest { linearizable: true };
     let list = |channel| async move { ClusterClient::new(channel).member_list(request).await };
     Ok(call(address, list).await?.members)

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 use etcd_api::etcdserverpb::StatusRequest;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use parking_lot::Mutex;
-use testkit::eventually;
+use testkit::{Member, eventually};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::node::{Node, call, client_flags, keys, put, wait_for_writes};
+use super::node::{call, client_flags, keys, put, wait_for_writes};
 use crate::member::Urls;
 
 /// Time after which a writer tries the next member. It doubles after every 12 failures, so
@@ -108,7 +108,7 @@ pub(crate) async fn upgrade(released: Option<&Released>, changes: usize) -> Dura
         );
         let mut command = Command::new(program);
         command.args(flags.split_whitespace()).arg(folder.path().join(n.to_string()));
-        Node::run(command)
+        Member::start_in_own_folder(command)
     };
     let mut nodes = [0, 1, 2].map(|n| start(n, old));
     wait_for_writes(&clients).await;
@@ -127,7 +127,7 @@ pub(crate) async fn upgrade(released: Option<&Released>, changes: usize) -> Dura
                 let mut convert = Command::new(&new);
                 convert.env("RAFT_NODE_SCHEMA", "1").args(["defrag", "--data-dir"]);
                 convert.arg(folder.path().join(n.to_string()));
-                assert_eq!(Node::run(convert).exit_code().await, Some(0));
+                assert_eq!(Member::start_in_own_folder(convert).exit_code().await, Some(0));
             }
             wait_for_more(&writes, 3 * log_entries).await;
             nodes[n] = start(n, program);

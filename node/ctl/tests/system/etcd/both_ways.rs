@@ -6,9 +6,9 @@ use etcd_api::etcdserverpb::{
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op,
 };
 use etcd_api::mvccpb::KeyValue;
-use testkit::{Programs, program};
+use testkit::{Member, Programs, program};
 
-use crate::member::Member;
+use crate::member::{save_snapshot, start_member};
 
 /// Number of keys.
 const KEYS: usize = 100_000;
@@ -134,19 +134,19 @@ async fn a_hundred_thousand_keys_move_to_etcd_and_back() {
     let (node, ctl) = (program("raft-node"), program("raft-ctl"));
     let folder = tempfile::tempdir().expect("a directory");
 
-    let ours = Member::start(&node, folder.path(), "ours", None).await;
+    let ours = start_member(&node, folder.path(), "ours", None).await;
     let old_revision = fill(&ours).await;
     let first = Content::of(&ours, old_revision).await;
     assert_eq!(first.now.len(), KEYS - DELETED);
     assert_eq!(first.leases.len(), LEASES as usize);
-    let saved = ours.save(&etcdctl, &folder.path().join("ours.db"));
+    let saved = save_snapshot(&ours, &etcdctl, &folder.path().join("ours.db"));
     drop(ours);
 
-    let theirs = Member::start(&etcd, folder.path(), "theirs", Some((&etcdctl, &saved))).await;
+    let theirs = start_member(&etcd, folder.path(), "theirs", Some((&etcdctl, &saved))).await;
     assert!(Content::of(&theirs, old_revision).await == first, "etcd has the same content");
-    let saved = theirs.save(&etcdctl, &folder.path().join("theirs.db"));
+    let saved = save_snapshot(&theirs, &etcdctl, &folder.path().join("theirs.db"));
     drop(theirs);
 
-    let again = Member::start(&node, folder.path(), "again", Some((&ctl, &saved))).await;
+    let again = start_member(&node, folder.path(), "again", Some((&ctl, &saved))).await;
     assert!(Content::of(&again, old_revision).await == first, "raft-node has the same content");
 }

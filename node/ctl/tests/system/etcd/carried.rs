@@ -4,15 +4,15 @@ use std::path::Path;
 use std::process::Command;
 
 use etcd_api::etcdserverpb::RangeRequest;
-use testkit::{Programs, program};
+use testkit::{Member, Programs, program};
 use tonic::Code;
 
-use crate::member::Member;
+use crate::member::{save_snapshot, start_member, start_member_with};
 
 fn run_tool(program: &Path, member: &Member, words: &[&str]) -> String {
     let output = Command::new(program)
         .env("ETCDCTL_API", "3")
-        .args(["--endpoints", member.endpoint()])
+        .args(["--endpoints", member.address()])
         .args(words)
         .output()
         .expect("it starts");
@@ -37,7 +37,7 @@ async fn a_member_that_ignores_users_and_roles_keeps_them() {
     let Programs { etcd, etcdctl, .. } = Programs::find();
     let (node, own_ctl) = (program("raft-node"), program("raft-ctl"));
     let folder = tempfile::tempdir().expect("a directory");
-    let first = Member::start(&etcd, folder.path(), "first", None).await;
+    let first = start_member(&etcd, folder.path(), "first", None).await;
     for words in [
         &["user", "add", "alice:secret"][..],
         &["role", "add", "reader"],
@@ -50,15 +50,15 @@ async fn a_member_that_ignores_users_and_roles_keeps_them() {
     let output = |member: &Member| commands.map(|words| run_tool(&etcdctl, member, words));
     let expected = output(&first);
     assert!(expected[0].contains("reader"), "{expected:?}");
-    let saved = first.save(&etcdctl, &folder.path().join("first.db"));
+    let saved = save_snapshot(&first, &etcdctl, &folder.path().join("first.db"));
     drop(first);
 
-    let ours = Member::start(&node, folder.path(), "ours", Some((&own_ctl, &saved))).await;
+    let ours = start_member(&node, folder.path(), "ours", Some((&own_ctl, &saved))).await;
     run_tool(&etcdctl, &ours, &["put", "a", "1"]);
-    let saved = ours.save(&etcdctl, &folder.path().join("ours.db"));
+    let saved = save_snapshot(&ours, &etcdctl, &folder.path().join("ours.db"));
     drop(ours);
 
-    let again = Member::start(&etcd, folder.path(), "again", Some((&etcdctl, &saved))).await;
+    let again = start_member(&etcd, folder.path(), "again", Some((&etcdctl, &saved))).await;
     assert_eq!(output(&again), expected);
     assert_eq!(run_tool(&etcdctl, &again, &["get", "a"]), "a\n1\n");
 }
@@ -68,11 +68,11 @@ async fn a_restore_can_raise_the_revision_and_then_compacts_all_older_ones() {
     let Programs { etcd, etcdctl, .. } = Programs::find();
     let (node, own_ctl) = (program("raft-node"), program("raft-ctl"));
     let folder = tempfile::tempdir().expect("a directory");
-    let first = Member::start(&node, folder.path(), "first", None).await;
+    let first = start_member(&node, folder.path(), "first", None).await;
     for value in ["1", "2", "3"] {
         run_tool(&etcdctl, &first, &["put", "a", value]);
     }
-    let saved = first.save(&etcdctl, &folder.path().join("first.db"));
+    let saved = save_snapshot(&first, &etcdctl, &folder.path().join("first.db"));
     for format in ["simple", "table", "json", "fields"] {
         let file = saved.display().to_string();
         let words = ["snapshot", "status", &file, "-w", format];
@@ -84,7 +84,7 @@ async fn a_restore_can_raise_the_revision_and_then_compacts_all_older_ones() {
     let raised = ["--bump-revision", "1000", "--mark-compacted"];
     for (server, name) in [(&node, "ours"), (&etcd, "theirs")] {
         let restored = Some((&*own_ctl, &*saved));
-        let member = Member::start_with(server, folder.path(), name, restored, &raised).await;
+        let member = start_member_with(server, folder.path(), name, restored, &raised).await;
         let get = |revision| {
             let request =
                 RangeRequest { key: b"a".to_vec().into(), revision, ..RangeRequest::default() };

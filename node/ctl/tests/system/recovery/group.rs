@@ -12,7 +12,7 @@ use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use testkit::{Process, eventually, free_ports, wait_for};
+use testkit::{Process, eventually, free_ports, url_flags, wait_for};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -108,8 +108,7 @@ impl Group {
         let mut command = Command::new(&self.program);
         command.current_dir(self.path(&format!("run{member}"))).arg("--data-dir").arg(data_dir);
         command.args(["--name", &format!("m{member}"), "--initial-cluster", &peers.join(",")]);
-        command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
-        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        command.args(url_flags(client, &peer));
         command.args(self.flags.split_whitespace()).args(flags.split_whitespace());
         self.processes.insert(member, Process::start(&mut command));
     }
