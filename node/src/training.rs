@@ -1,5 +1,6 @@
-//! Parts that only the training program has: more commands on the control socket, and simulated
-//! crashes and power losses.
+//! Parts that only the training program has: its flags, more commands on the control socket, and
+//! simulated crashes and power losses.
 
 pub mod control;
 pub mod crash;
+pub mod program;

@@ -1,7 +1,7 @@
 //! Options that several commands share: the members' program, and the seed.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -63,18 +63,32 @@ impl NodeChoice {
     /// # Errors
     /// Real etcd was chosen, or the training program was not built.
     pub fn training(&self) -> Result<PathBuf> {
-        const NAME: &str = "raft-node-training";
-        const BUILD: &str = "raft-node --features training --bin raft-node-training";
-        let node = self.program()?;
-        let training = node.with_file_name(NAME);
+        let training = self.program()?.with_file_name("raft-node-training");
         anyhow::ensure!(
             training.is_file(),
-            "find the training program {}, which this scenario needs. The tarball and the Debian \
-             package of raft-lab have it. After `cargo install`, run `cargo install --locked --git \
-             REPOSITORY {BUILD}`; in a clone, `cargo build --release -p {BUILD}`",
-            training.display()
+            "find the training program {}, which this scenario needs. {}",
+            training.display(),
+            how_to_get_training(&training)
         );
         Ok(training)
+    }
+}
+
+/// Returns the advice that puts the missing training program at this path.
+fn how_to_get_training(path: &Path) -> String {
+    // Cargo keeps this file in the folder of each profile.
+    let profile = path.parent().filter(|folder| folder.join(".cargo-lock").exists());
+    match profile.and_then(|folder| folder.file_name()?.to_str()) {
+        Some(folder) => format!(
+            "In the clone, run `cargo build --profile {} -p raft-node --features training --bin \
+             raft-node-training`",
+            if folder == "debug" { "dev" } else { folder }
+        ),
+        None => {
+            "`cargo install --force --locked --git REPOSITORY raftlab` installs all four programs. \
+                 The wheel, the tarball and the Debian package of raft-lab have it too"
+                .to_owned()
+        }
     }
 }
 
@@ -83,4 +97,22 @@ impl NodeChoice {
 pub fn draw_seed() -> u64 {
     // Readers of JSON round numbers from 2^53 on, and `--seeds` counts up from this one.
     rand::random::<u64>() >> 12
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_builds_the_training_program_beside_the_other_programs() {
+        let target = tempfile::tempdir().expect("a folder");
+        for (name, profile) in [("quick", "quick"), ("debug", "dev")] {
+            let folder = target.path().join(name);
+            let advice = || how_to_get_training(&folder.join("raft-node-training"));
+            assert!(advice().starts_with("`cargo install "), "{}", advice());
+            std::fs::create_dir(&folder).expect("created");
+            std::fs::write(folder.join(".cargo-lock"), "").expect("written");
+            assert!(advice().contains(&format!("build --profile {profile} ")), "{}", advice());
+        }
+    }
 }

@@ -67,7 +67,7 @@ pub enum EngineError {
     /// The file does not exist.
     #[error(
         "there is no node program at {}; give --node, or repeat your `cargo install` or `cargo \
-         build -p` for the packages raft-node and raft-ctl",
+         build -p` for the package raftlab, which has all programs",
         .0.display()
     )]
     Missing(PathBuf),

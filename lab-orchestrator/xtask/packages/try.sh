@@ -15,7 +15,7 @@ grep() { busybox grep "$@"; }
 tail() { busybox tail "$@"; }
 
 [ "$(busybox id -u)" != 0 ] || fail "this is root"
-for program in raft-node raft-ctl raft-lab; do
+for program in raft-node raft-node-training raft-ctl raft-lab; do
   $program --version | grep '^Git SHA: [0-9a-f]\{8\}' >/dev/null || fail "$program names no commit"
 done
 raft-lab list drills | grep two-disks >/dev/null || fail "the list of drills"
@@ -30,6 +30,9 @@ for code in lab-ui_bg.wasm puzzle-worker/puzzle-worker_bg.wasm; do
   busybox head -c 4 code.wasm | grep asm >/dev/null || fail "$code is no WebAssembly"
 done
 get /book/drills.html | grep -i drill >/dev/null || fail "the book"
+for file in track/logs-match.toml puzzles/P-01-no-majority.toml; do
+  get /$file | grep '^title = ' >/dev/null || fail "$file is missing"
+done
 get /api/run | grep leader-dies >/dev/null || fail "the lesson"
 kill $lab
 wait $lab || fail "the end of the lab"

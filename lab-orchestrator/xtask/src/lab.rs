@@ -9,10 +9,8 @@ use anyhow::{Context as _, Result};
 use crate::command::{PlainCommand, say};
 use crate::{book, page, places};
 
-/// The packages of the release programs. Every release build selects all of them, even if it needs
-/// only one program. Then the dependencies have the same features in each build, and cargo builds
-/// them only once.
-pub(crate) const PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab";
+/// The package with all four programs.
+pub(crate) const PACKAGE: &str = "-p raftlab";
 
 /// The packages of the quick build. `announce` builds xtask with the same ones, so cargo uses its
 /// dependencies again.
@@ -21,23 +19,15 @@ const QUICK_PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab -p xtask -p b
 /// The load of a lab that is not optimised. The default rate would keep more than one core busy.
 const QUICK_RATE: &str = "--rate=10";
 
-/// The programs that users get.
-pub(crate) const PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab";
-
-/// The same for the member with planted bugs.
-pub(crate) const TRAINING: &str = "--features training --bin raft-node-training";
+/// The programs of the quick build.
+const QUICK_PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab --bin book-builder";
 
 /// Builds the release programs and nothing else.
 pub(crate) fn build_programs() -> Result<()> {
-    PlainCommand::cargo(&format!("build --release {PACKAGES} {PROGRAMS}"))
+    PlainCommand::cargo(&format!("build --release {PACKAGE}"))
         .without_clippy()
         .run()
-        .context("build raft-node, raft-ctl and raft-lab")
-}
-
-/// Builds the release program with planted bugs. Its feature must not reach the others.
-pub(crate) fn build_training_program() -> Result<()> {
-    PlainCommand::cargo(&format!("build --release {PACKAGES} {TRAINING}")).without_clippy().run()
+        .context("build the programs")
 }
 
 /// Builds the page and the book, then the programs, because `raft-lab` embeds both.
@@ -46,16 +36,15 @@ pub(crate) fn build() -> Result<()> {
     page::build()?.print();
     say("step 2 of 3: build the book");
     book::build(false)?;
-    say("step 3 of 3: build raft-node, raft-ctl and raft-lab, the longest step the first time");
+    say("step 3 of 3: build the programs, the longest step the first time");
     build_programs()
 }
 
 /// Builds everything without optimisation.
 fn build_quickly() -> Result<()> {
     say("build raft-node, raft-ctl and raft-lab, and the page beside them");
-    let programs = PlainCommand::cargo(&format!(
-        "build --profile quick {QUICK_PACKAGES} {PROGRAMS} --bin book-builder"
-    ));
+    let programs =
+        PlainCommand::cargo(&format!("build --profile quick {QUICK_PACKAGES} {QUICK_PROGRAMS}"));
     std::thread::scope(|scope| {
         let page = scope.spawn(|| page::build_with(page::Profile::Quick));
         programs.run().context("build raft-node, raft-ctl and raft-lab")?;

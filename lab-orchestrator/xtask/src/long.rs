@@ -162,10 +162,9 @@ fn night() -> Result<String> {
     Ok((seconds / (24 * 60 * 60)).to_string())
 }
 
-/// Builds the programs as they ship, and then the member with planted bugs. Returns their folder.
+/// Builds the programs as they ship. Returns their folder.
 fn build_release() -> Result<String> {
     lab::build_programs()?;
-    lab::build_training_program()?;
     Ok(places::target().join("release").display().to_string())
 }
 

@@ -9,6 +9,9 @@ use crate::{clients, places, site, tools};
 /// The version that is installed below the target folder if there is none in the `PATH`.
 const VERSION: &str = "0.9.143";
 
+/// All packages, except those that only build the sources of others again.
+const ALL_SOURCES: &str = "--workspace --exclude raftlab --exclude training-*";
+
 /// The tests that a run chooses from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tier {
@@ -20,8 +23,9 @@ pub(crate) enum Tier {
 
 /// Cargo's arguments for the packages. Another selection would give dependencies other features,
 /// and build them again.
-pub(crate) fn packages() -> &'static str {
-    if tools::has_protoc() { "--workspace" } else { "--workspace --exclude node-clients" }
+pub(crate) fn packages() -> String {
+    let needs_protoc = if tools::has_protoc() { "" } else { " --exclude node-clients" };
+    format!("{ALL_SOURCES}{needs_protoc}")
 }
 
 /// The builds of all tests. Cargo builds a test with `test = false` only if it is named.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::command::{PlainCommand, say};
 use crate::page::{self, WASM};
-use crate::{dependencies, nextest};
+use crate::{dependencies, lab, nextest};
 
 /// Packages that must build for wasm: the page, the simulated lab, and packages that these use.
 const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-state -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
@@ -49,6 +49,8 @@ fn features() -> Result<()> {
     };
     let mut with_bugs = packages("--workspace --edges no-dev")?;
     with_bugs.retain(|line| line.rsplit(' ').next().is_some_and(|it| it.contains("training")));
+    // Only `raft-node-training` links these.
+    with_bugs.retain(|line| !line.starts_with("training-"));
     ensure!(with_bugs.is_empty(), "keep planted bugs out of the shipped programs: {with_bugs:?}");
     let twice = &packages("")? - &packages("--workspace")?;
     ensure!(
@@ -67,9 +69,10 @@ pub(crate) fn run_on_the_host() -> Result<()> {
     lints()
 }
 
-/// Also checks the wasm builds and the layers.
+/// Also checks the package that users install, the wasm builds and the layers.
 pub(crate) fn run() -> Result<()> {
     run_on_the_host()?;
+    PlainCommand::cargo(&format!("clippy {} -- -D warnings", lab::PACKAGE)).run()?;
     page::provide(WASM)?;
     PlainCommand::cargo(&format!("check {FOR_WASM} --target {WASM}")).run()?;
     PlainCommand::cargo("test --quiet --test layers").run()?;

@@ -68,8 +68,7 @@ pub(super) async fn points_of(program: &Path) -> Result<Vec<Point>> {
         .with_context(|| format!("ask {} for its failpoints", program.display()))?;
     ensure!(
         output.status.success(),
-        "read the failpoints of {}: it is not raft-node-training (cargo build --release -p raft-node \
-         --features training)",
+        "read the failpoints of {}: it is not raft-node-training, which the package raftlab has",
         program.display()
     );
     parse(&String::from_utf8_lossy(&output.stdout))

@@ -37,7 +37,7 @@ impl Contents {
     pub(super) fn read(native: &str) -> Result<Self> {
         let mut linked = BTreeSet::new();
         let in_browser = ("-p lab-ui -p lab-worker", page::WASM);
-        for (packages, target) in [(lab::PACKAGES, native), in_browser] {
+        for (packages, target) in [(lab::PACKAGE, native), in_browser] {
             let list = "tree --locked --edges normal,no-proc-macro --prefix none --format {p}";
             let list = PlainCommand::cargo(&format!("{list} {packages} --target {target}"));
             let text = list.quietly().read()?;

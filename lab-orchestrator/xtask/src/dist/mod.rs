@@ -73,7 +73,6 @@ pub(crate) fn build(only_native: bool) -> Result<()> {
 /// Builds only a wheel, with the release programs of this machine.
 pub(crate) fn build_own_wheel() -> Result<()> {
     lab::build()?;
-    lab::build_training_program()?;
     let programs = Tree::temporary("programs-own")?;
     for Program { name, .. } in PROGRAMS.into_iter().chain([TRAINING]) {
         programs.copy_program(name, places::release(name))?;

@@ -99,12 +99,7 @@ pub(super) fn build(architecture: &'static Architecture, release: &Release) -> R
     let variable = target.replace('-', "_");
     let of_cargo = |setting| format!("CARGO_TARGET_{}_{setting}", variable.to_uppercase());
     let cargo_home = places::cargo_home().display().to_string();
-    // The feature must not reach `raft-node`, so it has a build of its own.
-    for programs in [lab::PROGRAMS, lab::TRAINING] {
-        PlainCommand::cargo(&format!(
-            "build --locked --profile static {} {programs}",
-            lab::PACKAGES
-        ))
+    PlainCommand::cargo(&format!("build --locked --profile static {}", lab::PACKAGE))
         .with(["--target", &target])
         .env(&of_cargo("LINKER"), &architecture.gnu_tool("gcc"))
         .env(&format!("CC_{variable}"), &architecture.c_compiler())
@@ -113,7 +108,6 @@ pub(super) fn build(architecture: &'static Architecture, release: &Release) -> R
         .env("SOURCE_DATE_EPOCH", &release.epoch)
         .without_local_paths(&target)
         .run()?;
-    }
 
     let files = Tree::temporary(&format!("programs-{}", architecture.name))?;
     for Program { name, max_bytes, .. } in PROGRAMS.into_iter().chain([TRAINING]) {

@@ -5,6 +5,7 @@
 //! promises an order or purity.
 
 mod imports;
+mod manifests;
 mod paths;
 mod sources;
 
@@ -86,7 +87,8 @@ fn modules_have_no_import_cycle() {
     let packages = sources::packages();
     assert!(packages.len() > 20, "only {} packages were found", packages.len());
     let mut complaints = Vec::new();
-    for package in packages {
+    // The packages of the training program have no sources of their own.
+    for package in packages.iter().filter(|package| !package.starts_with("node/training/")) {
         // The package of the browser tests has only its test program.
         let folder = if package == "lab-ui/e2e" { "tests/system" } else { "src" };
         for cycle in Imports::of(&sources::read(&format!("{package}/{folder}"))).cycles() {

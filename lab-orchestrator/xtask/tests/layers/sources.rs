@@ -51,7 +51,8 @@ pub(crate) fn read(folder: &str) -> Vec<Source> {
     sources
 }
 
-fn root() -> PathBuf {
+/// The top folder of the repository.
+pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 

@@ -1,0 +1,5 @@
+//! Provides the commit for `--version`.
+
+fn main() {
+    build_commit::provide();
+}
