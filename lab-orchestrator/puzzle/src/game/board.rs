@@ -84,16 +84,13 @@ impl Game {
     }
 
     /// Keeps the durable entries of each running member, for the time in which it is down.
-    /// A picture without terms keeps all entries.
     pub(super) fn remember_logs(&mut self) {
         for member in self.members.clone() {
             if let Some(driver) = self.driver(member) {
                 let mut log = self.describe_log(driver);
-                if self.signs.contains(&Sign::Terms) {
-                    let entries = driver.log().entries_after(Index(self.first_index.0 - 1));
-                    let durable = entries.filter(|entry| Index(entry.index) <= driver.persisted());
-                    log.truncate(durable.count());
-                }
+                let entries = driver.log().entries_after(Index(self.first_index.0 - 1));
+                let durable = entries.filter(|entry| Index(entry.index) <= driver.persisted());
+                log.truncate(durable.count());
                 self.stored_logs.insert(member, log);
             }
         }
