@@ -5,8 +5,10 @@
 //! seed gives the same [`Cluster::trace_hash`], also in WebAssembly.
 
 mod agreement;
+mod delivery;
 mod faults;
 mod slow_snapshot;
+mod transcript;
 
 pub use agreement::hash_of_run;
 
@@ -28,16 +30,13 @@ use node_core::kv::{Op, Response};
 use node_core::links::{LinkStatus, Links, Opener};
 use node_core::member::{MemberParts, Surroundings};
 use node_core::metrics::Metrics;
-use node_core::packet::{self, Packet};
+use node_core::packet::Packet;
 use node_core::recover::{self, Beginning, OpenedFiles, Options};
 use node_core::replica::SnapshotSender;
 use node_core::request::Request;
 use node_core::settings::{MemberSettings, Queues};
 use node_core::shared::Shared;
-use node_core::storage::{
-    DataDirectory, Disk, Identity, MemoryDisk, SnapshotReader, SnapshotWriter, StateOptions,
-    WalOptions,
-};
+use node_core::storage::{DataDirectory, Disk, Identity, MemoryDisk, StateOptions, WalOptions};
 use node_protocol::{Index, MemberId, Role, Status, TraceEvent};
 use parking_lot::Mutex;
 use raft::eraftpb::Message;
@@ -171,6 +170,8 @@ pub struct Cluster {
     held_snapshots: Option<Vec<(usize, Input)>>,
     /// Hashes all messages and trace events.
     trace: DefaultHasher,
+    /// Lines of the transcript so far; `None` outside of [`Self::transcribe`].
+    transcript: Option<String>,
 }
 
 impl Cluster {
@@ -222,6 +223,7 @@ impl Cluster {
             snapshots_installed: 0,
             held_snapshots: None,
             trace: DefaultHasher::new(),
+            transcript: None,
         };
         for member in 0..cluster.members.len() {
             cluster.create_files(member);
@@ -367,6 +369,7 @@ impl Cluster {
         else {
             return;
         };
+        let commit_before = running.shared().status.commit();
         let step = if *is_stuck { MemberParts::step_without_disk } else { MemberParts::step };
         let stepped = step(&mut running.member, tick).map_err(|error| error.to_string());
         let status = running.shared().telemetry.latest().as_ref().clone();
@@ -380,6 +383,7 @@ impl Cluster {
             self.crash(member);
             self.members[member].failure = Some(why);
         }
+        self.note_step(member, commit_before);
         self.record_trace(member);
     }
 
@@ -403,81 +407,6 @@ impl Cluster {
                 TraceEvent::Configured { .. } => *configurations += 1,
                 TraceEvent::SnapshotInstalled { .. } => *snapshots_installed += 1,
                 _ => {}
-            }
-        }
-    }
-
-    /// Schedules the delivery of new messages, each after a random delay of 1 to 5 ms.
-    fn schedule_deliveries(&mut self) {
-        let (packets, snapshots) = {
-            let mut outbox = self.outbox.lock();
-            (std::mem::take(&mut outbox.packets), std::mem::take(&mut outbox.snapshots))
-        };
-        // Sort the packets, because raft-rs iterates over its peers in an order that depends on the
-        // size of a pointer.
-        let mut packets = Vec::from(packets);
-        packets.sort_by_key(|(from, to, _)| (*from, *to));
-        for (from, to, packet) in packets {
-            let mut bytes = Vec::new();
-            packet::encode(&packet, from, to, 0, &mut bytes);
-            hash_into(&mut self.trace, &[from.0, to.0], &bytes);
-            self.sent += 1;
-            let due = self.clock.now_micros() + self.random.random_range(1_000..5_000);
-            self.in_flight.insert((due, self.sent), (from, to, packet));
-        }
-        for message in snapshots {
-            self.transfer_snapshot(message);
-        }
-    }
-
-    /// Transfers a snapshot at once, with the reader and writer of real members.
-    fn transfer_snapshot(&mut self, mut message: Message) {
-        let has_id = |id: u64| move |member: &Member| member.id.0 == id;
-        let from = self.members.iter().position(has_id(message.from)).expect("a member sends");
-        let to = self.members.iter().position(has_id(message.to)).expect("to a member");
-        let arrived = match (&self.members[from].running, &self.members[to].running) {
-            (Some(sender), Some(receiver)) => {
-                let mut reader = SnapshotReader::new(&sender.shared().state);
-                let mut writer = SnapshotWriter::new(&receiver.shared().state);
-                while let Some(chunk) = reader.next_chunk().expect("the state is readable") {
-                    writer.write(&chunk).expect("the snapshot is accepted");
-                }
-                let received = writer.finish().expect("the snapshot is complete");
-                // The state can be newer than it was when raft-rs created the message.
-                let metadata = message.mut_snapshot().mut_metadata();
-                metadata.index = received.applied().index.0;
-                metadata.term = received.applied().term.0;
-                metadata.set_conf_state(received.applied().conf_state.clone());
-                let input = Input::SnapshotReceived { message: Box::new(message), received };
-                if let Some(held) = &mut self.held_snapshots {
-                    held.push((to, input));
-                    false
-                } else {
-                    receiver.send(input);
-                    true
-                }
-            }
-            _ => false,
-        };
-        let to = self.members[to].id;
-        if let Some(sender) = &self.members[from].running {
-            sender.send(Input::SnapshotSent { to, arrived });
-        }
-    }
-
-    /// Delivers the packets whose arrival time has come. Drops a packet if its sender or receiver
-    /// is isolated, or if it is too large.
-    fn deliver(&mut self) {
-        let later = self.in_flight.split_off(&(self.clock.now_micros() + 1, 0));
-        for (_, (from, to, packet)) in std::mem::replace(&mut self.in_flight, later) {
-            let is_too_large = matches!(&packet, Packet::Raft(message)
-                if message.entries.iter().any(|entry| entry.data.len() > self.max_entry_bytes));
-            if is_too_large || self.isolated.contains(&from) || self.isolated.contains(&to) {
-                continue;
-            }
-            let receiver = self.members.iter().find(|member| member.id == to);
-            if let Some(running) = receiver.and_then(|member| member.running.as_ref()) {
-                running.send(Input::Packet { from, packet });
             }
         }
     }

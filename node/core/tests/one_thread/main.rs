@@ -13,6 +13,7 @@ mod limits;
 mod removed_leader;
 mod restarts;
 mod stuck_disks;
+mod traces;
 
 use node_cluster::Cluster;
 use node_core::cluster::{ChangeError, Member, MemberChange};
