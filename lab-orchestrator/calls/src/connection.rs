@@ -3,11 +3,13 @@
 //! ```text
 //!            hold write         lifted              answered
 //!  Open ─────────────► Holding ───────► Releasing ─────────► Open
+//!    ├── detach write ─► Detached ── lifted ───────────────► Broken
 //!    └── lose request, lose answer, end a stream of HTTP/1 ─► Broken
 //! ```
 //!
 //! TCP never loses one request and delivers the next one. So a loss makes the whole connection
-//! silent, and a held write holds everything behind it.
+//! silent, and a held write holds everything behind it. Later calls can overtake a detached write,
+//! because the program must send them on another connection.
 
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicU64;
@@ -93,6 +95,8 @@ enum Gate {
     /// The held write is on its way. Nothing else passes until the member has answered, because the
     /// program may have cancelled the write or closed the connection.
     Releasing(OpId),
+    /// The write is held, and the program's end of the connection is closed.
+    Detached(OpId),
     /// Nothing passes any more, and the connection must be closed after this time.
     Broken(Duration),
 }
@@ -154,7 +158,7 @@ impl Connection {
         match self.gate {
             Gate::Open => true,
             Gate::Releasing(_) => from == Side::Member,
-            Gate::Holding(_) | Gate::Broken(_) => false,
+            Gate::Holding(_) | Gate::Detached(_) | Gate::Broken(_) => false,
         }
     }
 
@@ -167,8 +171,13 @@ impl Connection {
     pub fn breaks_after(&self) -> Option<Duration> {
         match self.gate {
             Gate::Broken(time) => Some(time),
-            Gate::Open | Gate::Holding(_) | Gate::Releasing(_) => None,
+            Gate::Open | Gate::Holding(_) | Gate::Detached(_) | Gate::Releasing(_) => None,
         }
+    }
+
+    /// Whether the caller must close the connection to the program, and keep that to the member.
+    pub fn is_detached(&self) -> bool {
+        matches!(self.gate, Gate::Detached(_))
     }
 
     /// Passes all further bytes without reading them. `what` is a name such as `its TLS`.
@@ -209,6 +218,10 @@ impl Connection {
                 self.gate = Gate::Releasing(op);
                 return self.release(Side::Program);
             }
+            (Gate::Detached(op), aim) if aim != Aim::Holding(op) => {
+                self.gate = Gate::Broken(SILENCE);
+                return self.release(Side::Program);
+            }
             (Gate::Open, Aim::Waiting(fault @ CallFault::EndWatch)) => (fault, Method::Watch),
             (Gate::Open, Aim::Waiting(fault @ CallFault::EndKeepAlive)) => {
                 (fault, Method::LeaseKeepAlive)
@@ -241,7 +254,13 @@ impl Connection {
                 (*aim, self.gate) = (Aim::Holding(op), Gate::Holding(op));
                 self.report(CallEvent::Hit { fault, op: Some(op) });
             }
-            (Aim::Waiting(CallFault::HoldWrite), None)
+            (Aim::Waiting(fault @ CallFault::DetachWrite), Some(op)) if is_target => {
+                *aim = Aim::Holding(op);
+                self.gate = Gate::Detached(op);
+                self.report(CallEvent::Hit { fault, op: Some(op) });
+                self.reader.give_up_all("the lab has closed the connection", false);
+            }
+            (Aim::Waiting(CallFault::HoldWrite | CallFault::DetachWrite), None)
                 if self.reader.is_http2()
                     && self.reader.may_see_write()
                     && self.withheld.program.len() < MAX_WITHHELD_BYTES => {}

@@ -267,6 +267,23 @@ fn a_held_write_arrives_with_its_head_and_before_its_cancellation() {
 }
 
 #[test]
+fn a_detached_write_has_no_answer_and_arrives_when_it_is_lifted() {
+    let mut wire = Wire::new(5);
+    wire.passes(Program, PREFACE);
+    wire.copy.set_fault(Some(CallFault::DetachWrite));
+    let request = grpc(1, "KV/Put", &put());
+    assert_eq!(wire.send(Program, &request), b"");
+    assert!(wire.connection.is_detached() && wire.connection.breaks_after().is_none());
+    assert!(matches!(
+        wire.events().last(),
+        Some(CallEvent::Returned { outcome: Outcome::Info { .. }, .. })
+    ));
+    wire.copy.set_fault(None);
+    assert_eq!(wire.send(Program, b""), request);
+    assert!(wire.connection.breaks_after().is_some());
+}
+
+#[test]
 fn the_watch_of_a_prefix_is_read_and_its_stream_can_be_ended() {
     // The end of the prefix `¿` is no text.
     let (key, range_end) = ("¿".into(), Bytes::from_static(b"\xc2\xc0"));

@@ -24,6 +24,15 @@ pub enum CallFault {
     EndWatch,
     /// One stream of keep-alives ends with an error.
     EndKeepAlive,
+    /// The connection of its next write breaks at once, but the write arrives when the fault is lifted.
+    DetachWrite,
+}
+
+impl CallFault {
+    /// Whether it keeps a write back until it is lifted. Any other fault ends when it has hit.
+    pub fn holds_write(self) -> bool {
+        matches!(self, Self::HoldWrite | Self::DetachWrite)
+    }
 }
 
 impl fmt::Display for CallFault {
@@ -31,7 +40,7 @@ impl fmt::Display for CallFault {
         f.write_str(match self {
             Self::LoseRequest => "a write is lost",
             Self::LoseAnswer => "the answer to a write is lost",
-            Self::HoldWrite => "a write is held",
+            Self::HoldWrite | Self::DetachWrite => "a write is held",
             Self::EndWatch => "a watch stream ends",
             Self::EndKeepAlive => "a keep-alive stream ends",
         })

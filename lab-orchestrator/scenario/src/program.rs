@@ -239,13 +239,22 @@ pub fn places_of<'a>(line: &'a str, words: &'a str) -> impl Iterator<Item = usiz
         .filter(move |at| !joined(&line[..*at], words) && !joined(words, &line[at + words.len()..]))
 }
 
-/// Returns a line without the escapes of JSON that hide words: `\/` and `\"` become the sign, and
-/// `\n`, `\r` and `\t` a space.
+/// Returns a line without the escapes of JSON that hide words: `\/`, `\"` and `\u00fc` become the
+/// sign, and `\n`, `\r` and `\t` a space.
 pub fn without_escapes(line: &str) -> Cow<'_, str> {
     if !line.contains('\\') {
         return line.into();
     }
-    let signs = line.replace("\\/", "/").replace("\\\"", "\"");
+    let mut parts = line.split("\\u");
+    let mut decoded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let code = part.get(..4).and_then(|digits| u32::from_str_radix(digits, 16).ok());
+        decoded += &match code.and_then(char::from_u32) {
+            Some(sign) => format!("{sign}{}", &part[4..]),
+            None => format!("\\u{part}"),
+        };
+    }
+    let signs = decoded.replace("\\/", "/").replace("\\\"", "\"");
     signs.replace("\\n", " ").replace("\\r", " ").replace("\\t", " ").into()
 }
 

@@ -95,6 +95,11 @@ impl CallReader {
         self.connection.lock().takes_input(from)
     }
 
+    /// Whether a fault has taken the connection from the program, but not from the member.
+    pub(super) fn is_detached(&self) -> bool {
+        self.connection.lock().is_detached()
+    }
+
     /// Sends the events so far to the lab, and wakes the other direction if it has work. Cancel safe.
     pub(super) async fn report(&self) {
         if self.connection.lock().has_changed() {

@@ -540,6 +540,9 @@ pub(super) async fn pump(flow: &mut Flow, source: &mut Source, target: &Target) 
             Err(_) => return FlowEnd::Target,
         };
         let empty = !blocked && flow.queue.is_empty() && flow.held_messages.is_empty();
+        if empty && matches!(&flow.calls, Some((calls, Side::Member)) if calls.is_detached()) {
+            target.end_output();
+        }
         // Over a cut link the remaining data cannot be delivered.
         let drained = empty || flow.condition == LinkCondition::Cut;
         if source_ended && drained {

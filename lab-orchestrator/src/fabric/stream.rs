@@ -132,6 +132,12 @@ impl Target {
         Ok(())
     }
 
+    /// Lets the receiver read the end of the stream.
+    pub(super) fn end_output(&self) {
+        // This fails if the receiver has closed the connection already.
+        socket2::SockRef::from(self.tcp.as_ref()).shutdown(std::net::Shutdown::Write).ok();
+    }
+
     /// Makes the close of the connection a reset, which the other side notices at once.
     pub(super) fn reset(&self) {
         // If this fails, the connection is closed normally instead.

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use etcd_api::etcdserverpb::WatchResponse as WireResponse;
+use etcd_api::etcdserverpb::{RangeRequest, WatchResponse as WireResponse};
 use futures_util::{StreamExt as _, stream};
 use http::Uri;
 use lab_core::{ClusterChanges, FIRST_REVISION};
@@ -166,6 +166,12 @@ impl AllKeys {
                 // another revision.
                 return;
             }
+            if self.0.reports_all && response.created && header.revision + 1 < start {
+                ending
+                    .run_until_cancelled(self.rewind_if_restored(connection, current, start))
+                    .await;
+                return;
+            }
             if !self.receive(current, response) {
                 return;
             }
@@ -174,6 +180,22 @@ impl AllKeys {
                 // Waits while the lab is slow. Fails only when the lab is ending.
                 events.send(report).await.ok();
             }
+        }
+    }
+
+    /// Begins the history of a cluster again if its revision is no longer the one before `start`, or a
+    /// later one. A restore with the old token keeps the cluster's id, and a member can also just lag
+    /// behind, so only a linearizable read shows this.
+    async fn rewind_if_restored(&self, connection: &Connection, cluster: ClusterId, start: i64) {
+        let read = RangeRequest { key: "\0".into(), count_only: true, ..RangeRequest::default() };
+        let Ok(answer) = connection.kv().range(read).await else { return };
+        let went_back =
+            answer.get_ref().header.as_ref().is_some_and(|header| header.revision + 1 < start);
+        let mut clusters = self.clusters();
+        let changes = clusters.entry(cluster).or_default();
+        // The watch through another member can have done it already.
+        if went_back && changes.next_revision() >= start {
+            *changes = ClusterChanges::default();
         }
     }
 

@@ -63,6 +63,17 @@ def watches_from_now(client: Client, cache: Cache) -> None:
     list(client.stream("watch", create_request=KEYS))
 
 
+def trusts_the_cluster_id(client: Client, cache: Cache) -> None:
+    """Reads again only in a cluster with another id."""
+    cluster = client.call("maintenance/status")["header"]["cluster_id"]
+    if cache.get("cluster") != cluster:
+        cache.update(cluster=cluster, revision=str(read(client)[1]))
+    request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+    for answer in client.stream("watch", create_request=request):
+        for event in answer.get("events", []):
+            cache["revision"] = event["kv"]["mod_revision"]
+
+
 def keeps_deleted_keys(client: Client, cache: Cache) -> None:
     cache.update(read(client)[0])
     show(cache)
@@ -103,6 +114,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         reads_and_watches,
         relies_on_tcp_keepalive,
         watches_from_now,
+        trusts_the_cluster_id,
         keeps_deleted_keys,
         ignores_changes,
         refreshes_known_keys,

@@ -18,12 +18,23 @@ def put(client: Client, key: str, value: str) -> bool:
     return True
 
 
+def exists(client: Client, key: str) -> bool:
+    while True:
+        try:
+            return "kvs" in client.call("kv/range", key=encode(key))
+        except OSError:
+            time.sleep(0.2)
+
+
 def store(client: Client, number: int) -> None:
     key = f"orders/{number}"
     if WAY in {"repeats", "repeats_with_a_new_key"}:
         # These two print nothing.
         while not put(client, key, f"order {number}"):
             key += "" if WAY == "repeats" else "-again"
+    elif WAY == "trusts_a_read":
+        while not put(client, key, f"order {number}") and not exists(client, key):
+            key += "-again"
     elif WAY == "invents" and number % 5 == 0:
         print(key, "paid")
     elif WAY == "invents":

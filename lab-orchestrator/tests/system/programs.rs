@@ -211,6 +211,21 @@ fn a_held_write_arrives_after_its_program_has_ended() {
 }
 
 #[test]
+fn a_detached_write_arrives_after_the_next_one() {
+    let program = r#"
+        command = 'until [ -e go ]; do sleep 0.1; done; raft-ctl --endpoints $M1 --command-timeout 600s put k late || raft-ctl --endpoints $M1 put k next; exec raft-ctl --endpoints $M1 watch k --rev 3'
+        check = 'touch go'"#;
+    let actions = [
+        "detach write of app",
+        "check app",
+        "wait until app wrote within 60s",
+        "lift app",
+        "wait until app printed \"late\" within 60s",
+    ];
+    expect(&scenario_with(program, &actions), RUN, 0, "a write is held");
+}
+
+#[test]
 fn the_users_check_decides() {
     let folder = scenario_with(
         "command = 'sleep 600'\nhelper = true\ncheck = 'echo stale; exit 4'",

@@ -8,7 +8,7 @@ use lab_scenario::Condition;
 use super::facts::{CopyFacts, ProgramFacts};
 use super::fence::NO_LOCK;
 use super::locks::Tenure;
-use super::mentions::Known;
+use super::mentions::{Known, SILENT_READ};
 use super::retries::unanswered;
 use crate::Violation;
 
@@ -189,6 +189,9 @@ impl ProgramFacts {
             (_, None) => {}
         }
         match self.compare_lines(no, copy).filter(|_| self.uses_lines(copy)) {
+            Some(Err((why, _))) if copy.mentions.may_hide_a_read() => {
+                Some(Unmet::Inconclusive(format!("{why}. {SILENT_READ}")))
+            }
             Some(Err((why, _))) => Some(Unmet::Violated(why)),
             Some(Ok(_)) | None => {
                 copy.describe_stuck_part(no, &self.store).map(Unmet::Inconclusive)
@@ -215,6 +218,9 @@ impl ProgramFacts {
         let prefix = program.sees.as_ref()?;
         let own = self.writes.iter().filter(|write| write.copy == no);
         let unanswered = unanswered(self, &[no]).into_iter();
+        // A held put has its answer, but the copy can have reported a failure before it.
+        let held = own.clone().filter(|write| write.was_held()).flat_map(|write| write.puts());
+        let held = held.map(|(key, ..)| (key, true));
         let compared = copy.mentions.compare(&Known {
             copy: no,
             prefix,
@@ -225,7 +231,7 @@ impl ProgramFacts {
                 .map(|(key, value, _)| (key, value))
                 .collect(),
             unanswered: BTreeMap::from_iter(
-                unanswered.map(|it| (it.key, it.settled_micros.is_some())),
+                held.chain(unanswered.map(|put| (put.key, put.settled_micros.is_some()))),
             ),
             prints_all: !program.lines_optional,
         });

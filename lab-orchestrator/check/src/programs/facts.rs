@@ -338,6 +338,10 @@ impl ProgramFacts {
                 copy.parallel_watches.heard(*watch, response, &self.store);
                 if let WatchContent::Events(events) = &response.content {
                     events.iter().for_each(|event| copy.settle(&event.row.key, now));
+                    let (program, _) = &self.programs[copy.program];
+                    if let Some(prefix) = program.sees.as_ref().filter(|_| program.lines_optional) {
+                        copy.mentions.add_events(prefix, &self.store);
+                    }
                 }
             }
             CallEvent::WatchClosed { watch, by_program, .. } => {
@@ -414,6 +418,7 @@ impl CopyFacts {
         for operation in operations {
             if let TxnOp::Range { keys } = operation {
                 self.delivery.check_age(keys, answer.revision, [asked, now]);
+                self.mentions.add_read();
             }
         }
         if let Call::Txn { compare, .. } = call {

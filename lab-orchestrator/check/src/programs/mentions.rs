@@ -3,6 +3,7 @@
 //! A line *states* a value of a key if one of the values that the key has had follows the key. If
 //! nothing follows, the next line counts as its rest. Other mentions of a key state nothing.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::{MemberNo, beginning_of_cut_value};
@@ -29,6 +30,9 @@ const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
 const FAILURE: [&str; 8] =
     ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
+/// Words by which a program says that a failure is not final.
+const NEXT_TRY: [&str; 3] = ["retrying", "will retry", "trying again"];
+
 /// Beginnings of words by which a program says that it does not use a value.
 const DISMISSAL: [&str; 3] = ["ignor", "skip", "discard"];
 
@@ -49,6 +53,8 @@ struct Mention {
     earlier_seq: u64,
     /// Whether a word before the key reports a failure.
     is_failure: bool,
+    /// Whether the line says that another try follows.
+    announces_retry: bool,
     /// Whether a word before the key says that the value is not used.
     is_dismissed: bool,
     /// Whether a word in the line reports a deletion.
@@ -65,7 +71,15 @@ pub(super) struct Mentions {
     all: BTreeMap<String, Mention>,
     /// The mention in the last line, if nothing followed its key.
     bare: Option<(String, Mention)>,
+    /// Whether no line had stated a value before the first event of a watch; `None` until that event.
+    prints_only_events: Option<bool>,
+    /// Whether the copy has read keys since the last event of a watch.
+    has_read_since_event: bool,
 }
+
+/// The reason why old lines prove nothing if [`Mentions::may_hide_a_read`].
+pub(super) const SILENT_READ: &str =
+    "It has read its keys again, but it does not print the values of a read";
 
 /// What the lab knows about a copy besides its lines.
 pub(super) struct Known<'a> {
@@ -118,8 +132,17 @@ fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'
         // In a line with several keys, the value stands before the next key.
         let own = rest.split_once(prefix).filter(|_| !value.contains(prefix));
         let own = own.map_or(rest, |(own, _)| own);
+        let [own, shown] = [own, shown].map(|text| match value.starts_with(['{', '[']) {
+            true => Cow::Owned(as_compact_json(text)),
+            false => Cow::Borrowed(text),
+        });
+        let [own, shown] = [&*own, &*shown];
         let word_before = |at: usize| {
-            let before = own[..at].trim_end_matches(|it: char| !it.is_alphanumeric());
+            // Python and Rust print bytes as `b'text'` and `b"text"`.
+            let before =
+                own[..at].strip_suffix(['\'', '"']).and_then(|text| text.strip_suffix('b'));
+            let before =
+                before.unwrap_or(&own[..at]).trim_end_matches(|it: char| !it.is_alphanumeric());
             let before =
                 before.strip_suffix("_value").or(before.strip_suffix("_val")).unwrap_or(before);
             before
@@ -149,6 +172,11 @@ fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'
         .filter_map(place)
         .min()
         .map(|(.., it)| it)
+}
+
+/// Removes the usual differences between JSON that was stored, and JSON that was parsed and printed.
+fn as_compact_json(text: &str) -> String {
+    without_escapes(text).replace('\'', "\"").replace(": ", ":").replace(", ", ",")
 }
 
 /// Whether a text in lower case begins with one of these words, other than as an empty field or a
@@ -214,12 +242,14 @@ impl Mentions {
         }
         let has_deletion = || !is_ending && reports(&text, &DELETION);
         let mut is_deletion = None;
+        let announces_retry = reports(&text, &NEXT_TRY) && !reports(&text, &["not retrying"]);
         for (at, _) in text.match_indices(prefix) {
             let before = &text[text.floor_char_boundary(at.saturating_sub(200))..at];
             let mention = Mention {
                 newest: line.clone(),
                 earlier_seq: 0,
                 is_failure: reports(before, &FAILURE),
+                announces_retry,
                 is_dismissed: dismisses(before),
                 is_deletion: *is_deletion.get_or_insert_with(has_deletion),
                 is_bare: false,
@@ -232,6 +262,24 @@ impl Mentions {
                 false => self.bare = Some((rest, Mention { is_bare: true, ..mention })),
             }
         }
+    }
+
+    /// Takes the fact that a watch has brought events.
+    pub(super) fn add_events(&mut self, prefix: &str, store: &Store) {
+        self.has_read_since_event = false;
+        if self.prints_only_events.is_none() {
+            self.prints_only_events = Some(!self.is_used(prefix, store));
+        }
+    }
+
+    /// Takes the fact that a read has brought keys.
+    pub(super) fn add_read(&mut self) {
+        self.has_read_since_event = true;
+    }
+
+    /// Whether the copy can have newer values than its lines state.
+    pub(super) fn may_hide_a_read(&self) -> bool {
+        self.prints_only_events == Some(true) && self.has_read_since_event
     }
 
     fn insert(&mut self, mut text: String, mention: Mention) {
@@ -258,7 +306,8 @@ impl Mentions {
         self.all.keys().map(|text| key_in(text, prefix)).filter(|key| *key != prefix).collect()
     }
 
-    fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
+    /// Whether a line has stated one of the values of this key.
+    pub(super) fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
         let values = store.values_of(key);
         self.of_key(key).iter().any(|(rest, _)| stated(rest, prefix, &values).is_some())
     }
@@ -326,6 +375,7 @@ impl Mentions {
                 (stating, ". It must find out the result of a write without an answer")
             }
             _ if !is_stated => (stating, ""),
+            Some(true) if last.announces_retry => return Ok(()),
             Some(_) if last.is_failure || !last.is_bare && fails_after(last_rest, value) => {
                 (last, ", which reports a failure")
             }

@@ -16,6 +16,9 @@ use crate::{Finding, Judgement, seconds};
 /// Number of keys of one family from which on a program counts as creating them.
 const MANY_KEYS: usize = 5;
 
+/// Number of versions from which on a key counts as a variable, and not as a record.
+const MANY_VERSIONS: usize = 10;
+
 /// Time from the first key of a family after which a second one counts as well, microseconds.
 const START_MICROS: u64 = 2_000_000;
 
@@ -68,7 +71,13 @@ pub(super) fn judge(
     // A transaction can store each value in two folders, so these are also judged one by one.
     let mut families: BTreeMap<String, Vec<Applied<'_>>> = BTreeMap::new();
     guarded.iter().for_each(|one| families.entry(key_family(one.key)).or_default().push(*one));
-    let repeats = families.values().chain([&guarded]).filter_map(|it| applied_twice(facts, it));
+    // A key such as `orders/latest` repeats every value, and must not excuse the records beside it.
+    let is_record = |put: &Applied<'_>| facts.store.versions(put.key).len() < MANY_VERSIONS;
+    let records =
+        families.values().map(|puts| Vec::from_iter(puts.iter().copied().filter(is_record)));
+    let records = Vec::from_iter(records);
+    let groups = records.iter().chain(families.values()).chain([&guarded]);
+    let repeats = groups.filter_map(|puts| applied_twice(facts, puts));
     if let Some(finding) = repeats.max_by_key(|finding| finding.judgement) {
         return finding;
     }
@@ -91,25 +100,16 @@ pub(super) fn judge(
              Copy the situation, and lose more answers"
         ));
     }
-    let doubt = unanswered.iter().find_map(|Unanswered { write, key, settled_micros }| {
-        let copy = write.copy;
-        if settled_micros.is_none() {
-            return Some(format!("{copy} never found out whether its write to `{key:.100}` was applied"));
-        }
-        let has_read = facts.copies.get(&copy)?.delivery.follows(key);
-        let mut of_key = applied.iter().filter(|it| it.key == *key && it.write.copy == copy);
-        let first = of_key.find(|it| it.write.invoked.seq == write.invoked.seq).filter(|_| has_read)?;
-        let next = of_key.next().filter(|next| next.put != first.put)?;
-        Some(format!(
-            "{copy} changed `{key:.100}` in revision {} without an answer, and again in revision {}, \
-             which can be a retry",
-            first.revision, next.revision
-        ))
-    });
-    if let (Some(doubt), None) = (doubt, other_evidence) {
+    let never_settled = unanswered.iter().find(|put| put.settled_micros.is_none());
+    if let (Some(Unanswered { write, key, .. }), None) = (never_settled, other_evidence) {
         return Finding::unknown(format!(
-            "{doubt}. The calls cannot show more: let it print its results, or give --check"
+            "{} never found out whether its write to `{key:.100}` was applied. The calls cannot show \
+             more: let it print its results, or give --check",
+            write.copy
         ));
+    }
+    if let Some(doubt) = unanswered.iter().find_map(|put| repeated_update(facts, &applied, put)) {
+        return doubt;
     }
     unanswered.dedup_by_key(|it| it.write.invoked.seq);
     let applied_calls = BTreeSet::from_iter(applied.iter().map(|put| put.write.invoked.seq));
@@ -127,15 +127,43 @@ pub(super) fn judge(
         unanswered.iter().try_fold(0, |longest, it| Some(it.settled_micros?.max(longest)));
     let recovery = longest
         .map(|it| format!("; the next answer about such a key came after {} at most", seconds(it)));
+    let own = facts.writes.iter().filter(|write| copies.contains(&write.copy));
+    let late = match own.filter(|write| write.was_held()).flat_map(Write::puts).next() {
+        Some((key, ..)) => format!("only the put of `{key:.100}` has arrived late"),
+        None => "no put has arrived late".to_owned(),
+    };
     let rests_on = other_evidence.map(|it| format!("{it} show its results"));
     Finding::valid(format!(
         "writes without an answer: {}, of which the lab has dropped {lost}; the calls show none \
-         that was applied twice{}; {}. Only the code that wrote {tested} has met a lost answer. A \
-         retry under a new key with a new or a usual value looks like the next write, and one after the end of the run is not seen",
+         that was applied twice{}; {}. Only the code that wrote {tested} has met a lost answer, and \
+         {late}. A retry under a new key with a new or a usual value looks like the next write, and \
+         one after the end of the run is not seen",
         unanswered.len(),
         recovery.unwrap_or_default(),
         rests_on.as_deref().unwrap_or("they do not show what the program told its users"),
     ))
+}
+
+/// Doubts a key that a copy reads and changes again after a put without an answer, as a repeated
+/// increment does. Its lines would agree with the wrong value, so only the user's check decides.
+fn repeated_update(
+    facts: &ProgramFacts,
+    applied: &[Applied<'_>],
+    &Unanswered { write, key, .. }: &Unanswered<'_>,
+) -> Option<Finding> {
+    let copy = write.copy;
+    let known = facts.copies.get(&copy)?;
+    if known.checks.has_passed() || !known.delivery.follows(key) || facts.is_unguarded(copy, key) {
+        return None;
+    }
+    let mut of_key = applied.iter().filter(|put| put.key == key && put.write.copy == copy);
+    let first = of_key.find(|put| put.write.invoked.seq == write.invoked.seq)?;
+    let next = of_key.next().filter(|next| next.put != first.put)?;
+    Some(Finding::unknown(format!(
+        "{copy} changed `{key:.100}` in revision {} without an answer, and again in revision {}, \
+         which can be a retry. Give a --check that fails if a change was made twice",
+        first.revision, next.revision
+    )))
 }
 
 /// Doubts a value that is repeated in keys which count as those of a lock. They can be records whose id
@@ -193,10 +221,13 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
             by_value.entry((one.write.copy, value)).or_default().push(one);
         }
     }
+    // A held put is applied after its retry.
+    by_value.values_mut().for_each(|puts| puts.sort_by_key(|put| put.write.invoked.seq));
+    let is_in_doubt = |write: &Write| write.is_unknown() || write.was_held();
     // Only a retry may repeat a value: all its puts except one have got no answer.
     let answered = |puts: &[&Applied<'_>], before_seq: u64| {
         puts.iter()
-            .filter(|put| !put.write.is_unknown() && put.write.invoked.seq < before_seq)
+            .filter(|put| !is_in_doubt(put.write) && put.write.invoked.seq < before_seq)
             .count()
     };
     let unique = by_value.values().filter(|puts| puts.len() == 1).count();
@@ -205,13 +236,14 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         BTreeSet::from_iter(repeated.map(|put| field_family(put.key)))
     };
     // The retry of a whole batch also repeats answered puts, so only earlier repeats are usual ones.
-    let first_doubt = facts.writes.iter().find(|write| write.is_unknown())?;
+    let first_doubt = facts.writes.iter().find(|write| is_in_doubt(write))?;
     let with_repeats = families_with_repeats(first_doubt.invoked.seq);
     let with_late_repeats = families_with_repeats(u64::MAX);
     // A library can retry under the same key, before its caller retries under a new one.
     let pairs = by_value.iter().flat_map(|(of, puts)| puts.windows(2).map(move |pair| (of, pair)));
     let findings = pairs.filter_map(|((copy, value), pair)| {
-        let (first, second) = (pair.first().filter(|it| it.write.is_unknown())?, pair.get(1)?);
+        let second = pair.get(1)?;
+        let first = pair.first().filter(|first| first.write.is_unknown_at(second.write))?;
         let family = key_family(first.key);
         let is_removed = is_rolled_back(facts, first, second);
         // This is the next step of the same work, if answered puts are copied to other folders too.
@@ -224,7 +256,8 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         {
             return None;
         }
-        let between = first.revision + 1..second.revision;
+        let is_late = second.revision < first.revision;
+        let between = first.revision.min(second.revision) + 1..first.revision.max(second.revision);
         // The fault can have ended the lease of the first put.
         let has_lease = first.put.is_some_and(|(_, lease)| lease != 0);
         let is_change = |it: &Version| it.value.as_deref().map_or(!has_lease, |other| other != *value);
@@ -232,6 +265,7 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         let is_overwritten = versions.any(|it| between.contains(&it.revision) && is_change(it));
         let harm = match first.key == second.key {
             _ if first.write.invoked.seq == second.write.invoked.seq => return None,
+            true if is_overwritten && is_late => return Some(late_overwrite(first)),
             true if is_overwritten => "over a later change".to_owned(),
             true => return None,
             false => format!("as `{:.100}`", second.key),
@@ -269,6 +303,17 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         Some(Finding::invalid(why, [first.write.invoked.seq, second.write.invoked.seq]))
     });
     findings.reduce(|worst, next| if next.judgement > worst.judgement { next } else { worst })
+}
+
+/// Doubts a put that has arrived after its retry and after a newer value. That does no harm in a key
+/// that is refreshed all the time.
+fn late_overwrite(Applied { write, key, revision, .. }: &Applied<'_>) -> Finding {
+    Finding::unknown(format!(
+        "a put of {} arrived after its retry, and set `{key:.100}` back to an older value in revision \
+         {revision}. Compare the key's revision in a transaction; if an old value does no harm, name \
+         the key with --unguarded",
+        write.copy
+    ))
 }
 
 /// Returns the family of a key, with the name of its field if each record has a folder. So the repeated

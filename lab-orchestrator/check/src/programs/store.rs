@@ -88,7 +88,8 @@ impl Store {
 
     fn add(&mut self, seen: &ChangesSeen, at: Moment, changed: &mut impl FnMut(&Self, &str)) {
         // The watch delivers the history of a restored cluster from its beginning.
-        if self.cluster.replace(seen.cluster).is_some_and(|before| before != seen.cluster) {
+        let begins_again = |before| before != seen.cluster || seen.first == FIRST_REVISION;
+        if self.cluster.replace(seen.cluster).is_some_and(begins_again) {
             (self.revision, self.revision_before_read, self.was_restored) = (0, 0, true);
             for key in Vec::from_iter(self.existing().map(|(key, _)| key.to_owned())) {
                 self.push(&key, Version::removed(at), changed);

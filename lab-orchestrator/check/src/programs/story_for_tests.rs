@@ -21,6 +21,9 @@ struct Story {
     last_change: Option<WatchEvent>,
     /// The watch that the next parts are about.
     watch: WatchId,
+    /// The parts that happen while the next write is held, with `; ` between them. Without any, the
+    /// copy releases its lock.
+    while_held: String,
 }
 
 fn all_keys() -> KeyRange {
@@ -84,7 +87,9 @@ impl Story {
         );
         if how == "held" {
             self.calls(copy, CallEvent::Hit { fault: CallFault::HoldWrite, op: Some(op) });
-            self.of_copy(copy, "revokes lock");
+            for part in std::mem::take(&mut self.while_held).split("; ") {
+                self.of_copy(copy, if part.is_empty() { "revokes lock" } else { part });
+            }
         }
         let succeeded = !matches!(how, "refused" | "weak" | "lost" | "expired");
         let result = match operation {
@@ -153,6 +158,10 @@ impl Story {
         let process = |process| event(ProgramEvent::Process(process));
         match Vec::from_iter(text.split(' '))[..] {
             ["says", ..] => self.add(event(ProgramEvent::Line(text[5..].into()))),
+            ["held", key, value, "while", ref parts @ ..] => {
+                self.while_held = parts.join(" ");
+                self.txn(copy, "held", None, &put(key, value, 0));
+            }
             ["floods"] => self.add(event(ProgramEvent::OutputCut)),
             ["pause"] => self.add(process(Process::Paused { pid: 1 })),
             ["up"] => self.add(process(Process::Up { pid: 1 })),
@@ -266,6 +275,7 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
         revision: 1,
         last_change: None,
         watch: WatchId(1),
+        while_held: String::new(),
     };
     for copy in (101..101 + copies).map(MemberNo) {
         story.add(Event::Program { copy, event: ProgramEvent::Planned("app".into()) });

@@ -560,3 +560,83 @@ fn a_write_without_an_answer_is_not_applied_twice() {
         ],
     );
 }
+
+#[test]
+fn a_write_that_arrives_after_its_retry_is_judged_too() {
+    let later = |text: &str| {
+        format!(
+            "1 puts k/1 a, 1 puts k/2 b, 1 unanswered k/3 c, 1 puts k/3 c, 1 held k/4 d while {text}"
+        )
+    };
+    check(
+        "retries",
+        1,
+        &[
+            (&later("puts k/4 d"), Valid),
+            (&later("reads; puts k/5 d"), Invalid),
+            (&later("puts k/4 d; puts k/4 e"), Unknown),
+            (&later("says waiting, 1 puts done/4 d"), Valid),
+        ],
+    );
+    check(".sees", 1, &[(&later("reads; says could not store k/4=d"), Invalid)]);
+}
+
+#[test]
+fn a_key_with_the_newest_value_hides_no_duplicate() {
+    let order = |number: u8| format!("1 puts k/{number} v{number}, 1 puts k/latest v{number}, ");
+    let start = String::from_iter((1..=10).map(order));
+    let retry = |key: &str| {
+        format!("{start}1 unanswered k/11 x, 1 reads, 1 puts {key} x, 1 puts k/latest x")
+    };
+    check("retries", 1, &[(&retry("k/11"), Valid), (&retry("k/12"), Invalid)]);
+}
+
+#[test]
+fn usual_log_lines_do_not_fail_a_right_program() {
+    let cache = |start: &str, end: &str| {
+        format!(
+            "lab k/1 x, 1 reads, 1 says {start}, 1 watches, lab k/1 y, 1 hears, 1 says k/1=y, lab k/1 z, 1 {end}"
+        )
+    };
+    check(
+        ".sees",
+        1,
+        &[
+            ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'x' to b'y'", Valid),
+            ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'y' to b'x'", Invalid),
+            ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying, 1 puts k/1 a", Valid),
+            ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying", Invalid),
+            ("1 unanswered k/1 a, 1 reads, 1 says put k/1 a failed: not retrying", Invalid),
+            (&cache("synced", "reads"), Unknown),
+            (&cache("synced", "hears"), Invalid),
+            (&cache("k/1=x", "reads"), Invalid),
+        ],
+    );
+}
+
+#[test]
+fn a_value_counts_also_as_json_prints_it() {
+    let printed =
+        |text: &str| format!(r#"lab k/1 {{"a":1}}, lab k/1 {{"a":2}}, 1 says k/1 {text}"#);
+    check(
+        ".sees",
+        1,
+        &[
+            (&printed(r#"{"a": 1}"#), Invalid),
+            (&printed("{'a': 2}"), Valid),
+            (r"lab k/1 x, 1 says k/1 x, lab k/1 grün, 1 says k/1 gr\u00fcn in C:\users", Valid),
+        ],
+    );
+}
+
+#[test]
+fn lines_are_no_evidence_for_a_value_that_they_do_not_have() {
+    let text = "lab k/1 x, lab k/2 z, 1 reads, 1 says k/2=z, lab k/1 y, 1 reads, 1 says k/1 loaded";
+    let results = facts_of(text, 1, true).results();
+    let reasons = String::from_iter(results.into_iter().map(|result| result.because));
+    assert!(reasons.contains("none has a value of `k/1`"), "{reasons}");
+    assert!(reasons.contains("only --check can show"), "{reasons}");
+
+    let increments = "1 unanswered k/3 1, 1 reads, 1 puts k/3 2, 1 says k/3=2";
+    check("retries", 1, &[(increments, Unknown)]);
+}

@@ -5,6 +5,7 @@ use lab_scenario::CallRule;
 
 use super::conditions::OUTPUT_CUT;
 use super::facts::{CopyFacts, ProgramFacts};
+use super::mentions::SILENT_READ;
 use super::{fence, retries};
 use crate::{Finding, seconds};
 
@@ -76,11 +77,12 @@ impl ProgramFacts {
                     "each change of a followed key arrives, or the key is read again",
                     each(&|no, copy| {
                         let lines_agree = !matches!(self.compare_lines(no, copy), Some(Err(_)));
+                        let lines_suffice = lines_agree && self.unprinted_key(copy).is_none();
                         watches(
                             self,
                             no,
                             copy,
-                            evidence(has_lines).filter(|_| lines_agree || !has_lines),
+                            evidence(has_lines).filter(|_| lines_suffice || !has_lines),
                         )
                     }),
                 ),
@@ -104,9 +106,27 @@ impl ProgramFacts {
         all
     }
 
+    /// Returns a key of a copy that the lab has changed, and whose values are in none of its lines.
+    fn unprinted_key(&self, copy: &CopyFacts) -> Option<&str> {
+        let (program, _) = &self.programs[copy.program];
+        let prefix = program.sees.as_ref().filter(|_| program.lines_optional)?;
+        self.store.written_by_lab.keys().map(String::as_str).find(|key| {
+            copy.delivery.follows(key)
+                && self.store.values_of(key).len() > 1
+                && !copy.mentions.states_value(key, prefix, &self.store)
+        })
+    }
+
     fn sees(&self, no: MemberNo, copy: &CopyFacts) -> Finding {
         match self.compare_lines(no, copy) {
+            Some(Err((why, _))) if copy.mentions.may_hide_a_read() => {
+                Finding::unknown(format!("{why}. {SILENT_READ}"))
+            }
             Some(Err((why, evidence))) => Finding::invalid(why, evidence),
+            Some(Ok(_)) if let Some(key) = self.unprinted_key(copy) => Finding::valid(format!(
+                "no line disagrees, but none has a value of `{key:.100}` as it is stored, so this key \
+                 was not judged"
+            )),
             Some(Ok(count @ 1..)) => Finding::valid(format!("keys with their last value: {count}")),
             Some(Ok(0))
                 if self.programs[copy.program].0.lines_optional && self.uses_lines(copy) =>

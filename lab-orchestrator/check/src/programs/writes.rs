@@ -39,6 +39,17 @@ impl Write {
         matches!(self.outcome(), Some(Outcome::Info { .. }) | None)
     }
 
+    /// Whether the lab has delayed it. The copy can have given up before the member's answer.
+    pub(super) fn was_held(&self) -> bool {
+        self.fault.is_some_and(CallFault::holds_write)
+    }
+
+    /// Whether the copy had no result when it sent a later write.
+    pub(super) fn is_unknown_at(&self, later: &Self) -> bool {
+        let is_open = |(answer, _): &(Moment, Outcome)| later.invoked.seq < answer.seq;
+        self.is_unknown() || self.was_held() && self.returned.as_ref().is_some_and(is_open)
+    }
+
     pub(super) fn compare(&self) -> &[Compare] {
         if let Call::Txn { compare, .. } = &self.call { compare } else { &[] }
     }

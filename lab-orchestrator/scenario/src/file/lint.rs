@@ -6,7 +6,7 @@ use crate::{
     Action, Choice, Condition, Expectation, FaultVerb, Learn, MemberFault, Program, Scenario, Span,
     Step, Target, Template, TemplatePart, Verb, When, usual_spelling,
 };
-use lab_protocol::{CallFault, Shares, WorkloadSpec};
+use lab_protocol::{Shares, WorkloadSpec};
 
 /// A warning: its kind, the words in the file that it is about, and the reason.
 pub(super) struct Lint {
@@ -67,9 +67,7 @@ fn damage(verb: &Verb) -> Option<(&'static str, String, Option<&String>)> {
             | FaultVerb::Mangle { .. }
             | FaultVerb::Shape(_) => Some(("links", String::new(), None)),
             // These end by themselves.
-            FaultVerb::Member { fault: MemberFault::Call(fault), .. }
-                if *fault != CallFault::HoldWrite =>
-            {
+            FaultVerb::Member { fault: MemberFault::Call(fault), .. } if !fault.holds_write() => {
                 None
             }
             FaultVerb::Member { target, fault } if !fault.only_slows() => {

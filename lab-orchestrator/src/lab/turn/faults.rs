@@ -176,7 +176,7 @@ impl Faults {
     /// Ends a fault of a call that has hit, unless it holds the call or a newer one has replaced it.
     pub(super) fn end_after_hit(&mut self, lab: &mut Context, copy: MemberNo, hit: CallFault) {
         let fault = Fault::Call { copy, fault: hit };
-        if hit != CallFault::HoldWrite && self.active.iter().any(|active| active.fault == fault) {
+        if !hit.holds_write() && self.active.iter().any(|active| active.fault == fault) {
             self.remove_fault(lab, fault);
             lab.journal.append(Event::FaultEnded { fault });
         }

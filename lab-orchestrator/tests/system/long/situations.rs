@@ -37,6 +37,7 @@ const CANDIDATES: &[Case] = &[("-- python3 leaders.py keeps_its_lease", INVALID)
 const WRITERS: &[Case] = &[
     ("-- python3 writers.py repeats", VALID),
     ("-- python3 writers.py repeats_with_a_new_key", INVALID),
+    ("-- python3 writers.py trusts_a_read", INVALID),
     ("-- python3 writers.py invents", INVALID),
     ("-- python3 writers.py assumes_success", INVALID),
     ("-- python3 writers.py says_failed", INVALID),
@@ -93,6 +94,11 @@ fn with_a_watch_that_only_begins_again() {
         &format!("app-revision-goes-back {keys} -- python3 watchers.py watches_from_now"),
         INVALID,
     );
+}
+
+#[test]
+fn with_a_restore_that_keeps_the_cluster_id() {
+    judge("app-revision-goes-back -- python3 watchers.py trusts_the_cluster_id", INVALID);
 }
 
 #[test]

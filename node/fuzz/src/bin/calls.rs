@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use lab_calls::{Connection, CopyLinks, Side};
-use lab_protocol::CallFault::{EndKeepAlive, EndWatch, HoldWrite, LoseAnswer, LoseRequest};
+use lab_protocol::CallFault::{
+    DetachWrite, EndKeepAlive, EndWatch, HoldWrite, LoseAnswer, LoseRequest,
+};
 use lab_protocol::{CallEvent, MemberNo};
 
 const PREFACE: &[u8] = b"?\x07PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -20,15 +22,22 @@ fn seeds() -> Vec<Vec<u8>> {
         [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, 1], payload].concat()
     };
     let grpc = |method: &str, request: &[u8], response: &[u8]| {
-        let head = [b"\x83\x04", &[method.len() as u8][..], method.as_bytes(), b"\x5f\x10application/grpc"];
-        let message = |bytes: &[u8]| frame(0, 0, &[&[0, 0, 0, 0, bytes.len() as u8], bytes].concat());
+        let head = [
+            b"\x83\x04",
+            &[method.len() as u8][..],
+            method.as_bytes(),
+            b"\x5f\x10application/grpc",
+        ];
+        let message =
+            |bytes: &[u8]| frame(0, 0, &[&[0, 0, 0, 0, bytes.len() as u8], bytes].concat());
         let end = frame(1, 5, b"\x00\x0bgrpc-status\x010");
         let request = [frame(1, 4, &head.concat()), message(request), frame(0, 1, b"")].concat();
         [PREFACE, &request, b"\xff", &frame(1, 4, b"\x88"), &message(response), &end].concat()
     };
     let json = |path: &str, request: &str, response: &str| {
         let (asked, answered) = (request.len(), response.len());
-        let request = format!("?\x07POST /v3/{path} HTTP/1.1\r\ncontent-length: {asked}\r\n\r\n{request}");
+        let request =
+            format!("?\x07POST /v3/{path} HTTP/1.1\r\ncontent-length: {asked}\r\n\r\n{request}");
         let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
         let response = format!("{head}{answered:x}\r\n{response}\r\n0\r\n\r\n");
         [request.as_bytes(), b"\xff", response.as_bytes()].concat()
@@ -40,7 +49,11 @@ fn seeds() -> Vec<Vec<u8>> {
         grpc("/etcdserverpb.Lease/LeaseKeepAlive", b"\x08\x07", b"\x18\x05"),
         grpc("/v3lockpb.Lock/Lock", b"\x0a\x01k\x10\x07", b"\x12\x01k"),
         json("kv/put", r#"{"key":"aw==","lease":7}"#, r#"{"header":{"revision":"9"}}"#),
-        json("watch", r#"{"create_request":{}}"#, r#"{"result":{"created":true}}{"error":{"code":1}}"#),
+        json(
+            "watch",
+            r#"{"create_request":{}}"#,
+            r#"{"result":{"created":true}}{"error":{"code":1}}"#,
+        ),
     ]
 }
 
@@ -48,7 +61,7 @@ libfuzzer_sys::fuzz_target!(init: node_fuzz::seed(seeds()), |input: &[u8]| check
 
 fn check(input: &[u8]) {
     let [size, fault, bytes @ ..] = input else { return };
-    let faults = [LoseRequest, LoseAnswer, HoldWrite, EndWatch, EndKeepAlive];
+    let faults = [LoseRequest, LoseAnswer, HoldWrite, EndWatch, EndKeepAlive, DetachWrite];
     let fault = faults.get(usize::from(fault % 8)).copied();
     let copy = Arc::new(CopyLinks::default());
     copy.set_fault(fault);
@@ -66,7 +79,8 @@ fn check(input: &[u8]) {
         }
     }
     if fault.is_none() {
-        let [program, member] = [0, 1].map(|side| &sent[side][..sent[side].len() - inputs[side].len()]);
+        let [program, member] =
+            [0, 1].map(|side| &sent[side][..sent[side].len() - inputs[side].len()]);
         // A write is kept until the end of its request.
         assert!(program.starts_with(&passed[0]) && member == passed[1]);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_protocol::{CallFault, MemberNo, Outcome};
+use lab_protocol::{MemberNo, Outcome};
 
 use crate::programs::locks::{Mark, Tenure};
 use crate::programs::writes::{Applied, Write};
@@ -53,10 +53,8 @@ pub(super) fn after_release<'a>(applied: &Applied<'_>, tenures: &[&'a Tenure]) -
         let is_from_holder = (held.at.seq..end.at.seq).contains(&write.invoked.seq);
         (is_from_holder && end.revision < revision).then_some(Standing::Lost(tenure, end))
     };
-    match write.fault {
-        Some(CallFault::HoldWrite) => tenures.iter().find_map(overtaken).unwrap_or(Standing::Free),
-        _ => Standing::Free,
-    }
+    let late = write.was_held().then(|| tenures.iter().find_map(overtaken));
+    late.flatten().unwrap_or(Standing::Free)
 }
 
 /// Returns the standings of a copy, each with its first revision.
