@@ -25,6 +25,12 @@ const AFTER_OLD_VALUE: [&str; 5] = ["->", "-->", "=>", "==>", "→"];
 /// Words that name a value. It goes before equal words in other fields, such as `level=info`.
 const BEFORE_VALUE: [&str; 4] = ["value", "val", "new", "newvalue"];
 
+/// Words before one of etcd's numbers. It counts as the value only if the line has no other one.
+const BEFORE_NUMBER: [&str; 3] = ["version", "revision", "rev"];
+
+/// Words that can stand between a value and the report of its failure, as in `write failed`.
+const OPERATIONS: [&str; 5] = ["write", "put", "store", "save", "commit"];
+
 /// Beginnings of words that report a deletion, and a failure.
 const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
 const FAILURE: [&str; 8] =
@@ -156,7 +162,10 @@ fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'
             BEFORE_OLD_VALUE.contains(&word_before(*at).as_str())
                 || AFTER_OLD_VALUE.iter().any(|arrow| after.starts_with(arrow))
         };
-        let rank = |at: usize| (!BEFORE_VALUE.contains(&word_before(at).as_str()), at);
+        let rank = |at: usize| {
+            let word = word_before(at);
+            (!BEFORE_VALUE.contains(&word.as_str()), BEFORE_NUMBER.contains(&word.as_str()), at)
+        };
         let is_one_word = shown.len() > 64 && shown.chars().all(char::is_alphanumeric);
         let best = if is_one_word {
             own.find(shown).map(rank)
@@ -227,8 +236,10 @@ fn fails_after(rest: &str, value: &str) -> bool {
     let after = rest.split_once(value).map_or(rest, |(_, after)| after).to_lowercase();
     let fields = RESULT_FIELDS.iter().filter_map(|name| Some(after.split_once(name)?.1));
     let is_sign = |letter: char| !letter.is_alphanumeric();
+    let first_words = after.trim_start_matches(is_sign);
     fields
-        .chain([after.as_str()])
+        .chain(OPERATIONS.iter().filter_map(|name| first_words.strip_prefix(name)))
+        .chain([first_words])
         .any(|text| begins_with(text.trim_start_matches(is_sign), &FAILURE))
 }
 

@@ -607,6 +607,8 @@ fn usual_log_lines_do_not_fail_a_right_program() {
             ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying, 1 puts k/1 a", Valid),
             ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying", Invalid),
             ("1 unanswered k/1 a, 1 reads, 1 says put k/1 a failed: not retrying", Invalid),
+            ("1 unanswered k/1 a, 1 reads, 1 says k/1 a: write failed", Invalid),
+            ("lab k/1 2, lab k/1 4, 1 says k/1 (version 2) = 4", Valid),
             (&cache("synced", "reads"), Unknown),
             (&cache("synced", "hears"), Invalid),
             (&cache("k/1=x", "reads"), Invalid),
@@ -639,4 +641,14 @@ fn lines_are_no_evidence_for_a_value_that_they_do_not_have() {
 
     let increments = "1 unanswered k/3 1, 1 reads, 1 puts k/3 2, 1 says k/3=2";
     check("retries", 1, &[(increments, Unknown)]);
+}
+
+#[test]
+fn a_lock_must_not_get_a_new_lease_without_a_comparison() {
+    let renewed = |how: &str| {
+        format!(
+            "1 takes lock, 1 {how} lock, 1 fenced result, lab lock -, 2 takes lock, 1 refused result"
+        )
+    };
+    check("locks", 2, &[(&renewed("grabs"), Valid), (&renewed("leases"), Unknown)]);
 }

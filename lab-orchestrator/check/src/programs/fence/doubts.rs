@@ -311,17 +311,32 @@ impl<'a> Fence<'a> {
     }
 
     /// Returns a change of a shared lock that would also succeed against another holder: a deletion,
-    /// or a put that names no lease.
+    /// or a put that no lease of a lock guards.
     fn unfenced_release(&self) -> Option<&Applied<'a>> {
         let locks = &self.facts.locks;
-        self.applied.iter().map(|(applied, _)| applied).find(
-            |Applied { write, key, put, .. }| {
-                put.is_none_or(|(_, lease)| lease == 0)
-                    && locks.is_claimed(key)
-                    && locks.is_contested(key)
-                    && !write.compare().iter().any(|compare| self.names_holder(write.copy, compare))
-            },
-        )
+        self.applied.iter().map(|(applied, _)| applied).find(|applied| {
+            let Applied { write, key, put, .. } = applied;
+            locks.is_claimed(key)
+                && locks.is_contested(key)
+                && !write.compare().iter().any(|compare| self.names_holder(write.copy, compare))
+                && put.is_none_or(|(_, lease)| lease == 0 || self.replaces_lease(applied, lease))
+        })
+    }
+
+    /// Whether a put gives a key another lease without comparing it. Such a lease can outlive the lock,
+    /// unless it is that of another lock of the copy. The first put of a key replaces nothing.
+    fn replaces_lease(
+        &self,
+        &Applied { write, key, revision, .. }: &Applied<'_>,
+        lease: i64,
+    ) -> bool {
+        let versions = self.facts.store.versions(key);
+        let earlier = &versions[..versions.partition_point(|version| version.revision < revision)];
+        let guards = |tenure: &&Tenure| tenure.key != key && tenure.lease == lease;
+        earlier.last().is_some_and(|before| before.lease != lease)
+            && write.compare().iter().all(|compare| compare.key != key)
+            && !self.facts.is_unguarded(write.copy, key)
+            && !self.tenures.iter().any(guards)
     }
 
     /// Returns a write of the copy that was refused after its loss, with its key.
