@@ -81,7 +81,8 @@ pub(super) fn judge(
     if let Some(finding) = repeats.max_by_key(|finding| finding.judgement) {
         return finding;
     }
-    if let Some(doubt) = repeated_claim(facts, claims) {
+    let repeated_work = || records.iter().find_map(|puts| repeated_handler(facts, puts));
+    if let Some(doubt) = repeated_claim(facts, claims).or_else(repeated_work) {
         return doubt;
     }
     if unanswered.is_empty() {
@@ -142,6 +143,28 @@ pub(super) fn judge(
         recovery.unwrap_or_default(),
         rests_on.as_deref().unwrap_or("they do not show what the program told its users"),
     ))
+}
+
+/// Doubts an answered put whose value is stored under a second key after another write got no answer. A
+/// handler with several writes does that if it begins again. `puts` are those of one family of keys; if
+/// they also repeat a value without such a write between, repeats are usual.
+fn repeated_handler(facts: &ProgramFacts, puts: &[Applied<'_>]) -> Option<Finding> {
+    let mut newest = BTreeMap::new();
+    let mut repeats = Vec::new();
+    for put in puts.iter().filter(|put| !put.write.is_unknown()) {
+        let Some((value, _)) = put.put.filter(|(value, _)| !value.is_empty()) else { continue };
+        let earlier = newest.insert((put.write.copy, value), put);
+        repeats.extend(earlier.filter(|first| first.key != put.key).map(|first| (first, put)));
+    }
+    let follows_a_doubt = |(first, second): &(&Applied<'_>, &Applied<'_>)| {
+        writes_between(facts, first.write, second.write).any(Write::is_unknown)
+    };
+    let (first, second) = repeats.first().filter(|_| repeats.iter().all(follows_a_doubt))?;
+    Some(Finding::unknown(format!(
+        "{} stored the value of `{:.100}` again as `{:.100}`, after another write got no answer. It \
+         may have begun its work again. If these are different writes, give them different values",
+        first.write.copy, first.key, second.key
+    )))
 }
 
 /// Doubts a key that a copy reads and changes again after a put without an answer, as a repeated
@@ -258,9 +281,9 @@ fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Option<Findin
         }
         let is_late = second.revision < first.revision;
         let between = first.revision.min(second.revision) + 1..first.revision.max(second.revision);
-        // The fault can have ended the lease of the first put.
-        let has_lease = first.put.is_some_and(|(_, lease)| lease != 0);
-        let is_change = |it: &Version| it.value.as_deref().map_or(!has_lease, |other| other != *value);
+        // The fault can have ended the lease of the first put, unless the second one still has it.
+        let can_expire = first.put.is_some_and(|(_, lease)| lease != 0) && first.put != second.put;
+        let is_change = |it: &Version| it.value.as_deref().map_or(!can_expire, |other| other != *value);
         let mut versions = facts.store.versions(first.key).iter();
         let is_overwritten = versions.any(|it| between.contains(&it.revision) && is_change(it));
         let harm = match first.key == second.key {

@@ -529,7 +529,7 @@ fn a_write_without_an_answer_is_not_applied_twice() {
             (&later("1 puts out/1 a, 1 puts out/2 b, 1 unanswered k/3 c, 1 puts k/4 c"), Invalid),
             (&later("1 deletes k/1, 1 unanswered k/3 c, 1 deletes k/3, 1 puts k/4 c"), Unknown),
             (
-                "1 records r/a 1, 1 records r/b 2, 1 retried r/c 3, lab r/c -, 1 records r/c 3",
+                "1 records r/a 3, 1 records r/b 2, 1 retried r/c 1, lab r/c -, 1 attaches r/c 998",
                 Valid,
             ),
             (&later("1 unanswered k/3 c, lab k/3 -, 1 puts k/4 c"), Invalid),
@@ -651,4 +651,28 @@ fn a_lock_must_not_get_a_new_lease_without_a_comparison() {
         )
     };
     check("locks", 2, &[(&renewed("grabs"), Valid), (&renewed("leases"), Unknown)]);
+}
+
+#[test]
+fn a_cancelled_wait_for_a_lock_is_no_loss() {
+    let waiter = |before_end: &str| {
+        format!(
+            "1 submits ok 1 a, 2 submits unanswered 2 b, {before_end}lab jobs/2 -, 2 puts role standby"
+        )
+    };
+    check("locks", 2, &[(&waiter(""), Unknown), (&waiter("wait, "), Invalid)]);
+}
+
+#[test]
+fn a_handler_that_begins_again_is_doubted() {
+    let again = |key: &str| {
+        format!("1 puts k/1 a, 1 puts k/2 b, 1 unanswered i/2 x, 1 puts {key} b, 1 puts i/2 x")
+    };
+    check("retries", 1, &[(&again("k/2"), Valid), (&again("k/3"), Unknown)]);
+}
+
+#[test]
+fn a_deletion_is_no_expiry_while_the_lease_lives() {
+    let text = "1 records k/1 a, 1 records k/2 b, 1 retried k/3 c, lab k/3 -, 1 records k/3 c";
+    check("retries", 1, &[(text, Invalid)]);
 }

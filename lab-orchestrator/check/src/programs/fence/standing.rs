@@ -7,6 +7,9 @@ use lab_protocol::{MemberNo, Outcome};
 use crate::programs::locks::{Mark, Tenure};
 use crate::programs::writes::{Applied, Write};
 
+/// Time in which a member removes the key of a cancelled `Lock` or `Campaign`, microseconds.
+const CANCEL_MICROS: u64 = 1_000_000;
+
 /// The relation of a copy to the locks at one revision.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Standing<'a> {
@@ -40,8 +43,18 @@ pub(super) fn lost_tenures<'a>(
                 .iter()
                 .any(|it| it.copy == tenure.copy && sent.contains(&it.invoked.seq) && removes(it))
     };
+    let has_left_queue = |tenure: &Tenure, end: Mark| {
+        let claim = unknown.iter().find(|write| write.invoked.seq == tenure.began.seq);
+        let cancelled = claim.and_then(|write| write.returned.as_ref());
+        // The member's own deadline can come just before the program's cancellation.
+        tenure.held.is_none()
+            && cancelled
+                .is_some_and(|(at, _)| at.at_micros.abs_diff(end.at.at_micros) < CANCEL_MICROS)
+    };
     let ended = tenures.iter().filter_map(|tenure| Some((*tenure, tenure.end?)));
-    ended.filter(|(tenure, end)| !is_released(tenure, *end)).collect()
+    ended
+        .filter(|(tenure, end)| !is_released(tenure, *end) && !has_left_queue(tenure, *end))
+        .collect()
 }
 
 /// Returns the standing for a write of a copy without a lock. If a holder has sent it, and has released
