@@ -48,7 +48,7 @@ situations! {
     no_leader: "watcher", "no watch or read has brought this to p1";
     token_expires: "watcher", "invalid auth token";
     waiting_candidate: "candidate", " printed `leading` at";
-    revision_goes_back: "watcher", "`white` at the end, but p1 printed `config/colour=green`";
+    revision_goes_back: "watcher", "`green` at the end, but p1 printed `config/colour=yellow`";
     lost_lease: "election", "two lead at";
     paused_lock_holder: "lock", "`wrote the result`";
     unknown_outcome: "orders", "`paid` at the end, but p1 printed `orders/";

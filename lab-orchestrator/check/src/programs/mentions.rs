@@ -17,6 +17,9 @@ use crate::Violation;
 /// Length of the text after a key that is kept, in characters.
 const MAX_REST_CHARS: usize = 2_000;
 
+/// Time between two equal lines up to which they count as periodic, microseconds.
+const PERIOD_MICROS: u64 = 3_000_000;
+
 /// Words before a value, and after it, that make it an earlier one.
 const BEFORE_OLD_VALUE: [&str; 8] =
     ["before", "from", "was", "old", "oldvalue", "prev", "prevvalue", "previous"];
@@ -57,6 +60,8 @@ struct Mention {
     newest: Line,
     /// The event of the line before the newest one; 0 if there is none.
     earlier_seq: u64,
+    /// The time of that line, microseconds.
+    earlier_micros: u64,
     /// Whether a word before the key reports a failure.
     is_failure: bool,
     /// Whether the line says that another try follows.
@@ -259,6 +264,7 @@ impl Mentions {
             let mention = Mention {
                 newest: line.clone(),
                 earlier_seq: 0,
+                earlier_micros: 0,
                 is_failure: reports(before, &FAILURE),
                 announces_retry,
                 is_dismissed: dismisses(before),
@@ -298,8 +304,10 @@ impl Mentions {
         if mention.is_dismissed {
             text.push('\n');
         }
-        let earlier_seq = self.all.get(&text).map_or(0, |earlier| earlier.newest.at.seq);
-        self.all.insert(text, Mention { earlier_seq, ..mention });
+        let earlier = self.all.get(&text).map(|earlier| earlier.newest.at);
+        let earlier_seq = earlier.map_or(0, |at| at.seq);
+        let earlier_micros = earlier.map_or(0, |at| at.at_micros);
+        self.all.insert(text, Mention { earlier_seq, earlier_micros, ..mention });
     }
 
     /// The mentions of a key, each with the text after the key; the newest first.
@@ -397,6 +405,26 @@ impl Mentions {
             format!("{stored}, but {}{reason}", mention.newest.quoted),
             vec![mention.newest.at.seq],
         ))
+    }
+
+    /// Returns a key with its last line, if that has a value although the deletion had arrived. A periodic
+    /// line does not count: it can have been on its way, and a stale cache would repeat it.
+    pub(super) fn after_deletion(
+        &self,
+        prefix: &str,
+        store: &Store,
+        delivery: &Delivery,
+    ) -> Option<(&str, &Line)> {
+        self.keys(prefix).into_iter().find_map(|key| {
+            let arrived = delivery.deletion_seq(key).filter(|_| store.value(key).is_none())?;
+            let (rest, last) = *self.of_key(key).first()?;
+            let is_stale = arrived < last.newest.at.seq
+                && last.earlier_micros + PERIOD_MICROS < last.newest.at.at_micros
+                && store.written_by_lab.contains_key(key)
+                && !last.is_deletion
+                && stated(rest, prefix, &store.values_of(key)).is_some();
+            is_stale.then_some((key, &last.newest))
+        })
     }
 
     /// One line can be on its way while the deletion arrives, so it takes two.

@@ -1,6 +1,7 @@
 //! The rule `one_leader`: the lines by which the copies of one program say that they lead.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use lab_protocol::{MemberNo, Process};
 use lab_scenario::{places_of, without_escapes};
@@ -68,6 +69,8 @@ pub(super) struct Roles {
     ends: Vec<Line>,
     /// The locks that a copy has released, while it went on leading. They elect no leader.
     job_locks: BTreeSet<String>,
+    /// Each pause of a copy, up to the end of its time to wake up, in microseconds.
+    pauses: Vec<(MemberNo, Range<u64>)>,
     two_leaders: Option<Violation>,
     /// The first claim that has outlived its lock.
     late_leader: Option<Violation>,
@@ -96,8 +99,8 @@ impl Roles {
             }
             let began = earlier.as_ref().map_or(line.at, |claim| claim.began);
             // The time to wake up or to release also holds for a line that repeats the role.
-            let from_micros =
-                earlier.as_ref().map_or(0, |claim| claim.from_micros).max(line.at.at_micros);
+            let awake = self.pause_at(copy, line).map_or(line.at.at_micros, |pause| pause.end);
+            let from_micros = earlier.as_ref().map_or(0, |claim| claim.from_micros).max(awake);
             let (elections, released) =
                 earlier.map(|claim| (claim.elections, claim.released)).unwrap_or_default();
             self.claims.insert(
@@ -107,6 +110,12 @@ impl Roles {
         } else if earlier.is_some() && self.ends.len() < MAX_QUOTED {
             self.ends.push(line.clone());
         }
+    }
+
+    /// Returns the pause that can have come between a copy's decision and its line.
+    fn pause_at(&self, copy: MemberNo, line: &Line) -> Option<&Range<u64>> {
+        let own = self.pauses.iter().filter(|(paused, _)| *paused == copy);
+        own.map(|(_, pause)| pause).rfind(|pause| pause.contains(&line.at.at_micros))
     }
 
     /// Gives a leader the time to say so, if a write releases all locks with which it began to lead.
@@ -129,6 +138,14 @@ impl Roles {
     }
 
     pub(super) fn process_changed(&mut self, copy: MemberNo, process: &Process, now: Moment) {
+        for (paused, pause) in &mut self.pauses {
+            if *paused == copy {
+                pause.end = pause.end.min(now.at_micros + WAKING_MICROS);
+            }
+        }
+        if matches!(process, Process::Paused { .. }) {
+            self.pauses.push((copy, now.at_micros..u64::MAX));
+        }
         match (process, self.claims.get_mut(&copy)) {
             (Process::Paused { .. }, Some(claim)) => claim.from_micros = u64::MAX,
             (Process::Up { .. }, Some(claim)) => claim.from_micros = now.at_micros + WAKING_MICROS,
@@ -229,11 +246,12 @@ impl Roles {
         let tenures = Vec::from_iter(locks.tenures());
         let lock_of = |(copy, line): &(MemberNo, Line)| {
             let said = line.at.at_micros;
+            let decided = self.pause_at(*copy, line).map_or(said, |pause| pause.start);
             tenures.iter().find(|tenure| {
                 tenure.copy == *copy
                     && tenure.began.seq < line.at.seq
                     && tenure.held.is_some_and(|held| held.at.at_micros <= said + WAKING_MICROS)
-                    && tenure.end.is_none_or(|end| said <= end.at.at_micros + WAKING_MICROS)
+                    && tenure.end.is_none_or(|end| decided <= end.at.at_micros + WAKING_MICROS)
             })
         };
         // A lock that a copy has released before it leads, as for a migration, elects no leader.

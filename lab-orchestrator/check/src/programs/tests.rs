@@ -676,3 +676,25 @@ fn a_deletion_is_no_expiry_while_the_lease_lives() {
     let text = "1 records k/1 a, 1 records k/2 b, 1 retried k/3 c, lab k/3 -, 1 records k/3 c";
     check("retries", 1, &[(text, Invalid)]);
 }
+
+#[test]
+fn a_pause_can_come_between_a_lock_and_its_line() {
+    let woken = |end: &str| {
+        format!("1 takes lock, 1 pause, lab lock -, 2 takes lock, 2 says leads, wait, 1 up, {end}")
+    };
+    check(
+        "one_leader",
+        2,
+        &[
+            (&woken("1 says leads, 1 says follows"), Valid),
+            (&woken("1 says leads, wait, 1 says follows"), Invalid),
+            (&woken("wait, 1 says leads, 1 says follows"), Invalid),
+        ],
+    );
+}
+
+#[test]
+fn one_line_with_a_deleted_key_is_a_doubt() {
+    let text = "lab k/1 a, 1 reads, 1 says k/1=a, lab k/1 -, wait, wait, 1 reads, 1 says k/1=a";
+    check(".sees", 1, &[(text, Unknown), (&format!("{text}, 1 says k/1 deleted"), Valid)]);
+}

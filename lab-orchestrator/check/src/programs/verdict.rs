@@ -118,11 +118,19 @@ impl ProgramFacts {
     }
 
     fn sees(&self, no: MemberNo, copy: &CopyFacts) -> Finding {
+        let prefix = self.programs[copy.program].0.sees.as_ref();
+        let stale = prefix
+            .and_then(|prefix| copy.mentions.after_deletion(prefix, &self.store, &copy.delivery));
         match self.compare_lines(no, copy) {
             Some(Err((why, _))) if copy.mentions.may_hide_a_read() => {
                 Finding::unknown(format!("{why}. {SILENT_READ}"))
             }
             Some(Err((why, evidence))) => Finding::invalid(why, evidence),
+            Some(Ok(_)) if let Some((key, line)) = stale => Finding::unknown(format!(
+                "{}, after the deletion of `{key:.100}` had arrived. Only --check can show whether it \
+                 still has this key",
+                line.quoted
+            )),
             Some(Ok(_)) if let Some(key) = self.unprinted_key(copy) => Finding::valid(format!(
                 "no line disagrees, but none has a value of `{key:.100}` as it is stored, so this key \
                  was not judged"
