@@ -31,7 +31,7 @@ pub(crate) fn release(program: &str) -> PathBuf {
     target().join("release").join(program)
 }
 
-/// The built page, embedded in `raft-lab` and not committed. The build script of `raft-lab` names
+/// The built page, embedded in `raft-lab` and not committed. The lab's build script names
 /// another folder in `RAFTLAB_PAGE`.
 pub(crate) fn page() -> PathBuf {
     let usual = || root().join("lab-orchestrator").join("page");
