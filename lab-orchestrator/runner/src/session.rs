@@ -326,7 +326,8 @@ impl JournalSession {
                 None => String::new(),
             };
         }
-        let advice = match self.known_state().programs.is_empty() {
+        let has_ended = |copy: &ProgramState| matches!(copy.process, Process::Down { .. });
+        let advice = match self.known_state().programs.iter().all(has_ended) {
             true => "",
             false => "; a slow program needs --within",
         };

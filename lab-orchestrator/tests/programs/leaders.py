@@ -37,6 +37,17 @@ def lead(client: Client, lease: str, revision: str) -> None:
         time.sleep(0.2)
 
 
+def lead_until_a_write_fails(client: Client, lease: str, revision: str) -> None:
+    """Writes less often than the lease lasts, and ignores the errors of its renewals."""
+    with contextlib.suppress(OSError):
+        while work(client, revision):
+            due = time.monotonic() + 2 * TTL
+            while time.monotonic() < due:
+                with contextlib.suppress(OSError):
+                    client.call("lease/keepalive", ID=lease)
+                time.sleep(0.2)
+
+
 def acquire(client: Client, lease: str) -> str | None:
     if WAY == "takes_any_lock" and client.call("kv/range", key=encode("lock")).get("kvs"):
         client.call("kv/deleterange", key=encode("lock"))
@@ -61,7 +72,10 @@ def main() -> None:
                 print("" if is_silent else BEGINS)
                 if WAY == "renews_only_its_first_lease" and lease != first_lease:
                     time.sleep(600)
-                lead(client, lease, revision)
+                if WAY == "ignores_failed_renewals":
+                    lead_until_a_write_fails(client, lease, revision)
+                else:
+                    lead(client, lease, revision)
                 print("" if is_silent else ENDS)
                 if WAY == "resigns_by_exit":
                     sys.exit(1)

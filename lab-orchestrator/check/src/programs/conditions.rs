@@ -8,7 +8,7 @@ use lab_scenario::Condition;
 use super::facts::{CopyFacts, ProgramFacts};
 use super::fence::NO_LOCK;
 use super::locks::Tenure;
-use super::mentions::{Known, SILENT_READ};
+use super::mentions::Known;
 use super::retries::unanswered;
 use crate::Violation;
 
@@ -189,14 +189,28 @@ impl ProgramFacts {
             (_, None) => {}
         }
         match self.compare_lines(no, copy).filter(|_| self.uses_lines(copy)) {
-            Some(Err((why, _))) if copy.mentions.may_hide_a_read() => {
-                Some(Unmet::Inconclusive(format!("{why}. {SILENT_READ}")))
+            Some(Err((why, _))) if let Some(doubt) = self.doubt_about_lines(copy) => {
+                Some(Unmet::Inconclusive(format!("{why}. {doubt}")))
             }
             Some(Err((why, _))) => Some(Unmet::Violated(why)),
             Some(Ok(_)) | None => {
                 copy.describe_stuck_part(no, &self.store).map(Unmet::Inconclusive)
             }
         }
+    }
+
+    /// Says why a copy can have newer values than its lines state.
+    pub(super) fn doubt_about_lines(&self, copy: &CopyFacts) -> Option<&'static str> {
+        if copy.mentions.may_hide_a_read() {
+            return Some(
+                "It has read its keys again, but it has not printed the values of its first read",
+            );
+        }
+        let (program, _) = &self.programs[copy.program];
+        let prefix = program.sees.as_ref().filter(|_| program.lines_optional)?;
+        let first_change = copy.delivery.first_arrived?;
+        let is_silent = !copy.mentions.is_used_after(first_change.seq, prefix, &self.store);
+        is_silent.then_some("It has printed no value since the first change arrived")
     }
 
     /// Whether the rule `sees` applies to a copy.

@@ -46,7 +46,8 @@ pub(super) struct Delivery {
     missing: BTreeMap<String, Moment>,
     /// The last time at which one of its links stopped blocking, microseconds.
     pub(super) healed_micros: u64,
-    /// The newest change that counts and has arrived.
+    /// The first change that counts and has arrived, and the newest one.
+    pub(super) first_arrived: Option<Moment>,
     pub(super) last_arrived: Option<Moment>,
     /// The longest time that such a change took over open links, microseconds.
     pub(super) longest_micros: u64,
@@ -84,9 +85,16 @@ impl Delivery {
         names.join(", ")
     }
 
+    /// Whether a change of a key was made after an event, or has arrived after it.
+    pub(super) fn has_changed(&self, key: &str, store: &Store, after_seq: u64) -> bool {
+        let has_arrived = self.received.get(key).is_some_and(|last| last.seq > after_seq);
+        store.now(key).is_some_and(|last| last.at.seq > after_seq)
+            || has_arrived && store.versions(key).len() > 1
+    }
+
     /// Returns a watched range in which no key has changed after an event.
     pub(super) fn untested(&self, store: &Store, after_seq: u64) -> Option<&KeyRange> {
-        let has_changed = |key: &str| store.now(key).is_some_and(|last| last.at.seq > after_seq);
+        let has_changed = |key: &str| self.has_changed(key, store, after_seq);
         self.watched.keys().find(|keys| !store.keys_in(keys).any(has_changed))
     }
 
@@ -145,6 +153,7 @@ impl Delivery {
         {
             let took = now.at_micros.saturating_sub(since.at_micros.max(self.healed_micros));
             self.longest_micros = self.longest_micros.max(took);
+            self.first_arrived.get_or_insert(now);
             self.last_arrived = Some(now);
         }
     }

@@ -68,10 +68,27 @@ impl ProgramFacts {
     /// Returns a key that the lab may change, but has left as it is after an event.
     pub(super) fn unchanged_key(&self, copy: MemberNo, after_seq: u64) -> Option<&str> {
         let mut keys = given_keys(self.copies.get(&copy)?).map(|(key, _)| key);
-        let follows = |key| self.copies[&copy].delivery.follows(key);
+        let delivery = &self.copies[&copy].delivery;
         keys.find(|key| {
-            follows(key) && self.store.now(key).is_some_and(|it| it.at.seq <= after_seq)
+            delivery.follows(key)
+                && self.store.now(key).is_some()
+                && !delivery.has_changed(key, &self.store, after_seq)
         })
+    }
+
+    /// Names the changes for which the lab has too few keys or values.
+    pub(super) fn describe_few_keys(&self, copy: MemberNo) -> Option<&'static str> {
+        let choices = self.choices(&BTreeSet::from([copy]));
+        let has_two_values =
+            |(_, values): &Choice<'_>| values.iter().any(|value| *value != values[0]);
+        match (choices.len(), choices.iter().any(has_two_values)) {
+            (0, _) | (2.., true) => None,
+            (_, false) => Some("no change of a value was tested: give --put twice for one key"),
+            (1, true) => Some(
+                "with one key, a change and a deletion during the same fault were not both tested: \
+                 give --put for a second key, if it follows one",
+            ),
+        }
     }
 
     /// Says why the lab has no key to change for a copy.

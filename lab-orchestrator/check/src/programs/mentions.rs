@@ -88,10 +88,6 @@ pub(super) struct Mentions {
     has_read_since_event: bool,
 }
 
-/// The reason why old lines prove nothing if [`Mentions::may_hide_a_read`].
-pub(super) const SILENT_READ: &str =
-    "It has read its keys again, but it does not print the values of a read";
-
 /// What the lab knows about a copy besides its lines.
 pub(super) struct Known<'a> {
     pub(super) copy: MemberNo,
@@ -219,6 +215,15 @@ fn reports(text: &str, words: &[&str]) -> bool {
         .any(|(at, _)| begins_with(&text[at..], words))
 }
 
+/// Whether a line reports a deletion, other than by a count such as `0 removed`.
+fn reports_deletion(line: &str) -> bool {
+    let mut rest = format!(" {}", line.to_lowercase().replace(['(', '[', ','], " "));
+    for word in DELETION {
+        rest = rest.replace(&format!(" 0 {word}"), " ");
+    }
+    reports(line, &DELETION) && reports(&rest, &DELETION)
+}
+
 /// Whether the words right before a key say that its value is not used, as `ignoring old update` does.
 fn dismisses(before_key: &str) -> bool {
     let clause = before_key.rsplit([',', ';', '.', '/']).next().unwrap_or_default();
@@ -256,7 +261,7 @@ impl Mentions {
             mention.newest.quoted += &format!(", and then `{text:.100}`");
             self.insert(format!("{start} {text}"), mention);
         }
-        let has_deletion = || !is_ending && reports(&text, &DELETION);
+        let has_deletion = || !is_ending && reports_deletion(&text);
         let mut is_deletion = None;
         let announces_retry = reports(&text, &NEXT_TRY) && !reports(&text, &["not retrying"]);
         for (at, _) in text.match_indices(prefix) {
@@ -325,6 +330,11 @@ impl Mentions {
         self.all.keys().map(|text| key_in(text, prefix)).filter(|key| *key != prefix).collect()
     }
 
+    /// The last line that names a key.
+    pub(super) fn last_line(&self, key: &str) -> Option<&Line> {
+        self.of_key(key).first().map(|(_, mention)| &mention.newest)
+    }
+
     /// Whether a line has stated one of the values of this key.
     pub(super) fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
         let values = store.values_of(key);
@@ -334,6 +344,16 @@ impl Mentions {
     /// Whether a line has stated a value of a key.
     pub(super) fn is_used(&self, prefix: &str, store: &Store) -> bool {
         self.keys(prefix).into_iter().any(|key| self.states_value(key, prefix, store))
+    }
+
+    /// Whether a line after this event has stated a value of a key.
+    pub(super) fn is_used_after(&self, seq: u64, prefix: &str, store: &Store) -> bool {
+        self.keys(prefix).into_iter().any(|key| {
+            let values = store.values_of(key);
+            let mut later =
+                self.of_key(key).into_iter().take_while(|(_, mention)| mention.newest.at.seq > seq);
+            later.any(|(rest, _)| stated(rest, prefix, &values).is_some())
+        })
     }
 
     /// Compares the lines with the cluster. Returns the number of keys with their last value.
@@ -387,7 +407,13 @@ impl Mentions {
         let has_value = |(rest, _): &(&str, &Mention)| {
             stated(rest, prefix, &values).is_some_and(|stated| look_alike(stated, value))
         };
-        let is_stated = value.is_empty() || statement.map_or(!known.prints_all, has_value);
+        // A line with the old and the new state has the key twice.
+        let line_has_value = |(_, last): &(&str, &Mention)| {
+            let is_in_line =
+                |(_, other): &&(&str, &Mention)| other.newest.at.seq == last.newest.at.seq;
+            mentions.iter().filter(is_used).filter(is_in_line).any(has_value)
+        };
+        let is_stated = value.is_empty() || statement.map_or(!known.prints_all, line_has_value);
         let stating = statement.map_or(last, |(_, mention)| mention);
         let (mention, reason) = match known.unanswered.get(key) {
             Some(false) if !is_stated => {

@@ -1,5 +1,7 @@
 //! Tests of the rules, with short [stories](super::story_for_tests) of two copies.
 
+mod lines;
+
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 use lab_protocol::{Call, MemberNo};
 use lab_scenario::KeyChange;
@@ -49,161 +51,6 @@ fn a_copy_must_make_calls_and_meet_the_fault() {
             ("1 says leads, 1 pause", Unknown),
         ],
     );
-}
-
-#[test]
-fn at_most_one_copy_says_that_it_leads() {
-    check(
-        "one_leader",
-        2,
-        &[
-            ("1 says leads, 1 says follows, 2 says leads, 2 crash, 1 says leads", Valid),
-            ("1 says leads, 2 says leads, 1 says follows", Invalid),
-            ("1 says leads, 1 says a retry follows soon, 2 says leads", Invalid),
-            ("1 says leads, 1 pause, 2 says leads, 1 up, 1 says follows", Valid),
-            ("1 says leads, 1 pause, 2 says leads, 1 up, 1 says leads", Invalid),
-            ("1 says leads, 1 pause, 2 says leads, 1 up, 1 says leads, 1 says follows", Valid),
-            ("1 says leads, 1 pause, 2 says leads, 1 up, wait, 1 says follows", Invalid),
-            (
-                "1 takes lock, 1 says leads, 1 crash, 2 says leads, lab lock -, 2 takes lock",
-                Invalid,
-            ),
-            ("1 takes lock, 1 says leads, lab lock -, wait, 1 says follows", Invalid),
-            ("1 takes lock, 1 says leads, lab lock -, 1 says follows", Valid),
-            (
-                "1 takes lock, 1 says leads, 1 takes job, 1 frees job, lab lock -, wait, 1 says follows",
-                Invalid,
-            ),
-            (
-                "1 takes lock, 1 takes job, 1 says leads, 1 frees job, lab lock -, wait, 1 says follows",
-                Invalid,
-            ),
-            ("1 says leads, 1 takes job, 1 frees job, 1 says leads, wait, 1 says follows", Valid),
-            (
-                "1 takes job, 1 says leads, 1 frees job, 1 says leads, wait, 1 says follows, 2 says leads",
-                Valid,
-            ),
-            ("1 takes lock, 1 says leads, 1 pause, lab lock -, wait, 1 up, 1 says follows", Valid),
-            (
-                "1 takes lock, 1 says leads, 1 pause, lab lock -, 1 up, wait, 1 says follows",
-                Invalid,
-            ),
-            (
-                "1 takes l, 1 says leads, 1 deletes l, 2 takes l, 2 says leads, 1 says follows",
-                Valid,
-            ),
-            (
-                "1 takes l, 1 says leads, 1 commits l, 2 takes l, 2 says leads, 1 says follows",
-                Valid,
-            ),
-            (
-                "1 takes l, 1 says leads, 1 lost l, 1 pause, wait, lab l -, wait, 1 up, 1 says follows, \
-                 2 takes l, 2 says leads, 2 deletes l, 1 takes l, 1 says leads, 2 says follows",
-                Valid,
-            ),
-            ("1 takes l, 1 says leads, 1 deletes l, 2 takes l, 2 says leads", Invalid),
-            ("1 takes init, 1 frees init, 1 says leads, 1 crash, wait, 2 says leads", Valid),
-            (
-                "1 grants, 1 records l a, 1 says leads, 1 crash, lab l -, 2 grants, 2 records l b, 2 says leads",
-                Valid,
-            ),
-            ("1 says leads, 1 floods, 2 says leads", Unknown),
-            ("1 says follows", Unknown),
-        ],
-    );
-}
-
-#[test]
-fn lines_agree_with_the_keys_in_both_directions() {
-    let long = "host-".repeat(60);
-    check(
-        "sees",
-        1,
-        &[
-            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says k/1=b, 1 says still watching k/1", Valid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1 changed from b to a", Invalid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1: a -> b", Valid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1=b (was a)", Valid),
-            ("lab k/1 a, 1 says PUT, 1 says k/1, 1 says a", Valid),
-            ("lab k/1 a, 1 says {\"k\\/1\":\"\\na\"}", Valid),
-            ("lab k/1 1, 1 says k/1=1, 1 says k/1=10", Invalid),
-            ("lab k/1 1, lab k/2 1, 1 says k/1=0 k/2=1", Invalid),
-            ("lab k/1 a, 1 says k/1 a, 1 says k/apply.go:42 applied a", Valid),
-            ("lab k/1 a, 1 says k/1 a, 1 says loaded /etc/k/defaults.toml with a", Valid),
-            ("lab k/1 a, 1 says ready", Invalid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says ignoring stale update k/1=b", Invalid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1=b, 1 says skipped old event k/1=a", Valid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says cache discarded; loaded k/1=b", Valid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1=a, 1 says skipped=2 k/1=b", Valid),
-            (&format!("lab k/1 {long}a, lab k/1 {long}b, 1 says k/1={long}b"), Valid),
-            (&format!("lab k/1 {long}b, lab k/1 {long}a, 1 says k/1={long}a"), Valid),
-            ("lab k/1 a, 1 says k/1 a, 1 says k/2 a", Invalid),
-            ("lab k/1 a, lab k/2 b, 1 reads, lab k/2 -, 1 reads, 1 says k/1 a k/2 b", Valid),
-            ("lab k/1 a, lab k/2 b, lab k/2 -, 1 reads, 1 says k/1 a k/2 b, 1 says k/2 b", Invalid),
-            ("1 unanswered k/1 a, 1 says k/1 a", Invalid),
-            ("1 unanswered k/1 a, 1 puts k/1 a, 1 says k/1 a", Valid),
-            ("1 unanswered k/1 a, 1 reads, 1 says could not store k/1 a", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says put k/1=a failed: exists", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says k/1=a after 1 failed try", Valid),
-            ("1 unanswered k/1 a, 1 reads, 1 says {\"error\": null,\"k/1\":\"a\"}", Valid),
-            ("1 unanswered k/1 a, 1 reads, 1 says k/1=a error=\"\"", Valid),
-            ("1 filters, lab k/1 a, 1 hears, lab k/1 -, 1 says k/1 a, 1 says k/1 a", Invalid),
-            ("1 puts k/1 a, 1 says k/1 a, 1 lost k/2 a, 1 says k/2 a", Invalid),
-            ("1 puts k/1 a, 1 says k/1 a, 1 lost k/2 b, 1 says k/2 b", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says key=k/1 value=a try=2 status=failed", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says rejected k/1 a", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says ok failures=4 key=k/1 value=a", Valid),
-            ("1 unanswered k/1 a, 1 reads, 1 says failed_attempts=1 key=k/1 value=a", Valid),
-            ("lab k/1 2, lab k/1 8, 1 says key=k/1 version=2 value=8", Valid),
-            ("lab k/1 8, lab k/1 2, 1 says key=k/1 version=2 value=8", Invalid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1 old_val=a new_val=b", Valid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1 a --> b", Valid),
-            ("lab k/1 a, lab k/1 b, 1 says k/1 before=a after=b", Valid),
-            ("lab k/1 a, 1 says k/1 a, 1 says removing listener for k/1", Valid),
-            ("lab k/1 a, lab k/1 -, lab k/1 a, 1 says k/1 a, 1 says removed k/1", Invalid),
-            ("lab k/1 a, lab k/1 -, lab k/1 a, 1 says k/1 a, 1 stop, 1 says removed k/1", Valid),
-            (
-                "lab k/1 a, lab k/1 -, 1 reads, 1 says k/1 a deletes=0, 1 says k/1 a deletes=0",
-                Invalid,
-            ),
-            ("1 unanswered k/1 a, 1 reads, 1 says after failover: stored k/1 a", Valid),
-        ],
-    );
-}
-
-#[test]
-fn optional_lines_need_not_have_each_key_or_the_words_of_the_situation() {
-    check(
-        ".sees",
-        1,
-        &[
-            ("1 puts k/1 a, 1 puts k/last 1, 1 says k/1 a", Valid),
-            ("1 unanswered k/1 a, 1 says failed k/1=a, 1 puts k/1 a, 1 says stored k/1", Valid),
-            ("1 puts k/1 a, 1 says k/1 a, 1 unanswered k/2 b, 1 reads, 1 says k/2 failed", Invalid),
-            ("1 puts k/1 a, 1 says k/1 a, 1 unanswered k/2 b, 1 says timeout", Invalid),
-        ],
-    );
-    check(
-        ".one_leader",
-        2,
-        &[
-            ("1 says leads, 1 says Lost leadership, 2 says leads", Valid),
-            ("1 says leads, 1 says a retry before stepping down, 2 says leads", Invalid),
-            ("1 says leads, 1 says lost a packet, 2 says leads", Invalid),
-        ],
-    );
-}
-
-#[test]
-fn the_prefix_of_optional_lines_follows_the_users_keys() {
-    for (keys, expected) in
-        [("a/b/c a/b/d", "a/b/"), ("a/b/c a/d", "a/"), ("a/b k/c", "k/"), ("a b", "k/")]
-    {
-        let (mut prefix, keys) =
-            ("k/".to_owned(), Vec::from_iter(keys.split(' ').map(String::from)));
-        super::mentions::adapt_prefix(&mut prefix, keys.iter());
-        assert_eq!(prefix, expected);
-    }
 }
 
 #[test]
@@ -592,58 +439,6 @@ fn a_key_with_the_newest_value_hides_no_duplicate() {
 }
 
 #[test]
-fn usual_log_lines_do_not_fail_a_right_program() {
-    let cache = |start: &str, end: &str| {
-        format!(
-            "lab k/1 x, 1 reads, 1 says {start}, 1 watches, lab k/1 y, 1 hears, 1 says k/1=y, lab k/1 z, 1 {end}"
-        )
-    };
-    check(
-        ".sees",
-        1,
-        &[
-            ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'x' to b'y'", Valid),
-            ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'y' to b'x'", Invalid),
-            ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying, 1 puts k/1 a", Valid),
-            ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says put k/1 a failed: not retrying", Invalid),
-            ("1 unanswered k/1 a, 1 reads, 1 says k/1 a: write failed", Invalid),
-            ("lab k/1 2, lab k/1 4, 1 says k/1 (version 2) = 4", Valid),
-            (&cache("synced", "reads"), Unknown),
-            (&cache("synced", "hears"), Invalid),
-            (&cache("k/1=x", "reads"), Invalid),
-        ],
-    );
-}
-
-#[test]
-fn a_value_counts_also_as_json_prints_it() {
-    let printed =
-        |text: &str| format!(r#"lab k/1 {{"a":1}}, lab k/1 {{"a":2}}, 1 says k/1 {text}"#);
-    check(
-        ".sees",
-        1,
-        &[
-            (&printed(r#"{"a": 1}"#), Invalid),
-            (&printed("{'a': 2}"), Valid),
-            (r"lab k/1 x, 1 says k/1 x, lab k/1 grün, 1 says k/1 gr\u00fcn in C:\users", Valid),
-        ],
-    );
-}
-
-#[test]
-fn lines_are_no_evidence_for_a_value_that_they_do_not_have() {
-    let text = "lab k/1 x, lab k/2 z, 1 reads, 1 says k/2=z, lab k/1 y, 1 reads, 1 says k/1 loaded";
-    let results = facts_of(text, 1, true).results();
-    let reasons = String::from_iter(results.into_iter().map(|result| result.because));
-    assert!(reasons.contains("none has a value of `k/1`"), "{reasons}");
-    assert!(reasons.contains("only --check can show"), "{reasons}");
-
-    let increments = "1 unanswered k/3 1, 1 reads, 1 puts k/3 2, 1 says k/3=2";
-    check("retries", 1, &[(increments, Unknown)]);
-}
-
-#[test]
 fn a_lock_must_not_get_a_new_lease_without_a_comparison() {
     let renewed = |how: &str| {
         format!(
@@ -678,23 +473,16 @@ fn a_deletion_is_no_expiry_while_the_lease_lives() {
 }
 
 #[test]
-fn a_pause_can_come_between_a_lock_and_its_line() {
-    let woken = |end: &str| {
-        format!("1 takes lock, 1 pause, lab lock -, 2 takes lock, 2 says leads, wait, 1 up, {end}")
-    };
-    check(
-        "one_leader",
-        2,
-        &[
-            (&woken("1 says leads, 1 says follows"), Valid),
-            (&woken("1 says leads, wait, 1 says follows"), Invalid),
-            (&woken("wait, 1 says leads, 1 says follows"), Invalid),
-        ],
-    );
-}
-
-#[test]
-fn one_line_with_a_deleted_key_is_a_doubt() {
-    let text = "lab k/1 a, 1 reads, 1 says k/1=a, lab k/1 -, wait, wait, 1 reads, 1 says k/1=a";
-    check(".sees", 1, &[(text, Unknown), (&format!("{text}, 1 says k/1 deleted"), Valid)]);
+fn a_valid_watch_names_the_changes_that_its_keys_do_not_allow() {
+    for (keys, limit) in [
+        ("lab k/1 b", Some("no change of a value was tested")),
+        ("lab k/1 a", Some("with one key")),
+        ("lab k/1 a, lab k/2 a", None),
+    ] {
+        let results =
+            facts_of(&format!("{keys}, 1 reads, 1 watches, lab k/1 b, 1 hears"), 1, true).results();
+        let because =
+            &results.iter().find(|result| result.check.ends_with("watches")).unwrap().because;
+        assert_eq!(because.contains(limit.unwrap_or("give --put")), limit.is_some(), "{because}");
+    }
 }

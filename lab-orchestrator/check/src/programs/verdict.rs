@@ -1,13 +1,17 @@
 //! The results of the rules for each program.
 
+use std::collections::BTreeSet;
+
 use lab_protocol::{CheckResult, Judgement, MemberNo};
 use lab_scenario::CallRule;
 
 use super::conditions::OUTPUT_CUT;
 use super::facts::{CopyFacts, ProgramFacts};
-use super::mentions::SILENT_READ;
 use super::{fence, retries};
 use crate::{Finding, seconds};
+
+/// Number of the lines about writes without an answer that a verdict quotes.
+const MAX_QUOTED_LINES: usize = 5;
 
 impl ProgramFacts {
     /// The result of each rule that applies, on all events so far.
@@ -117,13 +121,41 @@ impl ProgramFacts {
         })
     }
 
+    /// Quotes the last line for each key that was stored without an answer. It can report a failure in
+    /// words that the lab does not know.
+    fn lines_after_lost_answers(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
+        let (program, _) = &self.programs[copy.program];
+        let prefix =
+            program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
+        let mut keys =
+            BTreeSet::from_iter(retries::unanswered(self, &[no]).iter().map(|put| put.key));
+        keys.retain(|key| self.store.value(key).is_some_and(|value| !value.is_empty()));
+        let mut quotes = Vec::new();
+        for key in keys {
+            let Some(line) = copy.mentions.last_line(key) else { continue };
+            if !copy.mentions.states_value(key, prefix, &self.store) {
+                return Some(Finding::unknown(format!(
+                    "`{key:.100}` is stored, and {}. Without the value, the lab cannot tell whether \
+                     this reports a success. Print the value, or give --check",
+                    line.quoted
+                )));
+            }
+            quotes.push(line.quoted.as_str());
+        }
+        quotes.truncate(MAX_QUOTED_LINES);
+        let quotes = Some(quotes.join("; ")).filter(|text| !text.is_empty())?;
+        Some(Finding::valid(format!(
+            "no line disagrees. After writes without an answer, these count as a success: {quotes}"
+        )))
+    }
+
     fn sees(&self, no: MemberNo, copy: &CopyFacts) -> Finding {
         let prefix = self.programs[copy.program].0.sees.as_ref();
         let stale = prefix
             .and_then(|prefix| copy.mentions.after_deletion(prefix, &self.store, &copy.delivery));
         match self.compare_lines(no, copy) {
-            Some(Err((why, _))) if copy.mentions.may_hide_a_read() => {
-                Finding::unknown(format!("{why}. {SILENT_READ}"))
+            Some(Err((why, _))) if let Some(doubt) = self.doubt_about_lines(copy) => {
+                Finding::unknown(format!("{why}. {doubt}"))
             }
             Some(Err((why, evidence))) => Finding::invalid(why, evidence),
             Some(Ok(_)) if let Some((key, line)) = stale => Finding::unknown(format!(
@@ -135,6 +167,7 @@ impl ProgramFacts {
                 "no line disagrees, but none has a value of `{key:.100}` as it is stored, so this key \
                  was not judged"
             )),
+            Some(Ok(1..)) if let Some(finding) = self.lines_after_lost_answers(no, copy) => finding,
             Some(Ok(count @ 1..)) => Finding::valid(format!("keys with their last value: {count}")),
             Some(Ok(0))
                 if self.programs[copy.program].0.lines_optional && self.uses_lines(copy) =>
@@ -169,11 +202,11 @@ fn watches(
     let watch = delivery.untested(store, fault_seq).map(ToString::to_string);
     let key = || Some(format!("`{:.100}`", facts.unchanged_key(no, fault_seq)?));
     let untested = watch.map(|keys| format!("its watch on `{keys:.100}`")).or_else(key);
-    let with_limit = |evidence: String| match &untested {
-        Some(keys) => {
-            format!("{evidence}; {keys} was not tested: run again with --put for only such keys")
-        }
-        None => evidence,
+    let untested = untested
+        .map(|keys| format!("{keys} was not tested: run again with --put for only such keys"));
+    let with_limit = |evidence: String| {
+        let limits = untested.as_deref().into_iter().chain(facts.describe_few_keys(no));
+        limits.fold(evidence, |text, limit| text + "; " + limit)
     };
     match (contact.describe_unread().filter(|_| missed.is_some() || !is_tested), evidence, missed) {
         (Some(unread), Some(evidence), _) => {

@@ -112,6 +112,12 @@ fn with_a_leader_that_returns_late() {
     judge("app-lost-lease -- python3 leaders.py resumes_after_a_pause", INVALID);
 }
 
+/// A cut that begins with a write does not find this leader.
+#[test]
+fn with_a_leader_that_seldom_writes() {
+    judge("app-lost-lease -- python3 leaders.py ignores_failed_renewals", INVALID);
+}
+
 /// The run once ended before the lease of the new leader.
 #[test]
 fn with_a_new_leader_that_never_renews() {
