@@ -41,6 +41,7 @@ use crate::clocks::{LabClock, RealClock};
 use crate::disk::DiskFaults;
 use node_core::clock::Clock;
 use node_core::inbox::Input;
+use node_protocol::ControlAnswer;
 
 /// Maximum length of a command, in bytes.
 const MAX_COMMAND_BYTES: u64 = 256;
@@ -260,7 +261,7 @@ impl Controls {
     }
 
     fn running_replica(&self) -> Result<&Replica, String> {
-        self.replica.get().ok_or_else(|| "the member has not begun yet; try again".to_owned())
+        self.replica.get().ok_or_else(|| ControlAnswer::NOT_BEGUN.to_owned())
     }
 
     /// Advances the stopped clocks by this number of ticks. Waits after each tick until the replica

@@ -1,7 +1,7 @@
 //! Plays the same moves with the rule off and on, and finds the moment at which the rule acts.
 
 use lab_scenario::{Move, Puzzle, Scenario};
-use lab_state::puzzle::{Board, Piece, Twin};
+use lab_state::puzzle::{Board, Piece, PieceLook, Twin};
 
 use crate::game::{Game, Line, Rule};
 
@@ -17,7 +17,7 @@ pub(crate) fn first_difference(scenario: &Scenario, played: &[Move]) -> Option<T
         frames = on.play_slowly(one).unwrap_or_default();
         only_in(&off, &on).chain(only_in(&on, &off)).next().is_some()
     })?;
-    let story_with_rule_off = own_story(&off, &on, "fault");
+    let story_with_rule_off = own_story(&off, &on, PieceLook::Fault);
     let refusal = only_in(&on, &off).find_map(|line| Some((line.at_micros, line.refusal.clone()?)));
     if let Some((at_micros, _)) = refusal {
         on = start(Rule::On)?;
@@ -25,12 +25,16 @@ pub(crate) fn first_difference(scenario: &Scenario, played: &[Move]) -> Option<T
         moves[..position].iter().for_each(|one| _ = on.play(one));
         frames = on.play_slowly(&moves[position]).unwrap_or_default();
     }
-    let mut board = Board { story: own_story(&on, &off, "holds"), ..on.board() };
+    let mut board = Board { story: own_story(&on, &off, PieceLook::Holds), ..on.board() };
     if let Some((_, message)) = refusal {
         board.messages.retain(|other| other.place != message.place);
         board.messages.push(message);
     } else if board.story.is_empty() && !instead.is_empty() {
-        board.story.push(Piece { text: instead.clone(), look: "holds".into(), ..Piece::default() });
+        board.story.push(Piece {
+            text: instead.clone(),
+            look: PieceLook::Holds,
+            ..Piece::default()
+        });
     }
     let move_number = (position + 1).saturating_sub(setup.len());
     Some(Twin { move_number, story_with_rule_off, frames, board })
@@ -41,8 +45,7 @@ fn only_in<'a>(game: &'a Game, other: &'a Game) -> impl Iterator<Item = &'a Line
 }
 
 /// Returns the effects that the other game lacks.
-fn own_story(game: &Game, other: &Game, look: &str) -> Vec<Piece> {
-    let piece =
-        |line: &Line| Piece { text: line.text.clone(), look: look.into(), ..Piece::default() };
+fn own_story(game: &Game, other: &Game, look: PieceLook) -> Vec<Piece> {
+    let piece = |line: &Line| Piece { text: line.text.clone(), look, ..Piece::default() };
     only_in(game, other).map(piece).collect()
 }

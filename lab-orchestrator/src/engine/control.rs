@@ -9,13 +9,10 @@ use std::os::unix::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use lab_protocol::Fault;
+use lab_protocol::{Fault, node_protocol::ControlAnswer};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout};
-
-/// Part of the answer with which a member refuses an order while it reads its disk.
-const NOT_BEGUN: &str = "has not begun yet";
 
 /// Maximum time until a started process listens at its control socket.
 const START_DEADLINE: Duration = Duration::from_secs(2);
@@ -179,11 +176,11 @@ async fn send(mut member: UnixStream, order: &Order) -> io::Result<()> {
     member.write_all(format!("{order}\n").as_bytes()).await?;
     let mut answer = String::new();
     match BufReader::new(member).read_line(&mut answer).await {
-        Ok(_) if answer.is_empty() || answer.starts_with("ok") => Ok(()),
         Ok(_) => {
-            let kind = match answer.contains(NOT_BEGUN) {
-                true => io::ErrorKind::ResourceBusy,
-                false => io::ErrorKind::Other,
+            let kind = match ControlAnswer::parse(&answer) {
+                ControlAnswer::Done => return Ok(()),
+                ControlAnswer::NotBegun => io::ErrorKind::ResourceBusy,
+                ControlAnswer::Refused => io::ErrorKind::Other,
             };
             Err(io::Error::new(kind, format!("`{order}` was refused: {}", answer.trim())))
         }

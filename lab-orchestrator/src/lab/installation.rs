@@ -2,7 +2,7 @@
 //! them.
 
 use anyhow::{Context as _, Result};
-use lab_protocol::MemberNo;
+use lab_protocol::{EngineKind, MemberNo};
 
 use super::turn::Parts;
 use crate::engine::initial_cluster;
@@ -48,7 +48,7 @@ impl Installation {
                 let (desk, home) = (parts.directory.desk()?, certificates.dir().to_owned());
                 let plane = ControlPlane { programs, desk, home, port: parts.ports.spare_port() };
                 let machines: Vec<_> = members.iter().map(|no| machine(parts, *no)).collect();
-                let etcd_version = parts.engine_version.strip_prefix("etcd ");
+                let etcd_version = EngineKind::etcd_version(&parts.engine_version);
                 plane.install(&machines, certificates, etcd_version).context("run kubeadm")?;
                 parts.programs.insert(copy, plane.api_server()?);
                 parts.control_plane = Some(plane);

@@ -407,8 +407,7 @@ impl Loop {
 
     /// Handles the end of a terminal line, which may have changed files or the authentication.
     fn handle_line_end(&mut self, output: TerminalOutput) {
-        // The output of `auth enable` and `auth disable` begins with this word.
-        if output.out.starts_with("Authentication") {
+        if lab_terminal::reports_authentication(&output.out) {
             self.authentication.repeat();
         }
         self.snapshots.scan(&self.lab);

@@ -4,7 +4,6 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use lab_scenario::{CheckedFile, FileMistakes, Place, Scenario, check_file};
-use lab_terminal::{Desk, Variables};
 
 use super::embedded::{BuiltIn, NameError};
 
@@ -56,9 +55,7 @@ pub fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileEr
     for (place, line) in typed {
         // The rest of a line depends on the running lab.
         let name = line.split_whitespace().find(|word| !word.contains('=')).unwrap_or_default();
-        if let Err(why) = lab_terminal::read(name, &Variables::default(), &Desk::real(".".into()))
-            && why.starts_with(&format!("there is no `{name}` here"))
-        {
+        if let Err(why) = lab_terminal::check_command_name(name) {
             warnings.push((place, format!("{why}. A program of your own goes into [[program]]")));
         }
     }

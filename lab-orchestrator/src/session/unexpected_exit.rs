@@ -12,6 +12,7 @@ use lab_state::LabState;
 use tokio::time::Instant;
 
 use crate::handle::LabHandle;
+use crate::supervisor::is_start_mark;
 
 /// Number of the last output lines that are shown when a member ended by itself.
 const LAST_LINES: usize = 12;
@@ -98,8 +99,8 @@ impl UnexpectedExit {
 /// Last lines of output of a member's newest process.
 pub fn last_lines(lab: &LabHandle, member: MemberNo) -> Vec<String> {
     let text = lab.output(member).unwrap_or_default();
-    let is_start = |line: &&str| line.starts_with("--- ") && line.contains(" started, process ");
-    let newest = text.lines().rev().take_while(|line| !is_start(line)).take(LAST_LINES);
+    let newest =
+        text.lines().rev().take_while(|line| !is_start_mark(member, line)).take(LAST_LINES);
     let mut lines: Vec<_> = newest.map(str::to_owned).collect();
     lines.reverse();
     lines

@@ -106,7 +106,7 @@ pub(super) async fn manage(
 ) {
     let target = SignalTarget::child(&child);
     let pid = target.pid();
-    output.add_line(format!("--- {member} started, process {pid} ---").as_bytes());
+    output.add_line(super::output::start_mark(member, pid).as_bytes());
     // `raft-node` exits when its standard input is closed: at the end of this function, or of the
     // lab.
     let _stdin = child.stdin.take();

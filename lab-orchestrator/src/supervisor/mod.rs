@@ -34,7 +34,7 @@ pub use adopted::Adoption;
 pub use child::{Launch, end_with_lab};
 pub use directory::{DirectoryError, Joined, LabDirectory, LabRecord, MARKER, has_cluster};
 pub use keeper::{KEEPER_ARGUMENT, keep};
-pub use output::{Lines, Output, OutputLine};
+pub use output::{Lines, Output, OutputLine, is_start_mark};
 pub use ports::{MAX_MEMBERS, MemberPorts, PortError, Reservation, reserve};
 pub use process::ProcessEvent;
 pub use program::{ProgramPlan, run_check, run_program, set_users_environment};

@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use lab_protocol::MemberNo;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -38,6 +39,16 @@ pub struct OutputLine {
     pub text: String,
     /// Number of lines before it that were dropped because the listener was too slow.
     pub lost_before: u64,
+}
+
+/// Returns the line that the lab puts before the output of a new process.
+pub(super) fn start_mark(member: MemberNo, pid: u32) -> String {
+    format!("--- {member} started, process {pid} ---")
+}
+
+/// Whether the output of a new process of this member begins after this line.
+pub fn is_start_mark(member: MemberNo, line: &str) -> bool {
+    line.split(' ').filter_map(|word| word.parse().ok()).any(|pid| line == start_mark(member, pid))
 }
 
 /// A stream of a member's output.

@@ -1,7 +1,11 @@
 //! A puzzle or a lesson by hand, as `lab-puzzle` sends it to the page. Both come from the same build,
 //! and nothing here is stored. For other lessons and for drills, the page makes the [`Board`] itself.
 
+mod looks;
+
 use serde::{Deserialize, Serialize};
+
+pub use looks::{Accent, PieceLook};
 
 /// A puzzle after some moves.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +104,8 @@ pub struct NamedMove {
     pub place: String,
     /// Its words.
     pub text: String,
+    /// Whether it lets an election timer run out.
+    pub is_timeout: bool,
 }
 
 /// A cluster at one moment.
@@ -147,8 +153,10 @@ pub struct Piece {
     pub detail: String,
     /// A line below a message.
     pub note: String,
-    /// Its classes in the style sheet, such as `leader` or `cut`.
-    pub look: String,
+    /// Its state.
+    pub look: PieceLook,
+    /// Additions to its look.
+    pub accents: Vec<Accent>,
     /// The term that gives it its colour.
     pub term: u64,
     /// Its name and its fields in figure 2 of the Raft paper.
@@ -156,6 +164,12 @@ pub struct Piece {
 }
 
 impl Piece {
+    /// Its classes in the style sheet, such as `leader is-harm`.
+    pub fn classes(&self) -> String {
+        let look = self.look.class().to_owned();
+        self.accents.iter().fold(look, |classes, accent| classes + " is-" + accent.class())
+    }
+
     /// Returns the outline of a group with this label: one part between each member and the next.
     pub fn outline(&self, positions: &[u8]) -> Vec<Self> {
         let next = positions.iter().skip(usize::from(positions.len() > 1));

@@ -72,6 +72,20 @@ pub(crate) fn help(has_tls: bool) -> String {
         .concat()
 }
 
+/// Checks the first word of a line, which needs no running lab.
+///
+/// # Errors
+/// The terminal has no such command. The message says what to type instead.
+pub fn check_command_name(name: &str) -> Result<(), String> {
+    let is_plain = name.chars().all(|letter| letter.is_alphanumeric() || "-_./".contains(letter));
+    let program = name.strip_prefix("./").unwrap_or(name);
+    let known = [&PROGRAMS[..], &VERBS, &CLIENT_COMMANDS, &["journalctl", "sudo", "env", ""]];
+    match is_plain && !known.concat().contains(&program) {
+        true => Err(unknown_command(program)),
+        false => Ok(()),
+    }
+}
+
 /// Returns the message for a command that does not exist here.
 pub(crate) fn unknown_command(name: &str) -> String {
     let known = [&PROGRAMS[..], &crate::filter::FILTERS, &VERBS, &CLIENT_COMMANDS].concat();

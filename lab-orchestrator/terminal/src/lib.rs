@@ -44,12 +44,13 @@ pub use certificates::LabCertificates;
 pub use commands::{check_line_before, split};
 pub use desk::Desk;
 pub use filter::filtered;
-pub use help::NO_KUBERNETES;
+pub use help::{NO_KUBERNETES, check_command_name};
 pub use line::{NodeLine, Tool, Typed, parse_node, read};
 pub use member_files::MemberFiles;
 pub use names::{MemberAddresses, Variables};
 pub use output::{
-    MAX_LINES, OUTPUT_BYTES, TOOL_DEADLINE, added_id, describe_end, timed_out, with_causes,
+    MAX_LINES, OUTPUT_BYTES, TOOL_DEADLINE, added_id, describe_end, reports_authentication,
+    timed_out, with_causes,
 };
 pub use passwords::without_passwords;
 pub use snapshots::{SnapshotList, damage_snapshot};

@@ -26,6 +26,11 @@ pub fn added_id(out: &str) -> Option<&str> {
     line.strip_prefix("Member ")?.split_whitespace().next()
 }
 
+/// Whether this is the output of `auth enable`, `auth disable` or `auth status`, in etcdctl's words.
+pub fn reports_authentication(out: &str) -> bool {
+    out.starts_with("Authentication")
+}
+
 /// Returns the output of a tool that exceeded [`TOOL_DEADLINE`].
 pub fn timed_out(id: CommandId) -> TerminalOutput {
     let errors = format!("took longer than {} s and was ended\n", TOOL_DEADLINE.as_secs());

@@ -8,7 +8,7 @@ use lab_protocol::{
 };
 use lab_state::{
     LabState, MemberState, Standing,
-    puzzle::{Board, BoardMember, Piece},
+    puzzle::{Accent, Board, BoardMember, Piece, PieceLook},
     tape::{FaultSpan, TapeFault},
 };
 use node_protocol::{EntryContent, Role, Status};
@@ -92,7 +92,7 @@ impl BoardView<'_> {
             piece: Piece {
                 place: name.into(),
                 text: name.into(),
-                look: "down".into(),
+                look: PieceLook::Down,
                 ..Piece::default()
             },
             notes: vec!["not started".into()],
@@ -102,7 +102,7 @@ impl BoardView<'_> {
         messages::thin_out(&mut board.messages);
         for (name, members) in parts::zones(self.state) {
             let label =
-                Piece { text: parts::zone_label(name), look: "plain".into(), ..Piece::default() };
+                Piece { text: parts::zone_label(name), look: PieceLook::Plain, ..Piece::default() };
             board
                 .groups
                 .push(label.outline(&Vec::from_iter(members.iter().map(|no| self.position(*no)))));
@@ -126,18 +126,20 @@ impl BoardView<'_> {
     fn member(&self, no: MemberNo, member: &MemberState) -> BoardMember {
         let status = logs::status(member);
         let (look, mut notes) = match (&member.process, status) {
-            _ if member.standing == Standing::Removed => ("down", vec!["was removed".to_owned()]),
-            (Process::Down { ended, wiped, .. }, _) => {
-                ("down", vec![wording::down_word(ended, *wiped).into()])
+            _ if member.standing == Standing::Removed => {
+                (PieceLook::Down, vec!["was removed".to_owned()])
             }
-            (Process::Planned, _) => ("down", vec!["not started".into()]),
-            (Process::Paused { .. }, _) => ("paused", vec!["paused".into()]),
-            (Process::Up { .. }, None) => ("plain", vec!["starts".into()]),
+            (Process::Down { ended, wiped, .. }, _) => {
+                (PieceLook::Down, vec![wording::down_word(ended, *wiped).into()])
+            }
+            (Process::Planned, _) => (PieceLook::Down, vec!["not started".into()]),
+            (Process::Paused { .. }, _) => (PieceLook::Paused, vec!["paused".into()]),
+            (Process::Up { .. }, None) => (PieceLook::Plain, vec!["starts".into()]),
             // It counts as a voter before it has applied that change itself.
             (Process::Up { .. }, Some(status))
                 if status.role == Role::Learner && member.standing == Standing::Voter =>
             {
-                ("follower", vec!["a new voter".into()])
+                (PieceLook::Follower, vec!["a new voter".into()])
             }
             (Process::Up { .. }, Some(status)) => self.role(no, member, status),
         };
@@ -145,12 +147,13 @@ impl BoardView<'_> {
         let is_cut_off =
             clients::connection(self.state, no).is_some_and(|it| !self.state.is_link_usual(it));
         notes.extend(is_cut_off.then(|| "its link to the clients has a fault".into()));
-        let has_keys = look != "down" && parts::shows(self.state, PicturePart::Keys);
+        let has_keys = look != PieceLook::Down && parts::shows(self.state, PicturePart::Keys);
         let keys = if has_keys { logs::keys(self.state, member) } else { Vec::new() };
         let piece = Piece {
             place: no.to_string(),
             text: no.to_string(),
-            look: [look, if self.is_meant(no) { " is-meant" } else { "" }].concat(),
+            look,
+            accents: Vec::from_iter(self.is_meant(no).then_some(Accent::Meant)),
             term: status.map_or(0, |status| status.term.0),
             ..Piece::default()
         };
@@ -163,14 +166,14 @@ impl BoardView<'_> {
         no: MemberNo,
         member: &MemberState,
         status: &Status,
-    ) -> (&'static str, Vec<String>) {
+    ) -> (PieceLook, Vec<String>) {
         let term = status.term.0;
         let (look, role) = match status.role {
-            Role::Leader => ("leader", format!("leader, term {term}")),
-            Role::Candidate => ("candidate", format!("candidate, term {term}")),
-            Role::PreCandidate => ("candidate", format!("asks for votes, term {term}")),
-            Role::Follower => ("follower", format!("follower, term {term}")),
-            Role::Learner => ("learner", format!("learner, term {term}")),
+            Role::Leader => (PieceLook::Leader, format!("leader, term {term}")),
+            Role::Candidate => (PieceLook::Candidate, format!("candidate, term {term}")),
+            Role::PreCandidate => (PieceLook::Candidate, format!("asks for votes, term {term}")),
+            Role::Follower => (PieceLook::Follower, format!("follower, term {term}")),
+            Role::Learner => (PieceLook::Learner, format!("learner, term {term}")),
         };
         let timer = self.timer_without_leader(no, member, status).unwrap_or(0.0);
         let voted = status.vote.and_then(|id| self.state.member_of(id)).filter(|it| *it != no);
@@ -247,20 +250,18 @@ impl BoardView<'_> {
         let entry = |index: u64| {
             let content = logs::content(self.state, member, index);
             let (look, detail) = match index {
-                _ if index < status.first.0 => ("compacted", "in a snapshot"),
-                _ if index > status.persisted.0 => ("unsynced", "only in memory"),
-                _ if index > status.commit.0 => ("stored", "on disk, not committed"),
-                _ => ("committed", "on disk and committed"),
+                _ if index < status.first.0 => (PieceLook::Compacted, "in a snapshot"),
+                _ if index > status.persisted.0 => (PieceLook::Unsynced, "only in memory"),
+                _ if index > status.commit.0 => (PieceLook::Stored, "on disk, not committed"),
+                _ => (PieceLook::Committed, "on disk and committed"),
             };
             let is_known = index >= status.first.0;
+            let is_meant = is_known && meant.is_some() && content == meant;
             Piece {
                 text: content.filter(|_| is_known).map_or("…", logs::label).into(),
                 detail: detail.into(),
-                look: [
-                    look,
-                    if is_known && meant.is_some() && content == meant { " is-meant" } else { "" },
-                ]
-                .concat(),
+                look,
+                accents: Vec::from_iter(is_meant.then_some(Accent::Meant)),
                 term: logs::term_at(status, index),
                 ..Piece::default()
             }
@@ -275,29 +276,35 @@ impl BoardView<'_> {
             known.filter(|condition| !self.state.is_link_usual(*condition))
         };
         let (look, text, note) = match (fault(a, b), fault(b, a)) {
-            (None, None) => ("open", format!("The link {a}–{b} works"), String::new()),
+            (None, None) => (PieceLook::Open, format!("The link {a}–{b} works"), String::new()),
             (Some(LinkCondition::Cut), Some(LinkCondition::Cut)) => {
-                ("cut", format!("The link {a}–{b} is cut"), String::new())
+                (PieceLook::Cut, format!("The link {a}–{b} is cut"), String::new())
             }
-            (Some(LinkCondition::Cut), _) => {
-                ("cut", format!("The link {a}–{b} is cut"), format!("only from {a} to {b}"))
-            }
-            (_, Some(LinkCondition::Cut)) => {
-                ("cut", format!("The link {a}–{b} is cut"), format!("only from {b} to {a}"))
-            }
+            (Some(LinkCondition::Cut), _) => (
+                PieceLook::Cut,
+                format!("The link {a}–{b} is cut"),
+                format!("only from {a} to {b}"),
+            ),
+            (_, Some(LinkCondition::Cut)) => (
+                PieceLook::Cut,
+                format!("The link {a}–{b} is cut"),
+                format!("only from {b} to {a}"),
+            ),
             (Some(LinkCondition::Held), _) | (_, Some(LinkCondition::Held)) => {
-                ("held", format!("The link {a}–{b} holds its messages"), String::new())
+                (PieceLook::Held, format!("The link {a}–{b} holds its messages"), String::new())
             }
-            (Some(other), _) | (_, Some(other)) => {
-                ("slow", format!("The link {a}–{b} has a fault"), wording::condition(other))
-            }
+            (Some(other), _) | (_, Some(other)) => (
+                PieceLook::Slow,
+                format!("The link {a}–{b} has a fault"),
+                wording::condition(other),
+            ),
         };
         Piece {
             place: format!("{a}-{b}"),
             ends: [a, b].map(|no| self.position(no)),
             text,
             note: if self.state.members.len() > MAX_WITH_NOTES { String::new() } else { note },
-            look: look.into(),
+            look,
             ..Piece::default()
         }
     }
@@ -307,16 +314,11 @@ impl BoardView<'_> {
         let singles = requests::pieces(self.state);
         let of_workload = |group: clients::RequestGroup| {
             let look = match group.fate {
-                Fate::Ok if group.count > 0 => "holds",
-                Fate::Waiting | Fate::Unknown => "unknown",
-                Fate::Ok | Fate::Failed => "fault",
+                Fate::Ok if group.count > 0 => PieceLook::Holds,
+                Fate::Waiting | Fate::Unknown => PieceLook::Unknown,
+                Fate::Ok | Fate::Failed => PieceLook::Fault,
             };
-            Piece {
-                place: "Clients".into(),
-                detail: group.long,
-                look: look.into(),
-                ..Piece::default()
-            }
+            Piece { place: "Clients".into(), detail: group.long, look, ..Piece::default() }
         };
         let has_workload = self.state.workload.as_ref().is_some_and(|spec| !spec.is_idle());
         match singles.is_empty() && (has_workload || self.is_meant(MemberNo::CLIENTS)) {

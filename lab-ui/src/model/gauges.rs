@@ -1,12 +1,7 @@
 //! The rows beside the members of a lesson: a name, a bar and a sentence for each thing that it is about.
 
 use lab_protocol::{LessonDetail, MemberNo, PicturePart, Process};
-use lab_state::{
-    LabState, MemberState, Standing,
-    story::join_names,
-    subjects::KeyChange,
-    terminal::{LineResult, TerminalLine},
-};
+use lab_state::{LabState, MemberState, Standing, story::join_names, subjects::KeyChange};
 use node_protocol::{Role, Status};
 
 use super::{logs, parts, wording};
@@ -105,15 +100,8 @@ pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
 
 /// Returns the name of a member that a typed `member add` has added, until the member starts.
 pub(super) fn only_added(state: &LabState) -> Option<&str> {
-    let is_done =
-        |it: &&TerminalLine| matches!(&it.result, Some(LineResult::Said(said)) if said.code == 0);
-    let (_, rest) = state
-        .terminal
-        .lines()
-        .rev()
-        .filter(is_done)
-        .find_map(|it| it.line.split_once(" member add "))?;
-    let name = rest.split(' ').next()?;
+    let mut lines = state.terminal.lines().rev();
+    let name = lines.find_map(|line| line.arguments_of(["member", "add"]))?.next()?;
     (!state.members.contains_key(&name.parse().ok()?) && state.configured_members().is_none())
         .then_some(name)
 }

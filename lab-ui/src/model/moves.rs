@@ -34,7 +34,10 @@ pub fn offers(state: &LabState) -> Vec<Offer> {
     let mut offers: Vec<Offer> = Vec::new();
     let mut add = |place: String, (text, commands): (String, Vec<Command>)| {
         // The id has the words, so that a click does nothing if the cluster has changed meanwhile.
-        offers.push(Offer { named: NamedMove { id: text.clone(), place, text }, commands });
+        offers.push(Offer {
+            named: NamedMove { id: text.clone(), place, text, is_timeout: false },
+            commands,
+        });
     };
     let verbs = verbs(state);
     for (a, member) in state.current_members() {

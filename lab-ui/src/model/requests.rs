@@ -6,7 +6,7 @@ use lab_protocol::{
 };
 use lab_state::{
     LabState,
-    puzzle::Piece,
+    puzzle::{Piece, PieceLook},
     tape::SingleOperation,
     terminal::{LineResult, TerminalLine},
 };
@@ -63,18 +63,17 @@ pub fn pieces(state: &LabState) -> Vec<Piece> {
         for SingleRequest { asked, reply, .. } in &own[own.len().saturating_sub(SHOWN_OF_CLIENT)..]
         {
             let (look, detail) = match reply {
-                SingleReply::Waiting => ("muted", "no answer yet"),
-                SingleReply::Done(answer) => ("holds", answer.as_str()),
-                SingleReply::Unconfirmed(answer) => ("unknown", answer.as_str()),
-                SingleReply::Refused => ("fault", "refused"),
-                SingleReply::Timeout => ("unknown", "timed out"),
-                SingleReply::Error => ("unknown", "error"),
+                SingleReply::Waiting => (PieceLook::Muted, "no answer yet"),
+                SingleReply::Done(answer) => (PieceLook::Holds, answer.as_str()),
+                SingleReply::Unconfirmed(answer) => (PieceLook::Unknown, answer.as_str()),
+                SingleReply::Refused => (PieceLook::Fault, "refused"),
+                SingleReply::Timeout => (PieceLook::Unknown, "timed out"),
+                SingleReply::Error => (PieceLook::Unknown, "error"),
             };
-            let (look, detail) = (look.into(), detail.into());
             pieces.push(Piece {
                 place: place.clone(),
                 text: asked.clone(),
-                detail,
+                detail: detail.into(),
                 look,
                 ..Piece::default()
             });

@@ -39,8 +39,9 @@ pub(super) fn link(class: &str, address: &str, words: &str) -> Html {
     with(text("a", class, words), "href", address)
 }
 
-fn classes(kind: &str, Piece { ends: [a, b], look, term, .. }: &Piece) -> String {
-    format!("{kind} is-{look} a{a} b{b} t{}", term_hue(*term))
+fn classes(kind: &str, piece: &Piece) -> String {
+    let [a, b] = piece.ends;
+    format!("{kind} is-{} a{a} b{b} t{}", piece.classes(), term_hue(piece.term))
 }
 
 /// What a click on a member, a link or a message does.
@@ -86,7 +87,7 @@ fn render_spot(kind: &str, piece: &Piece, beside: Html, controls: Controls<'_>) 
         (None, None) => piece.text.clone(),
     };
     let invitation = match pointed {
-        Some(one) if one.id.starts_with("timeout") => "Click: timer",
+        Some(one) if one.is_timeout => "Click: timer",
         Some(_) => "Click",
         None => "",
     };
@@ -173,7 +174,7 @@ pub(super) fn render_lines(lines: &[Piece]) -> Html {
     for line in lines {
         rows.push(tag(
             "li",
-            &line.look,
+            &line.classes(),
             vec![text("span", "", &line.text), text("b", "", &line.detail)],
         ));
     }

@@ -6,6 +6,7 @@ use yew::prelude::*;
 use super::board::{
     Controls, button, link, render_lines, render_logs, render_ring, tag, text, with,
 };
+use super::board_action::BoardAction;
 use super::course::{CourseProps, render_top};
 use super::elements::focus;
 use super::marks::highlighted;
@@ -61,7 +62,9 @@ impl Component for LessonPage {
                 self.answers = vec![None; self.view.steps.len()];
                 self.go_to(self.at);
             }
-            Input::Do(action) => self.act(&action, &context.link().callback(Input::Do)),
+            Input::Do(action) => {
+                self.act(BoardAction::parse(&action), &context.link().callback(Input::Do))
+            }
         }
         true
     }
@@ -107,10 +110,9 @@ impl Component for LessonPage {
 }
 
 impl LessonPage {
-    fn act(&mut self, action: &str, act: &Callback<String>) {
-        let (verb, object) = action.split_once(':').unwrap_or((action, ""));
-        if verb == "frame" {
-            self.wants_focus = self.film.go_on(object, act);
+    fn act(&mut self, action: BoardAction<'_>, act: &Callback<String>) {
+        if let BoardAction::Frame(ticket) = action {
+            self.wants_focus = self.film.go_on(ticket, act);
             return;
         }
         let was_open = std::mem::take(&mut self.open);
@@ -118,24 +120,26 @@ impl LessonPage {
             // Any click skips the rest of the move.
             self.film.stop();
             self.wants_focus = true;
-            if verb != "back" {
+            if !matches!(action, BoardAction::Back(_)) {
                 return;
             }
         }
-        match verb {
-            "open" if was_open != object => self.open = object.into(),
-            "guess" if self.at >= self.reached => {
-                self.answers[self.at] = object.parse().ok();
+        match action {
+            BoardAction::Open(place) if was_open != place => self.open = place.into(),
+            BoardAction::Guess(position) if self.at >= self.reached => {
+                self.answers[self.at] = Some(position);
                 self.wants_focus = true;
             }
-            "move" if !self.waits_for_answer() && self.at + 1 < self.view.steps.len() => {
+            BoardAction::Move(_)
+                if !self.waits_for_answer() && self.at + 1 < self.view.steps.len() =>
+            {
                 self.go_to(self.at + 1);
                 self.film.start(self.view.steps[self.at].frames.len(), act);
                 if self.at + 1 == self.view.steps.len() {
                     course::save_result(&self.name, self.result());
                 }
             }
-            "back" => self.go_to(self.at.saturating_sub(1)),
+            BoardAction::Back(_) => self.go_to(self.at.saturating_sub(1)),
             _ => {}
         }
     }

@@ -6,6 +6,7 @@ use lab_state::puzzle::LessonView;
 use yew::prelude::*;
 
 use super::board::{Controls, button, link, render_ring, tag, text, with};
+use super::board_action::BoardAction;
 use super::course::{CourseProps, render_top};
 use super::elements::after;
 use super::play::{self, Film, Input};
@@ -42,15 +43,15 @@ impl Component for StartPage {
             Input::Do(action) => action,
         };
         let act = context.link().callback(Input::Do);
-        let has_arrived = match action.split_once(':').unwrap_or_default() {
-            ("move", _) => {
+        let has_arrived = match BoardAction::parse(&action) {
+            BoardAction::Move(_) => {
                 self.at += 1;
                 self.film
                     .start(self.scene.steps.get(self.at).map_or(0, |it| it.frames.len()), &act);
                 !self.film.is_playing()
             }
-            ("frame", ticket) => self.film.go_on(ticket, &act),
-            ("back", _) => {
+            BoardAction::Frame(ticket) => self.film.go_on(ticket, &act),
+            BoardAction::Back(_) => {
                 self.at = 0;
                 false
             }

@@ -6,6 +6,7 @@
 
 pub mod backups;
 mod board;
+mod board_action;
 pub mod branches;
 pub mod break_panel;
 pub mod by_hand;

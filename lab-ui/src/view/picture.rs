@@ -8,6 +8,7 @@ use lab_state::puzzle::Piece;
 use yew::prelude::*;
 
 use super::board::{Controls, button, render_lines, render_logs, render_ring, tag, text, with};
+use super::board_action::BoardAction;
 use super::{Action, play};
 use crate::model::{Summary, gauges::Gauge};
 
@@ -52,15 +53,22 @@ pub(super) fn Picture(props: &PictureProps) -> Html {
         render_logs(board),
     ];
     let act = Callback::from(move |action: String| {
-        let (verb, object) = action.split_once(':').unwrap_or_default();
-        open.set(if verb == "open" && *open != object { object.to_owned() } else { String::new() });
-        let offer = summary.offers.iter().find(|offer| verb == "move" && offer.named.id == object);
-        let commands = offer.into_iter().flat_map(|offer| offer.commands.clone());
-        for command in commands.chain((verb == "undo").then_some(Command::UndoFaults)) {
-            on_action.emit(Action::SendCommand(command));
-        }
-        if let ("open", Ok(member)) = (verb, object.parse()) {
-            on_action.emit(Action::Select(member));
+        let action = BoardAction::parse(&action);
+        open.set(match action {
+            BoardAction::Open(place) if *open != place => place.to_owned(),
+            _ => String::new(),
+        });
+        let send = |command| on_action.emit(Action::SendCommand(command));
+        match action {
+            BoardAction::Move(id) => {
+                let offer = summary.offers.iter().find(|offer| offer.named.id == id);
+                offer.into_iter().flat_map(|offer| offer.commands.clone()).for_each(send);
+            }
+            BoardAction::UndoFaults => send(Command::UndoFaults),
+            BoardAction::Open(place) if let Ok(member) = place.parse() => {
+                on_action.emit(Action::Select(member))
+            }
+            _ => {}
         }
     });
     play::render_page("picture", &act, tag("div", "parts", parts))

@@ -9,6 +9,7 @@ use wasm_bindgen::JsCast as _;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use yew::prelude::*;
 
+use super::board_action::BoardAction;
 use super::elements::{after, clicked};
 use crate::course;
 use crate::settings::{REDUCED_MOTION, media_matches};
@@ -36,7 +37,7 @@ pub enum PlayRequest {
 pub enum Input {
     /// The kind of a request, and the bytes of its answer; none if it has failed.
     Answer(PlayRequest, Vec<u8>),
-    /// An action: the `data-do` of a button, the key `Escape`, or the end of a timer.
+    /// The text of an action: the `data-do` of a button, the key `Escape`, or the end of a timer.
     Do(String),
 }
 
@@ -91,7 +92,10 @@ pub(super) fn render_page(class: &'static str, act: &Callback<String>, content: 
         // touches on neighbouring buttons are counted as one too, but both are meant.
         let is_touch =
             event.dyn_ref::<PointerEvent>().is_some_and(|it| it.pointer_type() == "touch");
-        if event.detail() < 2 || is_touch || action.starts_with("back:") {
+        if event.detail() < 2
+            || is_touch
+            || matches!(BoardAction::parse(&action), BoardAction::Back(_))
+        {
             on_click.emit(action);
         }
     };

@@ -6,6 +6,7 @@ use lab_state::puzzle::PuzzleView;
 use yew::prelude::*;
 
 use super::board::with;
+use super::board_action::BoardAction;
 use super::course::CourseProps;
 use super::elements::{after, find, focus};
 use super::play::{self, Film, Input, PlayRequest, address_of_page};
@@ -55,50 +56,6 @@ enum Change {
     Replay,
 }
 
-/// A click, a key, or the end of a timer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Action<'a> {
-    /// Ends the frame with this ticket.
-    Frame(&'a str),
-    /// Opens or closes the menu of this place.
-    Open(&'a str),
-    /// Makes the move with this id.
-    Move(&'a str),
-    /// Keeps only this number of moves.
-    Back(usize),
-    /// Makes the next move of a shared solution.
-    Replay,
-    /// Shows one more hint.
-    Hint,
-    /// Copies the address in the field with this id.
-    Copy(&'a str),
-    /// Goes to the explanation.
-    Why,
-    /// Closes the menu, and returns the focus to its button.
-    Escape,
-    /// A click elsewhere, which only closes the menu and ends the film.
-    Other,
-}
-
-impl<'a> Action<'a> {
-    /// Parses `VERB:OBJECT`, as in the `data-do` of a button.
-    fn parse(text: &'a str) -> Self {
-        let (verb, object) = text.split_once(':').unwrap_or((text, ""));
-        match verb {
-            "frame" => Self::Frame(object),
-            "open" => Self::Open(object),
-            "move" => Self::Move(object),
-            "back" => Self::Back(object.parse().unwrap_or(0)),
-            "replay" => Self::Replay,
-            "hint" => Self::Hint,
-            "copy" => Self::Copy(object),
-            "why" => Self::Why,
-            "Escape" => Self::Escape,
-            _ => Self::Other,
-        }
-    }
-}
-
 impl Component for PuzzlePage {
     type Message = Input;
     type Properties = CourseProps;
@@ -134,7 +91,7 @@ impl Component for PuzzlePage {
 
     fn update(&mut self, context: &Context<Self>, input: Input) -> bool {
         match input {
-            Input::Do(action) => self.act(context, Action::parse(&action)),
+            Input::Do(action) => self.act(context, BoardAction::parse(&action)),
             Input::Answer(kind, bytes) => match postcard::from_bytes(&bytes) {
                 Ok(view) if kind == PlayRequest::Twin => self.show_twin(context, view),
                 Ok(view) => self.show(context, view),
@@ -168,22 +125,22 @@ impl Component for PuzzlePage {
     }
 }
 
-/// Returns the callback that sends the text of an [`Action`] to the page.
+/// Returns the callback that sends the text of a [`BoardAction`] to the page.
 fn actions(context: &Context<PuzzlePage>) -> Callback<String> {
     context.link().callback(Input::Do)
 }
 
 impl PuzzlePage {
     /// Performs an action. Each one but the end of a frame first closes the menu and ends the film.
-    fn act(&mut self, context: &Context<Self>, action: Action<'_>) {
-        if let Action::Frame(ticket) = action {
+    fn act(&mut self, context: &Context<Self>, action: BoardAction<'_>) {
+        if let BoardAction::Frame(ticket) = action {
             return self.show_next_frame(context, ticket);
         }
         let was_open = std::mem::take(&mut self.open);
-        if !was_open.is_empty() && matches!(action, Action::Move(_) | Action::Escape) {
+        if !was_open.is_empty() && matches!(action, BoardAction::Move(_) | BoardAction::Escape) {
             self.next_focus = format!("button[data-do='open:{was_open}']");
         }
-        if matches!(action, Action::Move(_) | Action::Back(_)) {
+        if matches!(action, BoardAction::Move(_) | BoardAction::Back(_)) {
             self.replay.clear();
         }
         if self.film.is_playing() {
@@ -191,36 +148,38 @@ impl PuzzlePage {
             self.after_move(context);
         }
         match action {
-            Action::Open(place) if was_open != place => {
+            BoardAction::Open(place) if was_open != place => {
                 self.open = place.into();
                 self.next_focus = match self.view.offers.iter().any(|offer| offer.place == place) {
                     true => ".possible>button".into(),
                     false => String::new(),
                 };
             }
-            Action::Move(id) => self.ask(context, Change::Move, ALL_MOVES, id),
-            Action::Back(kept) => self.ask(context, Change::Undo, kept, ""),
-            Action::Replay if !self.replay.is_empty() => {
+            BoardAction::Move(id) => self.ask(context, Change::Move, ALL_MOVES, id),
+            BoardAction::Back(kept) => self.ask(context, Change::Undo, kept, ""),
+            BoardAction::Replay if !self.replay.is_empty() => {
                 let all = std::mem::take(&mut self.replay);
                 let (next, rest) = all.split_once(',').unwrap_or((&all, ""));
                 self.replay = rest.into();
                 self.ask(context, Change::Replay, ALL_MOVES, next);
             }
-            Action::Hint => {
+            BoardAction::Hint => {
                 self.hints = self.view.hints.len().min(self.hints + 1);
                 self.next_focus = ".clues>:last-child".into();
             }
-            Action::Copy(field_id) => _ = super::share::copy_address(field_id, "copied"),
-            Action::Why => {
+            BoardAction::Copy(field_id) => _ = super::share::copy_address(field_id, "copied"),
+            BoardAction::Why => {
                 // A focus alone does not scroll to an element whose top is in sight.
                 find("#why").inspect(|element| element.scroll_into_view());
                 focus("#why");
             }
-            Action::Frame(_)
-            | Action::Open(_)
-            | Action::Replay
-            | Action::Escape
-            | Action::Other => {}
+            BoardAction::Frame(_)
+            | BoardAction::Open(_)
+            | BoardAction::Guess(_)
+            | BoardAction::UndoFaults
+            | BoardAction::Replay
+            | BoardAction::Escape
+            | BoardAction::Other => {}
         }
     }
 
@@ -306,24 +265,6 @@ impl PuzzlePage {
         self.play_twin(context);
         if !self.replay.is_empty() && self.view.problem.is_empty() {
             after(REPLAY_MILLIS, actions(context).reform(|()| "replay:".into()));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_text_of_a_button_is_an_action() {
-        for (text, action) in [
-            ("move:cut-m1-m2", Action::Move("cut-m1-m2")),
-            ("back:3", Action::Back(3)),
-            ("back:", Action::Back(0)),
-            ("Escape", Action::Escape),
-            ("", Action::Other),
-        ] {
-            assert_eq!(Action::parse(text), action);
         }
     }
 }

@@ -94,10 +94,11 @@ fn shown_by(word: &str) -> Option<&str> {
 fn false_claims(text: &str, board: &Board) -> Vec<String> {
     let member = |name: &str| board.members.iter().find(|member| member.piece.text == name);
     let has_look = |name, looks: &str| {
-        member(name).is_none_or(|it| words(looks).any(|look| it.piece.look.starts_with(look)))
+        member(name).is_none_or(|it| words(looks).any(|look| it.piece.classes().starts_with(look)))
     };
     let entries = || board.members.iter().flat_map(|member| &member.log);
-    let is_committed = |put| entries().any(|it| it.text == put && it.look.starts_with("committed"));
+    let is_committed =
+        |put| entries().any(|it| it.text == put && it.classes().starts_with("committed"));
     let mut wrong = Vec::new();
     for quoted in text.split('“').skip(1).filter_map(|rest| rest.split('”').next()) {
         let is_shown = entries().chain(&board.messages).any(|piece| piece.text == quoted);
@@ -165,7 +166,7 @@ fn early_effects(board: &Board, events: &[Numbered], now_micros: u64) -> Vec<Str
         let is_stored = |put| receiver.log.iter().any(|it| it.text == put && it.term == drawn.term);
         ANSWERS.iter().any(|(words, kinds)| drawn.text == *words && !has_arrived(kinds))
             || drawn.text.strip_prefix("store: ").is_some_and(is_stored)
-            || drawn.text == "my vote" && receiver.piece.look.starts_with("leader")
+            || drawn.text == "my vote" && receiver.piece.classes().starts_with("leader")
     };
     board.messages.iter().filter(is_early).map(|it| format!("{} {}", it.place, it.text)).collect()
 }
@@ -174,7 +175,7 @@ fn early_effects(board: &Board, events: &[Numbered], now_micros: u64) -> Vec<Str
 fn false_timers(board: &Board) -> Vec<String> {
     let members = board.members.iter().map(|member| &member.piece);
     let is_fault =
-        |it: &Piece| words(&it.look).any(|look| ["down", "paused", "cut"].contains(&look));
+        |it: &Piece| words(&it.classes()).any(|look| ["down", "paused", "cut"].contains(&look));
     let has_fault = members.chain(&board.links).any(is_fault);
     let notes = board.members.iter().flat_map(|member| &member.notes);
     notes.filter(|note| !has_fault && note.starts_with("timer")).cloned().collect()
@@ -223,7 +224,8 @@ fn each_thing_in_the_words_is_in_the_picture() {
             let with_logs =
                 store.shown_state().filter(|_| learn.shows.contains(&PicturePart::Logs));
             let faults = faults.chain(with_logs.and_then(|state| late_reports(state, &text)));
-            let has_leader = board.members.iter().any(|one| one.piece.look.starts_with("leader"));
+            let has_leader =
+                board.members.iter().any(|one| one.piece.classes().starts_with("leader"));
             let lacks_leader = text.contains("writes succeed") && !has_leader;
             let faults = faults.chain(lacks_leader.then(|| "no leader".into()));
             let has_caught_up =

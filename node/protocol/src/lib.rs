@@ -16,4 +16,4 @@ mod texts;
 pub use frame::{FrameHeader, FrameKind};
 pub use ids::{ClusterId, Index, MemberId, Revision, Term};
 pub use telemetry::{Role, Status, TelemetryFrame, TraceEvent};
-pub use texts::{EntryContent, PreVoteCause, VoteRefusal};
+pub use texts::{ControlAnswer, EntryContent, PreVoteCause, VoteRefusal};

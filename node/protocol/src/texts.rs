@@ -1,6 +1,6 @@
-//! Parses the texts of the telemetry into the variants by which a reader decides.
+//! Parses the texts of a member into the variants by which a reader decides.
 //!
-//! Recordings store these texts, so their words are part of the format. `node-core` writes them in
+//! Recordings store those of the telemetry, so their words are part of the format. `node-core` writes them in
 //! `consensus::trace` and `kv::command`, whose tests read them back with these parsers.
 
 /// The reason of a refusal in [`TraceEvent::VoteCast`](crate::TraceEvent::VoteCast).
@@ -82,6 +82,31 @@ impl<'a> EntryContent<'a> {
     }
 }
 
+/// The answer of a member's control socket to one command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ControlAnswer {
+    /// The command was carried out, or it has ended the member.
+    Done,
+    /// The member still reads its disk. The command can be repeated.
+    NotBegun,
+    /// The command was refused for another reason.
+    Refused,
+}
+
+impl ControlAnswer {
+    /// The reason that a member gives for [`Self::NotBegun`].
+    pub const NOT_BEGUN: &str = "the member has not begun yet; try again";
+
+    /// Parses a line, which is empty if the member has closed the socket.
+    pub fn parse(line: &str) -> Self {
+        match line.trim().split_once(' ').unwrap_or((line.trim(), "")) {
+            ("" | "ok", _) => Self::Done,
+            ("error:", Self::NOT_BEGUN) => Self::NotBegun,
+            _ => Self::Refused,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,6 +117,10 @@ mod tests {
         assert_eq!(VoteRefusal::parse("has voted for 8e9e in term 8"), voted);
         assert_eq!(VoteRefusal::parse("is already in term 8"), VoteRefusal::Other);
         assert_eq!(VoteRefusal::parse(""), VoteRefusal::Unexplained);
+        let too_early = "error: the member has not begun yet; try again\n";
+        assert_eq!(ControlAnswer::parse(too_early), ControlAnswer::NotBegun);
+        assert_eq!(ControlAnswer::parse("error: the member is stopping\n"), ControlAnswer::Refused);
+        assert_eq!(ControlAnswer::parse("ok a=1\n"), ControlAnswer::Done);
         assert_eq!(PreVoteCause::parse(""), PreVoteCause::ElectionTimeout);
         assert_eq!(EntryContent::parse("put alarm=1"), EntryContent::Put("alarm=1"));
         assert_eq!(EntryContent::parse("auth enable"), EntryContent::Restriction("auth enable"));

@@ -9,7 +9,6 @@ use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
     DrillEvent, Event, Integrity, Judgement, MemberNo, Numbered, OpId, Process, Verdict,
 };
-use lab_state::terminal::{LineResult, TerminalLine};
 use lab_state::{LabState, Standing};
 
 /// Longest time without a write that is not called an outage.
@@ -228,12 +227,8 @@ fn origin(
 
 /// Returns the file with this revision that the newest successful restore command named.
 fn restored_file(state: &LabState, revision: i64) -> Option<&str> {
-    let is_restore = |line: &&TerminalLine| {
-        line.line.contains(" restore ")
-            && matches!(&line.result, Some(LineResult::Said(output)) if output.code == 0)
-    };
-    let lines = state.terminal.lines().rev().filter(is_restore);
-    lines.flat_map(|line| line.line.split_whitespace()).find_map(|word| {
+    let lines = state.terminal.lines().rev();
+    lines.filter_map(|line| line.arguments_of(["snapshot", "restore"])).flatten().find_map(|word| {
         let file = state.snapshots.iter().find(|it| it.name == word && it.revision == revision)?;
         Some(file.name.as_str())
     })

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use lab_protocol::{Fault, Link, LinkCondition, MemberNo, Message};
 use lab_scenario::{MoveKind, Puzzle};
-use lab_state::puzzle::{Board, BoardMember, Piece};
+use lab_state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
 use node_core::consensus::{Driver, driver::conf_change};
 use node_core::kv::brief;
 use node_core::packet::Packet;
@@ -109,7 +109,7 @@ impl Game {
         let piece = Piece {
             place: member.to_string(),
             text: member.to_string(),
-            look: "down".into(),
+            look: PieceLook::Down,
             ..Piece::default()
         };
         let Some(driver) = self.driver(member) else {
@@ -124,16 +124,18 @@ impl Game {
         };
         let (state, term) = (driver.state(), driver.state().term.0);
         let (look, with_term) = match state.role {
-            _ if !self.signs.contains(&Sign::Roles) => ("plain", String::new()),
-            Role::Leader => ("leader", format!("leader, term {term}")),
+            _ if !self.signs.contains(&Sign::Roles) => (PieceLook::Plain, String::new()),
+            Role::Leader => (PieceLook::Leader, format!("leader, term {term}")),
             Role::Candidate | Role::PreCandidate => {
-                ("candidate", format!("candidate, term {term}"))
+                (PieceLook::Candidate, format!("candidate, term {term}"))
             }
-            Role::Follower | Role::Learner => ("follower", format!("follower, term {term}")),
+            Role::Follower | Role::Learner => {
+                (PieceLook::Follower, format!("follower, term {term}"))
+            }
         };
         let role = match self.signs.contains(&Sign::Terms) {
             true => Some(with_term),
-            false => self.signs.contains(&Sign::Roles).then(|| look.to_owned()),
+            false => self.signs.contains(&Sign::Roles).then(|| look.class().to_owned()),
         };
         let vote = state.vote.and_then(|id| self.lab.state().member_of(id));
         let voters: Vec<_> = self.voters(member).iter().map(MemberNo::to_string).collect();
@@ -148,12 +150,7 @@ impl Game {
         let rows = self.lab.local_keys(member).map(|keys| keys.rows).unwrap_or_default();
         let keys: Vec<_> = rows.iter().map(|(key, value, _)| format!("{key} = {value}")).collect();
         BoardMember {
-            piece: Piece {
-                look: look.into(),
-                term,
-                fields: self.fields_of_member(member),
-                ..piece
-            },
+            piece: Piece { look, term, fields: self.fields_of_member(member), ..piece },
             notes: notes.into_iter().flatten().collect(),
             keys: keys.join(", "),
             log: self.describe_log(driver),
@@ -163,17 +160,17 @@ impl Game {
     fn describe_log(&self, driver: &Driver) -> Vec<Piece> {
         let describe = |entry: &Entry| {
             let (look, detail) = match Index(entry.index) {
-                index if index > driver.persisted() => ("unsynced", "only in memory"),
-                index if index > driver.commit() => ("stored", "on disk, not committed"),
-                _ => ("committed", "on disk and committed"),
+                index if index > driver.persisted() => (PieceLook::Unsynced, "only in memory"),
+                index if index > driver.commit() => (PieceLook::Stored, "on disk, not committed"),
+                _ => (PieceLook::Committed, "on disk and committed"),
             };
             Piece {
                 text: self.describe_entry(entry),
                 detail: detail.into(),
-                look: match self.signs.contains(&Sign::Terms) {
-                    true => look.into(),
-                    false => format!("{look} is-plain"),
-                },
+                look,
+                accents: Vec::from_iter(
+                    (!self.signs.contains(&Sign::Terms)).then_some(Accent::Plain),
+                ),
                 term: entry.term,
                 ..Piece::default()
             }
@@ -194,20 +191,20 @@ impl Game {
 
     fn describe_link(&self, a: MemberNo, b: MemberNo) -> Piece {
         let (look, text) = match self.condition(a, b) {
-            LinkCondition::Cut => ("cut", format!("The link {a}–{b} is cut")),
+            LinkCondition::Cut => (PieceLook::Cut, format!("The link {a}–{b} is cut")),
             LinkCondition::Held if self.signs.contains(&Sign::HeldLinks) => {
-                ("held", format!("The link {a}–{b} holds its messages"))
+                (PieceLook::Held, format!("The link {a}–{b} holds its messages"))
             }
             LinkCondition::Open | LinkCondition::Held => {
-                ("open", format!("The link {a}–{b} works"))
+                (PieceLook::Open, format!("The link {a}–{b} works"))
             }
-            _ => ("slow", format!("The link {a}–{b} is slow")),
+            _ => (PieceLook::Slow, format!("The link {a}–{b} is slow")),
         };
         Piece {
             place: format!("{a}-{b}"),
             ends: [a.0 - 1, b.0 - 1],
             text,
-            look: look.into(),
+            look,
             ..Piece::default()
         }
     }

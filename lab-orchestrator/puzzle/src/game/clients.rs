@@ -4,7 +4,7 @@ use lab_protocol::{
     Call, Command, Compare, CompareResult, CompareTarget, MemberNo, OpId, Outcome, TimeoutKind,
     TxnOp,
 };
-use lab_state::puzzle::Piece;
+use lab_state::puzzle::{Piece, PieceLook};
 
 use super::{Game, Sign};
 
@@ -62,7 +62,7 @@ impl Game {
         let piece = Piece {
             text,
             detail: "no answer yet".into(),
-            look: "muted".into(),
+            look: PieceLook::Muted,
             ..Piece::default()
         };
         self.clients.push(Client {
@@ -99,31 +99,34 @@ impl Game {
             (Call::Get { .. }, Outcome::Ok(answer)) => {
                 let (value, revision) = answer.value.clone().unwrap_or_default();
                 match has_revisions {
-                    true => ("holds", format!("x = {value}, written at revision {revision}")),
-                    false => ("holds", format!("x = {value}")),
+                    true => {
+                        (PieceLook::Holds, format!("x = {value}, written at revision {revision}"))
+                    }
+                    false => (PieceLook::Holds, format!("x = {value}")),
                 }
             }
             (_, Outcome::Ok(answer)) if has_revisions => {
-                ("holds", format!("OK, at revision {}", answer.revision))
+                (PieceLook::Holds, format!("OK, at revision {}", answer.revision))
             }
-            (_, Outcome::Ok(_)) => ("holds", "OK".into()),
+            (_, Outcome::Ok(_)) => (PieceLook::Holds, "OK".into()),
             (_, Outcome::Txn(answer)) if answer.succeeded => {
                 self.ask_for_other_leases(position);
                 self.clients[position].got_lock = true;
-                ("holds", "has the lock for 10 minutes".into())
+                (PieceLook::Holds, "has the lock for 10 minutes".into())
             }
-            (_, Outcome::Txn(_)) => ("fault", "refused, the lock is taken".into()),
+            (_, Outcome::Txn(_)) => (PieceLook::Fault, "refused, the lock is taken".into()),
             (_, Outcome::Info { error })
                 if TimeoutKind::parse(error) == Some(TimeoutKind::Request) =>
             {
-                ("unknown", "timed out".into())
+                (PieceLook::Unknown, "timed out".into())
             }
-            (_, Outcome::Info { .. }) => ("unknown", "ended without an answer".into()),
-            (_, Outcome::Fail { .. }) => ("fault", "the request failed".into()),
+            (_, Outcome::Info { .. }) => (PieceLook::Unknown, "ended without an answer".into()),
+            (_, Outcome::Fail { .. }) => (PieceLook::Fault, "the request failed".into()),
         };
         let line = format!("Client {}: {result}.", name(position));
         let piece = &mut self.clients[position].piece;
-        (piece.look, piece.detail) = (look.into(), result);
+        piece.look = look;
+        piece.detail = result;
         Some(line)
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use lab_protocol::{Delivery, Event, Link, LinkCondition, Message, Numbered};
 use lab_scenario::{Move, MoveKind};
-use lab_state::puzzle::{Board, Piece};
+use lab_state::puzzle::{Board, Piece, PieceLook};
 use node_protocol::{FrameKind, Index};
 
 use super::moves::ends;
@@ -140,12 +140,11 @@ impl Game {
 
     fn record_message(&mut self, message: &Message, look: FlightLook) {
         let Some(mut frames) = self.frames.take() else { return };
-        let class = match look {
-            FlightLook::Flying => "flying",
-            FlightLook::Lost => "lost",
+        let shown = match look {
+            FlightLook::Flying => PieceLook::Flying,
+            FlightLook::Lost => PieceLook::Lost,
         };
-        let piece =
-            Piece { look: class.into(), fields: Vec::new(), ..self.describe_message(message) };
+        let piece = Piece { look: shown, fields: Vec::new(), ..self.describe_message(message) };
         if frames.is_news(message, &piece, look) {
             frames.add(message.link, piece, self.board());
         }

@@ -1,7 +1,7 @@
 //! Marks things on a board: groups of members, the entries that a text names, and the harm of a win.
 
 use lab_protocol::MemberNo;
-use lab_state::puzzle::{Board, BoardMember, Piece};
+use lab_state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
 use serde::Deserialize;
 
 use super::Game;
@@ -37,13 +37,13 @@ impl Game {
         }
         for (member, _) in board.members.iter_mut().zip(memberships).filter(|(_, count)| *count > 1)
         {
-            member.piece.look += " is-shared";
+            member.piece.accents.push(Accent::Shared);
             member.notes.push("in both groups".into());
         }
         for number in entries {
             let logs = board.members.iter_mut().map(|member| &mut member.log);
             let found = logs.filter_map(|log| log.get_mut(number.checked_sub(1)?));
-            if found.map(|entry| entry.look += " is-meant").count() == 0 {
+            if found.map(|entry| entry.accents.push(Accent::Meant)).count() == 0 {
                 return Err(format!("no log has an entry {number}"));
             }
         }
@@ -74,7 +74,7 @@ impl Game {
                 (found.len() * 2 > *of).then_some((format!("{} of {of}", found.len()), 0, found))?
             }
         };
-        let look = if term == 0 { "plain" } else { "of-term" }.into();
+        let look = if term == 0 { PieceLook::Plain } else { PieceLook::OfTerm };
         Some((Piece { text, term, look, ..Piece::default() }, positions))
     }
 
@@ -94,28 +94,28 @@ impl Game {
     /// answer that the last client has got.
     pub(crate) fn mark_harm(board: &mut Board) {
         let before = board.members.clone();
-        let leads = |member: &BoardMember| member.piece.look == "leader";
+        let leads = |member: &BoardMember| member.piece.look == PieceLook::Leader;
         let newest_leader = before.iter().filter(|it| leads(it)).max_by_key(|it| it.piece.term);
         for member in &mut board.members {
             let is_rival =
                 |other: &&BoardMember| leads(other) && other.piece.term == member.piece.term;
             if leads(member) && before.iter().filter(is_rival).count() > 1 {
-                member.piece.look += " is-harm";
+                member.piece.accents.push(Accent::Harm);
             }
             for (position, entry) in member.log.iter_mut().enumerate() {
                 let kept = newest_leader
                     .map(|leader| leader.log.get(position).map(|it| (&it.text, it.term)));
-                if entry.look == "committed"
+                if entry.look == PieceLook::Committed
                     && kept.is_some_and(|it| it != Some((&entry.text, entry.term)))
                 {
-                    entry.look += " is-harm";
+                    entry.accents.push(Accent::Harm);
                 }
             }
         }
         if board.members == before
             && let Some(client) = board.clients.last_mut()
         {
-            client.look += " is-harm";
+            client.accents.push(Accent::Harm);
         }
     }
 }

@@ -144,7 +144,12 @@ impl Game {
         };
         let words = one.to_string();
         let place = words.split(' ').nth(1).unwrap_or_default().to_owned();
-        NamedMove { id: words.replace([' ', '>'], "-"), place, text }
+        NamedMove {
+            id: words.replace([' ', '>'], "-"),
+            place,
+            text,
+            is_timeout: one.kind == Kind::Timeout,
+        }
     }
 
     pub(super) fn peers(&self, member: MemberNo) -> Vec<MemberNo> {

@@ -1,7 +1,7 @@
 //! Describes the events of a move in short sentences. Twins are compared by these sentences.
 
 use lab_protocol::{Event, Fault, Link, LinkCondition, MemberNo, Message, Numbered, ReadBack};
-use lab_state::puzzle::Piece;
+use lab_state::puzzle::{Piece, PieceLook};
 use node_core::replica::FatalKind;
 use node_protocol::{FrameKind, Index, Role, TraceEvent, VoteRefusal};
 
@@ -127,7 +127,7 @@ impl Game {
             }
             _ => return None,
         };
-        Some(Piece { look: "refusal".into(), ..Self::message_piece(link, text.into()) })
+        Some(Piece { look: PieceLook::Refusal, ..Self::message_piece(link, text.into()) })
     }
 
     fn describe_trace(&mut self, member: MemberNo, event: &TraceEvent) -> Option<String> {

@@ -50,8 +50,9 @@ fn play(name: &str) -> LessonView {
 
 /// Returns a board as text, for the message of a failure.
 fn describe(board: &Board) -> String {
-    let piece =
-        |it: &Piece| format!("[{} {} {}: {} {}]", it.place, it.text, it.term, it.look, it.detail);
+    let piece = |it: &Piece| {
+        format!("[{} {} {}: {} {}]", it.place, it.text, it.term, it.classes(), it.detail)
+    };
     let mut text = String::new();
     for BoardMember { piece: own, notes, keys, log } in &board.members {
         let log = String::from_iter(log.iter().map(piece));
@@ -69,7 +70,7 @@ fn texts_agree_with_pictures(name: &str) {
         for frame in &step.frames {
             for message in flying(frame) {
                 let [low, high] = [message.ends.iter().min(), message.ends.iter().max()];
-                let mut cut = frame.links.iter().filter(|link| link.look == "cut");
+                let mut cut = frame.links.iter().filter(|link| link.classes() == "cut");
                 assert!(
                     cut.all(|link| [low, high] != link.ends.each_ref().map(Some)),
                     "{message:?}"
@@ -88,7 +89,7 @@ fn texts_agree_with_pictures(name: &str) {
 }
 
 fn flying(frame: &Board) -> impl Iterator<Item = &Piece> {
-    frame.messages.iter().filter(|message| message.look == "flying")
+    frame.messages.iter().filter(|message| message.classes() == "flying")
 }
 
 /// Returns the parts of a step's text that its picture does not show.
@@ -105,9 +106,9 @@ fn false_claims(step: &LessonStep) -> Vec<String> {
     let Board { members, messages, clients, .. } = &step.board;
     let entries = || members.iter().flat_map(|member| &member.log);
     let member = |name: &str| members.iter().find(|member| member.piece.text == name);
-    let has_role = |name, role| member(name).is_some_and(|it| it.piece.look.starts_with(role));
+    let has_role = |name, role| member(name).is_some_and(|it| it.piece.classes().starts_with(role));
     let is_committed =
-        |text| entries().any(|it| it.text == text && it.look.starts_with("committed"));
+        |text| entries().any(|it| it.text == text && it.classes().starts_with("committed"));
     let mut wrong = Vec::new();
     for quoted in step.say.split('“').skip(1).filter_map(|rest| rest.split('”').next()) {
         let is_shown = messages.iter().chain(entries()).any(|piece| piece.text == quoted)
@@ -190,10 +191,10 @@ fn as_a_whole() {
         first(&|step| step.frames.iter().chain([&step.board]).flat_map(|it| &it.members).any(test))
     };
     let first_word = |word: &str| first(&|step| step.say.contains(word));
-    assert_eq!(first_member(|it| it.piece.look == "leader"), first_word("leader"));
+    assert_eq!(first_member(|it| it.piece.classes() == "leader"), first_word("leader"));
     assert_eq!(first_member(|it| !it.log.is_empty()), first_word(" log"));
     assert_eq!(first_member(|it| it.notes.concat().contains("term")), first_word("term"));
-    assert_eq!(first_member(|it| it.piece.look == "candidate"), first_word("candidate"));
+    assert_eq!(first_member(|it| it.piece.classes() == "candidate"), first_word("candidate"));
 
     let questions =
         Vec::from_iter(steps.iter().map(|step| &step.choices).filter(|it| !it.is_empty()));

@@ -29,6 +29,16 @@ pub struct TerminalLine {
     pub result: Option<LineResult>,
 }
 
+impl TerminalLine {
+    /// Returns the words after a tool's command, such as `member add`, if it has ended with code 0.
+    pub fn arguments_of(&self, command: [&str; 2]) -> Option<impl Iterator<Item = &str>> {
+        let is_done = matches!(&self.result, Some(LineResult::Said(output)) if output.code == 0);
+        let mut words = self.line.split_whitespace();
+        let has_command = command.into_iter().all(|name| words.any(|word| word == name));
+        (is_done && has_command).then_some(words)
+    }
+}
+
 /// The result of a command line.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum LineResult {

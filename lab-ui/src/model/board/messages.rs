@@ -5,7 +5,7 @@
 //! it does not show yet. At a decisive moment, these must also be of a kind that its text names.
 
 use lab_protocol::{Link, LinkCondition, MemberNo, PicturePart};
-use lab_state::puzzle::Piece;
+use lab_state::puzzle::{Accent, Piece, PieceLook};
 use node_protocol::{FrameKind, Role, Status};
 
 use super::BoardView;
@@ -24,7 +24,7 @@ pub(super) fn thin_out(messages: &mut [Piece]) {
     for message in spoken {
         if seen.contains(&message.text) {
             message.text.clear();
-            message.look.push_str(" is-dot");
+            message.accents.push(Accent::Dot);
         } else {
             seen.push(message.text.clone());
         }
@@ -48,17 +48,17 @@ impl BoardView<'_> {
                 is_on_its_way && (!self.is_still || self.is_news(flight) && self.is_named(flight))
             })
         };
-        let (look, (text, term)) = match flights().find_map(spoken) {
-            Some(words) => (if self.is_still { "waiting" } else { "passing" }, words),
+        let (accents, (text, term)) = match flights().find_map(spoken) {
+            Some(words) => (Vec::new(), words),
             None if self.is_still => return None,
             None => {
                 let is_busy = self.flights.density.get(&link).is_some_and(|it| it.dense);
-                let look = match flights().next_back().map(|flight| flight.landing) {
-                    Some(Landing::Lost { .. }) => "passing is-dot is-lost",
+                let accents = match flights().next_back().map(|flight| flight.landing) {
+                    Some(Landing::Lost { .. }) => vec![Accent::Dot, Accent::Lost],
                     None if !is_busy => return None,
-                    _ => "passing is-dot",
+                    _ => vec![Accent::Dot],
                 };
-                (look, (String::new(), self.status(link.from)?.term.0))
+                (accents, (String::new(), self.status(link.from)?.term.0))
             }
         };
         Some(Piece {
@@ -66,7 +66,8 @@ impl BoardView<'_> {
             ends: [link.from, link.to].map(|no| self.position(no)),
             text,
             term,
-            look: look.into(),
+            look: if self.is_still { PieceLook::Waiting } else { PieceLook::Passing },
+            accents,
             ..Piece::default()
         })
     }
