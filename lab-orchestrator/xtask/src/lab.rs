@@ -17,7 +17,7 @@ pub(crate) const PACKAGE: &str = "-p raftlab";
 const QUICK_PACKAGES: &str = "-p raft-node -p raft-ctl -p raft-lab -p xtask -p book-builder";
 
 /// The load of a lab that is not optimised. The default rate would keep more than one core busy.
-const QUICK_RATE: &str = "--rate=10";
+const QUICK_RATE: &str = "--rate=3";
 
 /// The programs of the quick build.
 const QUICK_PROGRAMS: &str = "--bin raft-node --bin raft-ctl --bin raft-lab --bin book-builder";
