@@ -12,6 +12,10 @@ use lab_protocol::{Command, CommandSource, Event, Guess, Numbered, Prediction};
 use lab_scenario::{Scenario, check_file};
 use lab_sim::{LabSettings, Player, ScenarioLab, ScenarioRun};
 
+/// The tests make many small, short-lived allocations, for which mimalloc is fast.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Reads the files of a folder below `scenarios`.
 fn scenarios(folder: &str) -> impl Iterator<Item = Scenario> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(folder);

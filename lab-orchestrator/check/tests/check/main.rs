@@ -6,3 +6,7 @@ mod other_clients;
 mod rules;
 mod second_opinion;
 mod watches;
+
+/// The tests make many small, short-lived allocations, for which mimalloc is fast.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -13,6 +13,10 @@ use node_core::training::BROKEN_RULES;
 use rand::{SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;
 
+/// The tests make many small, short-lived allocations, for which mimalloc is fast.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Clone)]
 struct File {
     name: String,

@@ -195,11 +195,22 @@ pub fn apply_surviving_changes(
     }
 }
 
+/// Shortens the content of a file, or adds zeros. Without optimisation, `Vec::resize` would write them
+/// one by one.
+fn set_len(content: &mut Vec<u8>, len: usize) {
+    const ZEROS: &[u8] = &[0; 1024];
+    content.truncate(len);
+    content.reserve(len - content.len());
+    while content.len() < len {
+        content.extend_from_slice(&ZEROS[..ZEROS.len().min(len - content.len())]);
+    }
+}
+
 /// Writes `bytes` into the content of a file, which grows if needed.
 fn write(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     let end = offset + bytes.len();
     if content.len() < end {
-        content.resize(end, 0);
+        set_len(content, end);
     }
     content[offset..end].copy_from_slice(bytes);
 }
@@ -358,7 +369,7 @@ impl Content {
             keep,
             |reached| match reached {
                 Reached::Bytes(offset, bytes) => write(durable, offset, bytes),
-                Reached::Len(len) => durable.resize(len, 0),
+                Reached::Len(len) => set_len(durable, len),
             },
         );
         self.current.clone_from(&self.durable);
@@ -501,7 +512,7 @@ impl DiskFile for MemoryFile {
         for change in unsynced.drain(..) {
             match change {
                 ContentChange::Write { offset, bytes } => write(durable, offset, &bytes),
-                ContentChange::SetLen(len) => durable.resize(len, 0),
+                ContentChange::SetLen(len) => set_len(durable, len),
             }
         }
         Ok(())
@@ -512,7 +523,7 @@ impl DiskFile for MemoryFile {
         let len = to_usize(len)?;
         let mut file = self.file.lock();
         self.limits.check(len > file.current.len())?;
-        file.current.resize(len, 0);
+        set_len(&mut file.current, len);
         file.unsynced.push(ContentChange::SetLen(len));
         Ok(())
     }

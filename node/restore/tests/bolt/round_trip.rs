@@ -61,7 +61,7 @@ fn any_key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         8 => vec(any::<u8>(), 1..20),
         2 => vec(b'a'..=b'c', 1..400),
-        1 => vec(Just(b'k'), 2_000..6_000),
+        1 => (2_000..6_000_usize).prop_map(|length| vec![b'k'; length]),
     ]
 }
 
