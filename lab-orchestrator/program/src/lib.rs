@@ -12,6 +12,7 @@
 mod arguments;
 mod help;
 mod run;
+mod search_path;
 mod tools;
 mod unknown;
 

@@ -15,6 +15,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::arguments::{self, Attach, Command, Do, Env, Replay, Up};
+use crate::search_path;
 
 /// Number of threads of the runtime.
 const WORKERS: usize = 2;
@@ -27,6 +28,7 @@ pub fn main(commit: Option<&str>) -> ExitCode {
         let code = keep(line).inspect_err(|error| println!("raft-lab: failed to run sh: {error}"));
         return code.unwrap_or(u8::MAX).into();
     }
+    search_path::advise();
     let command = arguments::read(commit);
     // Simulated members run in this process. They would only warn about the faults that the
     // scenario injects.

@@ -98,7 +98,6 @@ fn build_puzzles_in_the_background() -> Result<()> {
 /// Builds `raft-lab` without optimisation, and becomes it.
 pub(crate) fn run_any_command(arguments: &[String]) -> Result<()> {
     build_quickly()?;
-    say("where a message names the command `raft-lab`, type `cargo raft-lab`");
     let here = std::env::current_dir().context("find the working directory")?;
     let lab = PlainCommand::new(quick("raft-lab"), arguments.iter().cloned()).in_folder(&here);
     match become_program(&lab)? {}
