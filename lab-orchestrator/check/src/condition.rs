@@ -14,6 +14,7 @@ use lab_state::{MemberState, Standing};
 
 use crate::convergence;
 use crate::counters::{Baseline, RunCounters};
+use crate::history::Moment;
 use crate::programs::Unmet;
 
 /// Returns whether the condition is true now. Events before `since` are not counted.
@@ -33,7 +34,8 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         every(members(target), |member| progress(counters, member) == Some(wanted))
     };
     let of_programs = |target: &Target| {
-        counters.programs.holds(condition, &counters.members_of(target), since.seq)
+        let since = Moment { seq: since.seq, at_micros: since.at_micros };
+        counters.programs.holds(condition, &counters.members_of(target), since)
     };
     match condition {
         Condition::Lead(target) | Condition::Resigned(target) | Condition::InSync(target)
@@ -71,7 +73,7 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         Condition::Acked(count) => counters.acked(since) >= u64::from(*count),
         Condition::Answered => counters.open_calls() == 0,
         Condition::Backups(count) => counters.backups(since) >= *count,
-        Condition::DamagedBackup => state.backups.damaged > 0,
+        Condition::DamagedBackup => state.backups.damaged > since.damaged_backups,
         Condition::TotalLoss => state.loss_window().is_some(),
         Condition::Quorum => are_faults_tolerable(counters),
         Condition::Settled => convergence::converged(state) && counters.open() == 0,

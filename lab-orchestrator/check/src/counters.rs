@@ -120,6 +120,7 @@ pub struct Baseline {
     acked: usize,
     leaderless_micros: u64,
     backups: u32,
+    pub(crate) damaged_backups: u32,
     /// Number of lines that programs had printed.
     printed: usize,
 }
@@ -419,6 +420,7 @@ impl RunCounters {
             acked: self.acked.len(),
             leaderless_micros: self.leaderless_micros(),
             backups: self.state.backups.verified,
+            damaged_backups: self.state.backups.damaged,
             printed: self.printed.lines.len(),
         }
     }

@@ -148,6 +148,7 @@ impl LeaderWords {
         let line = without_escapes(line);
         match (role_in(copy, &line, &self.from), role_in(copy, &line, &self.until)) {
             (None, None | Some(false)) => None,
+            (Some(true), Some(true)) if is_earlier_role(&line, &self.until) => Some(true),
             // One text can be a part of the other: `leading` and `not leading`.
             (Some(true), Some(true)) => Some(has_words(&self.from, &self.until)),
             (Some(leads), None | Some(false)) => Some(leads),
@@ -185,6 +186,17 @@ fn role_in(copy: MemberNo, line: &str, words: &str) -> Option<bool> {
             "info" | "now" | "is" | "am" | "start" | "started" => Some(true),
             _ => (!is_one_word || !is_inside).then_some(true),
         }
+    })
+}
+
+/// Whether a line names a role only as the one before a change, as in `following -> leading`.
+fn is_earlier_role(line: &str, words: &str) -> bool {
+    places_of(line, words).all(|at| {
+        let mut before = line[..at].rsplit(|letter: char| !letter.is_alphabetic());
+        let name = before.find(|word| !["", "role", "state"].contains(word)).unwrap_or_default();
+        let after = line[at + words.len()..].trim_start();
+        ["from", "was", "old"].contains(&name)
+            || ["->", "=>", "→"].iter().any(|arrow| after.starts_with(arrow))
     })
 }
 
@@ -282,6 +294,10 @@ mod tests {
             ("standing by, p2 is leading", None),
             ("somebody is already leading", None),
             ("p1 is leading", Some(true)),
+            ("role changed: following -> leading", Some(true)),
+            ("role changed: leading -> following", Some(false)),
+            ("old_role=following new_role=leading", Some(true)),
+            ("now leading, was following", Some(true)),
             ("following", Some(false)),
             ("12:00:01 INFO following p2", Some(false)),
             ("p1 is now following p2", Some(false)),

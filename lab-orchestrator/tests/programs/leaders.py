@@ -79,6 +79,8 @@ def main() -> None:
                 print("" if is_silent else ENDS)
                 if WAY == "resigns_by_exit":
                     sys.exit(1)
+                if WAY == "leads_only_once":
+                    time.sleep(600)
                 if WAY == "resumes_after_a_pause":
                     time.sleep(3 * TTL)
                     client.call("lease/keepalive", ID=lease)

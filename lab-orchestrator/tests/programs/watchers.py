@@ -74,6 +74,16 @@ def trusts_the_cluster_id(client: Client, cache: Cache) -> None:
             cache["revision"] = event["kv"]["mod_revision"]
 
 
+def logs_in_only_to_connect(client: Client, _: Cache) -> None:
+    """Gets a new token after an error of the network, but not after a refusal."""
+    client.renew_token = False
+    try:
+        read(client)
+    except OSError as error:
+        if "invalid auth token" not in str(error):
+            client.token = None
+
+
 def keeps_deleted_keys(client: Client, cache: Cache) -> None:
     cache.update(read(client)[0])
     show(cache)
@@ -115,6 +125,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         relies_on_tcp_keepalive,
         watches_from_now,
         trusts_the_cluster_id,
+        logs_in_only_to_connect,
         keeps_deleted_keys,
         ignores_changes,
         refreshes_known_keys,

@@ -11,6 +11,7 @@ use super::locks::Tenure;
 use super::mentions::Known;
 use super::retries::unanswered;
 use crate::Violation;
+use crate::history::Moment;
 
 /// The reason why a wait for a program has ended without its condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,12 +56,12 @@ impl ProgramFacts {
         programs.filter_map(|(at, (program, _))| Some((program.leader_name(), self.leader(at)?)))
     }
 
-    /// Whether a condition holds for these copies. Events up to `since_seq` do not count.
+    /// Whether a condition holds for these copies. Events up to `since` do not count.
     pub(crate) fn holds(
         &self,
         condition: &Condition,
         copies: &BTreeSet<MemberNo>,
-        since_seq: u64,
+        since: Moment,
     ) -> bool {
         let mut known = copies.iter().filter_map(|no| Some((*no, self.copies.get(no)?))).peekable();
         if self.is_empty() || known.peek().is_none() {
@@ -77,12 +78,12 @@ impl ProgramFacts {
                 }),
             }),
             Condition::Resigned(_) => known
-                .all(|(no, copy)| roles(copy).leads_since(no).is_none_or(|it| it.seq > since_seq)),
+                .all(|(no, copy)| roles(copy).leads_since(no).is_none_or(|it| it.seq > since.seq)),
             Condition::Wrote(_) => {
-                known.all(|(_, copy)| copy.last_write.is_some_and(|it| it.seq > since_seq))
+                known.all(|(_, copy)| copy.last_write.is_some_and(|it| it.seq > since.seq))
             }
             Condition::Served(_) => {
-                known.all(|(_, copy)| copy.last_answer.is_some_and(|it| it.seq > since_seq))
+                known.all(|(_, copy)| copy.last_answer.is_some_and(|it| it.seq > since.seq))
             }
             Condition::Hit(_) => known.all(|(_, copy)| copy.contact.is_hit),
             Condition::Expired(_) => {
@@ -90,7 +91,7 @@ impl ProgramFacts {
             }
             Condition::Outlasted(_) => known.all(|(no, _)| {
                 let wait = self.locks.longest_ttl_micros(no).saturating_add(AFTER_LEASE_MICROS);
-                self.now_micros.saturating_sub(self.step_micros) >= wait
+                self.now_micros.saturating_sub(since.at_micros) >= wait
             }),
             _ => false,
         }

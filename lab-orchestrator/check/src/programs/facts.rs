@@ -38,8 +38,6 @@ pub struct ProgramFacts {
     pub(super) writes: Vec<Write>,
     disturbances: Disturbances,
     pub(super) now_micros: u64,
-    /// The beginning of the present step, microseconds.
-    pub(super) step_micros: u64,
     /// The end of the last step.
     pub(super) end: Option<Moment>,
 }
@@ -134,7 +132,6 @@ impl ProgramFacts {
             }
             Event::Asked { command, .. } => self.observe_command(command, now),
             Event::Step { text, .. } if text == THE_END => self.end_steps(now),
-            Event::Step { .. } => self.step_micros = now.at_micros,
             event if self.end.is_none() => self.observe_fault(event, now),
             _ => {}
         }

@@ -39,6 +39,9 @@ const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
 const FAILURE: [&str; 8] =
     ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
+/// Words that are true for a key that was never stored. They can also mean that a key was there already.
+const NOT_STORED: [&str; 4] = ["not stored", "not saved", "not written", "not created"];
+
 /// Words by which a program says that a failure is not final.
 const NEXT_TRY: [&str; 3] = ["retrying", "will retry", "trying again"];
 
@@ -495,7 +498,12 @@ impl Mentions {
         }
         let tried = BTreeSet::from_iter(known.written.get(key).copied());
         let value = [any_values, &tried].into_iter().find_map(|it| stated(rest, known.prefix, it));
-        if *is_failure || value.is_none_or(|value| fails_after(rest, value)) || is_part() {
+        let is_denied = reports(&newest.quoted, &NOT_STORED);
+        if *is_failure
+            || is_denied
+            || value.is_none_or(|value| fails_after(rest, value))
+            || is_part()
+        {
             return Ok(());
         }
         Err((format!("`{key}` was never stored, but {}", newest.quoted), vec![newest.at.seq]))

@@ -266,7 +266,7 @@ impl Story {
     }
 }
 
-/// Returns the facts of a story. Each part is `wait`, `step`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
+/// Returns the facts of a story. Each part is `wait`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
 /// `down` for the member, or begins with the number of a copy.
 pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
     let mut story = Story {
@@ -286,7 +286,6 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
             ["wait"] => story.script = story.script.wait(3_000),
             ["crash"] => story.script = story.script.asked(Command::Crash { member: MemberNo(1) }),
             ["watch", number] => story.watch = WatchId(number.parse().unwrap()),
-            ["step"] => story.add(Event::Step { number: 1, text: String::new() }),
             ["down"] => story.script = story.script.down(1),
             ["lab", key, value] => {
                 let call = Call::Put { key: key.into(), value: value.into() };

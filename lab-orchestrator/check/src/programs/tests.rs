@@ -8,6 +8,9 @@ use lab_scenario::KeyChange;
 
 use super::story_for_tests::facts_of;
 use super::{Unmet, retries};
+use crate::history::Moment;
+
+const START: Moment = Moment { seq: 0, at_micros: 0 };
 
 /// Judges stories by a rule. A rule over lines is optional if it is named with its dot.
 #[track_caller]
@@ -220,7 +223,7 @@ fn a_copy_with_a_stuck_watch_or_token_is_not_in_sync() {
         ("1 reads, 1 expired, 1 reads", true),
         ("1 reads, 1 expired a/x 1, 1 puts b/x 1", false),
     ] {
-        assert_eq!(facts_of(text, 1, true).holds(&in_sync, &first, 0), expected, "{text}");
+        assert_eq!(facts_of(text, 1, true).holds(&in_sync, &first, START), expected, "{text}");
     }
 }
 
@@ -230,7 +233,7 @@ fn a_range_that_is_watched_again_was_not_given_up() {
     let (in_sync, first) = ("p1 in sync".parse().unwrap(), [MemberNo(101)].into());
     for (rest, expected) in [("1 cancels", true), ("1 cancels, 1 watches, 1 cancels", false)] {
         let text = format!("1 watches, 2 puts k/1 a, {rest}");
-        assert_eq!(facts_of(&text, 2, true).holds(&in_sync, &first, 0), expected, "{text}");
+        assert_eq!(facts_of(&text, 2, true).holds(&in_sync, &first, START), expected, "{text}");
     }
 }
 
@@ -257,7 +260,7 @@ fn a_copy_is_in_sync_only_with_as_many_watches_as_before_the_fault() {
         ("lab k/1 a, 1 hears, 1 reads, watch 3, 1 watches, lab k/1 b, 1 hears", false),
     ] {
         let text = format!("1 connects, 1 watches, watch 2, 1 watches, 1 cut, {rest}");
-        assert_eq!(facts_of(&text, 1, true).holds(&in_sync, &first, 0), expected, "{text}");
+        assert_eq!(facts_of(&text, 1, true).holds(&in_sync, &first, START), expected, "{text}");
     }
 }
 
@@ -289,7 +292,7 @@ fn unguarded_keys_may_repeat_a_value() {
 fn a_copy_is_served_by_an_answer() {
     let (served, first) = ("p1 served".parse().unwrap(), [MemberNo(101)].into());
     for (text, expected) in [("1 lost k/1 a", false), ("1 reads", true)] {
-        assert_eq!(facts_of(text, 1, true).holds(&served, &first, 0), expected, "{text}");
+        assert_eq!(facts_of(text, 1, true).holds(&served, &first, START), expected, "{text}");
     }
 }
 
@@ -297,13 +300,16 @@ fn a_copy_is_served_by_an_answer() {
 #[test]
 fn a_step_outlasts_the_lease_of_a_lock() {
     let (outlasted, first) = ("p1 outlasted".parse().unwrap(), [MemberNo(101)].into());
-    for (text, expected) in [
-        ("1 grants, 1 records l a, step, wait, wait", false),
-        ("1 grants, 1 records l a, step, wait, wait, wait", true),
-        ("1 grants, 1 records l a, wait, wait, wait, step", false),
-        ("1 grants, step, wait", true),
+    // The runner knows the beginning of a step before the journal has its event.
+    for (text, step_seconds, expected) in [
+        ("1 grants, 1 records l a", 9, false),
+        ("1 grants, 1 records l a", 10, true),
+        ("1 grants, 1 records l a", 0, false),
+        ("1 grants", 5, true),
     ] {
-        assert_eq!(facts_of(text, 1, true).holds(&outlasted, &first, 0), expected, "{text}");
+        let facts = facts_of(&format!("{text}, wait, wait, wait, wait"), 1, true);
+        let since = Moment { at_micros: facts.now_micros - step_seconds * 1_000_000, ..START };
+        assert_eq!(facts.holds(&outlasted, &first, since), expected, "{text}, {step_seconds} s");
     }
 }
 
@@ -324,7 +330,7 @@ fn the_registration_of_the_first_copy_is_no_leadership() {
         ("1 takes lock, 2 takes lock, wait, 2 takes task, 1 takes task", false),
         ("2 takes lock, 1 takes lock, wait, 1 takes task, 2 takes task", true),
     ] {
-        assert_eq!(facts_of(text, 2, true).holds(&lead, &first, 0), expected, "{text}");
+        assert_eq!(facts_of(text, 2, true).holds(&lead, &first, START), expected, "{text}");
     }
 }
 

@@ -23,9 +23,9 @@ pub struct Backups {
     pub taken: VecDeque<Backup>,
     /// The last backup that was found damaged.
     pub alert: Option<Backup>,
-    /// Number of backups that were restored successfully since the current step began.
+    /// Number of backups that were restored successfully.
     pub verified: u32,
-    /// Number of damaged backups since the current step began.
+    /// Number of damaged backups.
     pub damaged: u32,
     /// The newest revision in a response to a client, without the responses to transactions.
     /// Everything up to this revision was committed.
@@ -114,7 +114,6 @@ impl LabState {
                 self.backups.verify = *verify;
             }
             Event::Backup(backup) => self.backups.record(backup),
-            Event::Step { .. } => (self.backups.verified, self.backups.damaged) = (0, 0),
             Event::Returned { outcome: Outcome::Ok(answer), .. } => {
                 self.backups.acknowledged_revision =
                     self.backups.acknowledged_revision.max(answer.revision);
@@ -196,7 +195,8 @@ mod tests {
         let up = Event::Process { member: MemberNo(1), process: Process::Up { pid: 1 } };
         apply(&mut state, up);
         assert_eq!(state.loss_window(), None);
+        // The runner counts from its baseline, which can come before the event of its step.
         apply(&mut state, Event::Step { number: 1, text: "s".into() });
-        assert_eq!((state.backups.verified, state.backups.damaged), (0, 0));
+        assert_eq!(state.backups.damaged, 1);
     }
 }

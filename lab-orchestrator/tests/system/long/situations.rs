@@ -118,6 +118,16 @@ fn with_a_leader_that_seldom_writes() {
     judge("app-lost-lease -- python3 leaders.py ignores_failed_renewals", INVALID);
 }
 
+#[test]
+fn with_a_leader_that_never_campaigns_again() {
+    judge("app-lost-lease -- python3 leaders.py leads_only_once", INVALID);
+}
+
+#[test]
+fn with_a_login_only_for_new_connections() {
+    judge("app-token-expires -- python3 watchers.py logs_in_only_to_connect", INVALID);
+}
+
 /// The run once ended before the lease of the new leader.
 #[test]
 fn with_a_new_leader_that_never_renews() {

@@ -266,5 +266,10 @@ fn a_count_of_zero_reports_no_deletion() {
 #[test]
 fn unknown_words_without_the_value_are_no_success() {
     let start = "1 puts k/1 a, 1 says k/1 a, 1 unanswered k/2 b, 1 reads, 1 says k/2";
+    check(
+        ".sees",
+        1,
+        &[("1 puts k/1 a, 1 says k/1 a, 1 lost k/2 b, 1 says k/2 b not stored", Valid)],
+    );
     check(".sees", 1, &[(&format!("{start} is taken"), Unknown), (&format!("{start} b"), Valid)]);
 }
