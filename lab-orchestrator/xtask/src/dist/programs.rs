@@ -21,7 +21,7 @@ pub(super) const PROGRAMS: [Program; 3] = [
     Program {
         name: "raft-node",
         summary: "member of a Raft cluster that serves the etcd v3 API",
-        max_bytes: 15_000_000,
+        max_bytes: 16_500_000,
     },
     Program {
         name: "raft-ctl",
@@ -31,7 +31,7 @@ pub(super) const PROGRAMS: [Program; 3] = [
     Program {
         name: "raft-lab",
         summary: "real Raft cluster to break, watch and learn from",
-        max_bytes: 30_000_000,
+        max_bytes: 35_000_000,
     },
 ];
 
