@@ -258,7 +258,8 @@ impl ProgramFacts {
                     roles.said(no, leads && copy.exits.signal.is_none(), &line);
                 }
                 if let Some(prefix) = &program.sees {
-                    copy.mentions.add_line(prefix, text, &line, copy.exits.signal.is_some());
+                    let is_ending = copy.exits.signal.is_some();
+                    copy.mentions.add_line(prefix, text, &line, is_ending, &self.store);
                 }
                 copy.exits.last_line = Some(line);
                 return leads.is_some();

@@ -122,11 +122,19 @@ pub(super) fn adapt_prefix<'a>(prefix: &mut String, keys: impl Iterator<Item = &
     }
 }
 
-/// Returns the key at the beginning of a text, without a full stop.
-fn key_in<'a>(text: &'a str, prefix: &str) -> &'a str {
-    let rest = text[prefix.len()..].trim_start_matches(is_of_key);
-    let key = &text[..text.len() - rest.len()];
-    key.strip_suffix('.').unwrap_or(key)
+/// Whether a key can end before this text. A full stop is no part of it.
+fn ends_key(rest: &str) -> bool {
+    !rest.strip_prefix('.').unwrap_or(rest).starts_with(is_of_key)
+}
+
+/// Returns the key at the beginning of a text: the longest one that the cluster has had, which can have
+/// any signs, or else the first word.
+fn key_in<'a>(text: &'a str, prefix: &str, store: &Store) -> &'a str {
+    let ends = (prefix.len()..=text.len()).filter(|at| text.get(*at..).is_some_and(ends_key));
+    let mut candidates = ends.map(|at| &text[..at]);
+    let first_word = candidates.next().unwrap_or(text);
+    let longer = candidates.take_while(|start| store.has_prefix(start));
+    longer.filter(|key| !store.versions(key).is_empty()).last().unwrap_or(first_word)
 }
 
 /// Returns the value that the text after a key states: one that is called the value, or else the first
@@ -218,13 +226,26 @@ fn reports(text: &str, words: &[&str]) -> bool {
         .any(|(at, _)| begins_with(&text[at..], words))
 }
 
-/// Whether a line reports a deletion, other than by a count such as `0 removed`.
-fn reports_deletion(line: &str) -> bool {
-    let mut rest = format!(" {}", line.to_lowercase().replace(['(', '[', ','], " "));
+/// Whether a line reports a deletion. Its keys, their values, and a count such as `0 removed` report
+/// none.
+fn reports_deletion(line: &str, prefix: &str, store: &Store) -> bool {
+    if !reports(line, &DELETION) {
+        return false;
+    }
+    let keys = line.match_indices(prefix).map(|(at, _)| key_in(&line[at..], prefix, store));
+    let data = keys.flat_map(|key| [key].into_iter().chain(store.values_of(key)));
+    let misleading = data.filter(|text| reports(text, &DELETION));
+    let rest = misleading.fold(line.to_owned(), |rest, text| rest.replacen(text, " ", 1));
+    let mut rest = format!(" {}", rest.to_lowercase().replace(['(', '[', ','], " "));
     for word in DELETION {
         rest = rest.replace(&format!(" 0 {word}"), " ");
     }
-    reports(line, &DELETION) && reports(&rest, &DELETION)
+    reports(&rest, &DELETION)
+}
+
+/// Whether a line says that a key was not stored.
+pub(super) fn denies_storing(line: &Line) -> bool {
+    reports(&line.quoted, &NOT_STORED)
 }
 
 /// Whether the words right before a key say that its value is not used, as `ignoring old update` does.
@@ -258,13 +279,20 @@ fn fails_after(rest: &str, value: &str) -> bool {
 
 impl Mentions {
     /// Takes a line. A copy that `is_ending` removes its listeners, which deletes no key.
-    pub(super) fn add_line(&mut self, prefix: &str, text: &str, line: &Line, is_ending: bool) {
+    pub(super) fn add_line(
+        &mut self,
+        prefix: &str,
+        text: &str,
+        line: &Line,
+        is_ending: bool,
+        store: &Store,
+    ) {
         let text = without_escapes(text);
         if let Some((start, mut mention)) = self.bare.take() {
             mention.newest.quoted += &format!(", and then `{text:.100}`");
             self.insert(format!("{start} {text}"), mention);
         }
-        let has_deletion = || !is_ending && reports_deletion(&text);
+        let has_deletion = || !is_ending && reports_deletion(&text, prefix, store);
         let mut is_deletion = None;
         let announces_retry = reports(&text, &NEXT_TRY) && !reports(&text, &["not retrying"]);
         for (at, _) in text.match_indices(prefix) {
@@ -281,7 +309,7 @@ impl Mentions {
                 is_in_path: before.ends_with(is_of_key),
             };
             let rest = String::from_iter(text[at..].chars().take(MAX_REST_CHARS.max(prefix.len())));
-            let after_key = &rest[key_in(&rest, prefix).len()..];
+            let after_key = &rest[key_in(&rest, prefix, store).len()..];
             match after_key.contains(|it: char| it.is_alphanumeric() || it == '=') {
                 true => self.insert(rest, mention),
                 false => self.bare = Some((rest, Mention { is_bare: true, ..mention })),
@@ -319,42 +347,50 @@ impl Mentions {
     }
 
     /// The mentions of a key, each with the text after the key; the newest first.
-    fn of_key(&self, key: &str) -> Vec<(&str, &Mention)> {
+    fn of_key(&self, key: &str, store: &Store) -> Vec<(&str, &Mention)> {
         let later = self.all.range(key.to_owned()..);
-        let all = later.map_while(|(text, mention)| Some((text.strip_prefix(key)?, mention)));
-        let bare = self.bare.iter().filter_map(|(text, it)| Some((text.strip_prefix(key)?, it)));
-        let ends_key = |rest: &str| !rest.strip_prefix('.').unwrap_or(rest).starts_with(is_of_key);
-        let mut all = Vec::from_iter(all.chain(bare).filter(|(rest, _)| ends_key(rest)));
+        let starting = later.take_while(|(text, _)| text.starts_with(key));
+        let bare = self.bare.iter().map(|(text, mention)| (text, mention));
+        let own = starting
+            .chain(bare)
+            .filter(|(text, _)| text.starts_with(key) && key_in(text, key, store) == key);
+        let mut all = Vec::from_iter(own.map(|(text, mention)| (&text[key.len()..], mention)));
         all.sort_by_key(|(_, mention)| u64::MAX - mention.newest.at.seq);
         all
     }
 
-    fn keys(&self, prefix: &str) -> BTreeSet<&str> {
-        self.all.keys().map(|text| key_in(text, prefix)).filter(|key| *key != prefix).collect()
+    fn keys(&self, prefix: &str, store: &Store) -> BTreeSet<&str> {
+        self.all
+            .keys()
+            .map(|text| key_in(text, prefix, store))
+            .filter(|key| *key != prefix)
+            .collect()
     }
 
     /// The last line that names a key.
-    pub(super) fn last_line(&self, key: &str) -> Option<&Line> {
-        self.of_key(key).first().map(|(_, mention)| &mention.newest)
+    pub(super) fn last_line(&self, key: &str, store: &Store) -> Option<&Line> {
+        self.of_key(key, store).first().map(|(_, mention)| &mention.newest)
     }
 
     /// Whether a line has stated one of the values of this key.
     pub(super) fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
         let values = store.values_of(key);
-        self.of_key(key).iter().any(|(rest, _)| stated(rest, prefix, &values).is_some())
+        self.of_key(key, store).iter().any(|(rest, _)| stated(rest, prefix, &values).is_some())
     }
 
     /// Whether a line has stated a value of a key.
     pub(super) fn is_used(&self, prefix: &str, store: &Store) -> bool {
-        self.keys(prefix).into_iter().any(|key| self.states_value(key, prefix, store))
+        self.keys(prefix, store).into_iter().any(|key| self.states_value(key, prefix, store))
     }
 
     /// Whether a line after this event has stated a value of a key.
     pub(super) fn is_used_after(&self, seq: u64, prefix: &str, store: &Store) -> bool {
-        self.keys(prefix).into_iter().any(|key| {
+        self.keys(prefix, store).into_iter().any(|key| {
             let values = store.values_of(key);
-            let mut later =
-                self.of_key(key).into_iter().take_while(|(_, mention)| mention.newest.at.seq > seq);
+            let mut later = self
+                .of_key(key, store)
+                .into_iter()
+                .take_while(|(_, mention)| mention.newest.at.seq > seq);
             later.any(|(rest, _)| stated(rest, prefix, &values).is_some())
         })
     }
@@ -372,14 +408,14 @@ impl Mentions {
                 || known
                     .unanswered
                     .get(key)
-                    .is_some_and(|is_settled| !is_settled || !self.of_key(key).is_empty())
+                    .is_some_and(|is_settled| !is_settled || !self.of_key(key, store).is_empty())
                 || self.states_value(key, prefix, store)
             {
                 self.compare_stored(key, known)?;
                 count += 1;
             }
         }
-        for key in self.keys(prefix).into_iter().filter(|key| store.value(key).is_none()) {
+        for key in self.keys(prefix, store).into_iter().filter(|key| store.value(key).is_none()) {
             match store.versions(key).is_empty() {
                 false => self.compare_deleted(key, known)?,
                 true => self.compare_never_stored(key, known, &any_values)?,
@@ -392,7 +428,7 @@ impl Mentions {
         let Known { copy, prefix, store, .. } = *known;
         let (value, values) = (store.value(key).unwrap_or_default(), store.values_of(key));
         let stored = format!("`{key}` is `{value:.200}` at the end");
-        let mentions = self.of_key(key);
+        let mentions = self.of_key(key, store);
         let was_deleted = store.versions(key).iter().any(|version| version.value.is_none());
         let is_statement = |(rest, mention): &&(&str, &Mention)| {
             stated(rest, prefix, &values).is_some()
@@ -444,9 +480,9 @@ impl Mentions {
         store: &Store,
         delivery: &Delivery,
     ) -> Option<(&str, &Line)> {
-        self.keys(prefix).into_iter().find_map(|key| {
+        self.keys(prefix, store).into_iter().find_map(|key| {
             let arrived = delivery.deletion_seq(key).filter(|_| store.value(key).is_none())?;
-            let (rest, last) = *self.of_key(key).first()?;
+            let (rest, last) = *self.of_key(key, store).first()?;
             let is_stale = arrived < last.newest.at.seq
                 && last.earlier_micros + PERIOD_MICROS < last.newest.at.at_micros
                 && store.written_by_lab.contains_key(key)
@@ -460,7 +496,7 @@ impl Mentions {
     fn compare_deleted(&self, key: &str, known: &Known<'_>) -> Result<(), Violation> {
         let Some(arrived) = known.delivery.deletion_seq(key) else { return Ok(()) };
         let values = known.store.values_of(key);
-        let mentions = self.of_key(key);
+        let mentions = self.of_key(key, known.store);
         let states_value = |(rest, mention): &&(&str, &Mention)| {
             !mention.is_deletion && stated(rest, known.prefix, &values).is_some()
         };
@@ -482,15 +518,11 @@ impl Mentions {
         known: &Known<'_>,
         any_values: &BTreeSet<&str>,
     ) -> Result<(), Violation> {
-        let mentions = self.of_key(key);
+        let mentions = self.of_key(key, known.store);
         let Some((rest, Mention { newest, is_failure, is_in_path: false, .. })) = mentions.first()
         else {
             return Ok(());
         };
-        // A stored key can have signs at which `key_in` ends.
-        let text = format!("{key}{rest}");
-        let is_part =
-            || known.store.keys().any(|other| other.starts_with(key) && text.starts_with(other));
         // Loggers name their caller, as in `config/apply.go:42`.
         let line_number = rest.strip_prefix(':').and_then(|after| after.chars().next());
         if key.contains('.') && line_number.is_some_and(|letter| letter.is_ascii_digit()) {
@@ -498,12 +530,8 @@ impl Mentions {
         }
         let tried = BTreeSet::from_iter(known.written.get(key).copied());
         let value = [any_values, &tried].into_iter().find_map(|it| stated(rest, known.prefix, it));
-        let is_denied = reports(&newest.quoted, &NOT_STORED);
-        if *is_failure
-            || is_denied
-            || value.is_none_or(|value| fails_after(rest, value))
-            || is_part()
-        {
+        let is_denied = denies_storing(newest);
+        if *is_failure || is_denied || value.is_none_or(|value| fails_after(rest, value)) {
             return Ok(());
         }
         Err((format!("`{key}` was never stored, but {}", newest.quoted), vec![newest.at.seq]))

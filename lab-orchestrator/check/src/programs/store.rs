@@ -160,6 +160,12 @@ impl Store {
         self.history.keys().map(String::as_str)
     }
 
+    /// Whether a key that has ever existed begins with this text.
+    pub(super) fn has_prefix(&self, text: &str) -> bool {
+        let mut later = self.history.range(text.to_owned()..);
+        later.next().is_some_and(|(key, _)| key.starts_with(text))
+    }
+
     /// All keys in a range that have ever existed.
     pub(super) fn keys_in<'a>(&'a self, keys: &'a KeyRange) -> impl Iterator<Item = &'a str> {
         in_range(&self.history, keys).map(|(key, _)| key.as_str())

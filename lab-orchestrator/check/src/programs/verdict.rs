@@ -7,6 +7,7 @@ use lab_scenario::CallRule;
 
 use super::conditions::OUTPUT_CUT;
 use super::facts::{CopyFacts, ProgramFacts};
+use super::mentions::denies_storing;
 use super::{fence, retries};
 use crate::{Finding, seconds};
 
@@ -115,9 +116,7 @@ impl ProgramFacts {
         let (program, _) = &self.programs[copy.program];
         let prefix = program.sees.as_ref().filter(|_| program.lines_optional)?;
         self.store.written_by_lab.keys().map(String::as_str).find(|key| {
-            copy.delivery.follows(key)
-                && self.store.values_of(key).len() > 1
-                && !copy.mentions.states_value(key, prefix, &self.store)
+            copy.delivery.follows(key) && !copy.mentions.states_value(key, prefix, &self.store)
         })
     }
 
@@ -132,11 +131,11 @@ impl ProgramFacts {
         keys.retain(|key| self.store.value(key).is_some_and(|value| !value.is_empty()));
         let mut quotes = Vec::new();
         for key in keys {
-            let Some(line) = copy.mentions.last_line(key) else { continue };
-            if !copy.mentions.states_value(key, prefix, &self.store) {
+            let Some(line) = copy.mentions.last_line(key, &self.store) else { continue };
+            if denies_storing(line) || !copy.mentions.states_value(key, prefix, &self.store) {
                 return Some(Finding::unknown(format!(
-                    "`{key:.100}` is stored, and {}. Without the value, the lab cannot tell whether \
-                     this reports a success. Print the value, or give --check",
+                    "`{key:.100}` is stored, and {}. The lab cannot tell whether \
+                     this reports a success: give --check",
                     line.quoted
                 )));
             }

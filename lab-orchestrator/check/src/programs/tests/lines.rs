@@ -273,3 +273,32 @@ fn unknown_words_without_the_value_are_no_success() {
     );
     check(".sees", 1, &[(&format!("{start} is taken"), Unknown), (&format!("{start} b"), Valid)]);
 }
+
+#[test]
+fn a_deleted_key_is_found_with_any_name_and_value() {
+    for (key, value) in
+        [("k/10.0.0.2:80", "up"), ("k/a@b", "up"), ("k/backdrop", "up"), ("k/1", "drop")]
+    {
+        let line = format!("1 says {key}={value}");
+        let story = format!("lab {key} {value}, 1 watches, lab {key} -, 1 hears, {line}, {line}");
+        check(".sees", 1, &[(&story, Invalid)]);
+    }
+}
+
+#[test]
+fn a_longer_key_is_another_key() {
+    let story = "lab k/a off, lab k/a on, lab k/a:eu off, 1 says k/a=on, 1 says k/a:eu=off";
+    check(".sees", 1, &[(story, Valid)]);
+}
+
+#[test]
+fn a_denial_with_the_value_is_no_success() {
+    check(".sees", 1, &[("1 unanswered k/2 b, 1 reads, 1 says k/2 b not stored", Unknown)]);
+}
+
+#[test]
+fn a_key_with_one_value_in_another_form_is_named() {
+    let results =
+        facts_of("lab k/1 5, lab k/2 true, 1 reads, 1 says k/1=5 k/2=True", 1, true).results();
+    assert!(results.iter().any(|result| result.because.contains("none has a value of `k/2`")));
+}
