@@ -23,8 +23,8 @@ const FILLER: u8 = b'-';
 /// - The first literal value is empty: no valid authority has the same length.
 /// - The block is malformed: the server will reject it.
 ///
-/// `block` is one complete header block. An authority whose *name* is a literal or comes from the
-/// dynamic table is not found; encoders take this name from the static table.
+/// `block` is one complete header block. Go takes the *name* from the static table, and gRPC's C core
+/// sends it as a literal. A name from the dynamic table is not found.
 pub(super) fn with_valid_authority(block: &[u8]) -> Option<Vec<u8>> {
     let mut cursor = Cursor { block, at: 0 };
     loop {
@@ -41,12 +41,13 @@ pub(super) fn with_valid_authority(block: &[u8]) -> Option<Vec<u8>> {
             }
             _ => cursor.read_integer(4)?,
         };
-        if name == 0 {
-            cursor.read_string()?;
-        }
+        let is_authority = match name {
+            0 => cursor.read_string()?.decoded().is_some_and(|text| text == b":authority"),
+            index => index == AUTHORITY,
+        };
         let start = cursor.at;
         let value = cursor.read_string()?;
-        if name != AUTHORITY {
+        if !is_authority {
             continue;
         }
         let valid = authority_replacement(&value.decoded()?)?;
@@ -273,6 +274,19 @@ pub(super) mod tests {
         write_plain_string(&if huffman { to_huffman(value) } else { value.to_vec() }, &mut block);
         block[at] |= u8::from(huffman) << 7;
         block
+    }
+
+    #[test]
+    fn an_authority_with_a_literal_name_is_replaced() {
+        for huffman in [false, true] {
+            let field = |value: &[u8]| {
+                let mut block = literal(0x40, b":authority", huffman);
+                write_plain_string(value, &mut block);
+                block
+            };
+            assert_eq!(with_valid_authority(&field(b"a:1,b:2")), Some(field(b"a-1-b-2")));
+            assert_eq!(with_valid_authority(&field(b"a:1")), None);
+        }
     }
 
     #[test]
