@@ -252,7 +252,8 @@ impl ProgramFacts {
                 let line = Line { at: now, quoted };
                 let leads = program.one_leader.as_ref().and_then(|words| words.leads(no, text));
                 // A program that was not written for the situation has its own words.
-                let resigns = || program.lines_optional && roles.is_used() && is_resignation(text);
+                let resigns =
+                    || program.lines_optional && roles.is_used() && is_resignation(no, text);
                 let leads = leads.or_else(|| resigns().then_some(false));
                 if let Some(leads) = leads {
                     roles.said(no, leads && copy.exits.signal.is_none(), &line);

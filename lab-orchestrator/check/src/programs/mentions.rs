@@ -523,6 +523,10 @@ impl Mentions {
         else {
             return Ok(());
         };
+        // A folder, as in `watching flags/ on HOST`.
+        if key.ends_with('/') {
+            return Ok(());
+        }
         // Loggers name their caller, as in `config/apply.go:42`.
         let line_number = rest.strip_prefix(':').and_then(|after| after.chars().next());
         if key.contains('.') && line_number.is_some_and(|letter| letter.is_ascii_digit()) {

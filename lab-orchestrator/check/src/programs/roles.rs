@@ -36,12 +36,18 @@ const RESIGNATIONS: [&str; 13] = [
     "demoted",
 ];
 
-/// Whether a line has usual words for the end of a leadership.
-pub(super) fn is_resignation(text: &str) -> bool {
+/// Whether a line has usual words for the end of the leadership of the copy that has printed it.
+pub(super) fn is_resignation(copy: MemberNo, text: &str) -> bool {
     let text = without_escapes(text).to_lowercase();
     let is_denied =
         |at: usize| ["before ", "not ", "without "].iter().any(|it| text[..at].ends_with(it));
-    RESIGNATIONS.iter().any(|words| places_of(&text, words).any(|at| !is_denied(at)))
+    let is_about_another = |at: usize| {
+        let mut before = text[..at].split_whitespace().rev();
+        let subject = before.find(|word| !["has", "is", "was"].contains(word)).unwrap_or_default();
+        MemberNo::programs().any(|other| other != copy && other.to_string() == subject)
+    };
+    let counts = |at: usize| !is_denied(at) && !is_about_another(at);
+    RESIGNATIONS.iter().any(|words| places_of(&text, words).any(counts))
 }
 
 #[derive(Clone, Debug)]

@@ -142,6 +142,8 @@ fn optional_lines_need_not_have_each_key_or_the_words_of_the_situation() {
         &[
             ("1 says leads, 1 says Lost leadership, 2 says leads", Valid),
             ("1 says leads, 1 says a retry before stepping down, 2 says leads", Invalid),
+            ("1 says leads, 1 says p2 has lost leadership, 2 says leads", Invalid),
+            ("1 says leads, 1 says p1 lost leadership, 2 says leads", Valid),
             ("1 says leads, 1 says lost a packet, 2 says leads", Invalid),
         ],
     );
@@ -301,4 +303,9 @@ fn a_key_with_one_value_in_another_form_is_named() {
     let results =
         facts_of("lab k/1 5, lab k/2 true, 1 reads, 1 says k/1=5 k/2=True", 1, true).results();
     assert!(results.iter().any(|result| result.because.contains("none has a value of `k/2`")));
+}
+
+#[test]
+fn a_folder_is_no_invented_key() {
+    check(".sees", 1, &[("lab k/a/1 on, 1 says watching k/a/ on m1, 1 says k/a/1=on", Valid)]);
 }
