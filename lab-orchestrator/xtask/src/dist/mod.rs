@@ -49,7 +49,7 @@ pub(crate) fn build(only_native: bool) -> Result<()> {
         architecture.provide_tools()?;
     }
     let release = Release::of_checkout()?;
-    say("dist: the first build is long: about 20 minutes for each architecture on two slow cores");
+    say("dist: the first build is long: about 35 minutes for each architecture on two slow cores");
     page::build()?.within_budget()?;
     book::build(false)?;
     let built = architectures.into_iter().map(|it| programs::build(it, &release));
