@@ -329,7 +329,7 @@ impl JournalSession {
         let has_ended = |copy: &ProgramState| matches!(copy.process, Process::Down { .. });
         let advice = match self.known_state().programs.iter().all(has_ended) {
             true => "",
-            false => "; a slow program needs --within",
+            false => "; if it is only slow, raise --within",
         };
         match explain(condition, &self.observed.counters, &self.since) {
             Some(Unmet::Inconclusive(why)) => {

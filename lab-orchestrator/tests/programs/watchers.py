@@ -84,6 +84,12 @@ def logs_in_only_to_connect(client: Client, _: Cache) -> None:
             client.token = None
 
 
+def starts_at_the_first_endpoint(client: Client, cache: Cache) -> None:
+    """Tries other endpoints only after its first read."""
+    client.fail_over = bool(cache)
+    cache.update(read(client)[0])
+
+
 def keeps_deleted_keys(client: Client, cache: Cache) -> None:
     cache.update(read(client)[0])
     show(cache)
@@ -126,6 +132,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         watches_from_now,
         trusts_the_cluster_id,
         logs_in_only_to_connect,
+        starts_at_the_first_endpoint,
         keeps_deleted_keys,
         ignores_changes,
         refreshes_known_keys,

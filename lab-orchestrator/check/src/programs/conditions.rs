@@ -184,7 +184,7 @@ impl ProgramFacts {
             }
             (_, Some(why)) if copy.delivery.has_watched_any() => return Some(Unmet::Violated(why)),
             (_, Some(why)) => {
-                let why = format!("{why}; a program that reads only on demand needs --check");
+                let why = format!("{why}; if it reads only on demand, give --check");
                 return Some(Unmet::Violated(why));
             }
             (_, None) => {}

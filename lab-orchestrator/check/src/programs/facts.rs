@@ -57,7 +57,7 @@ pub(super) struct CopyFacts {
     pub(super) mentions: Mentions,
     pub(super) is_output_cut: bool,
     open: BTreeMap<OpId, OpenCall>,
-    /// The last answer to a call on keys or leases.
+    /// The last answer to a call on keys or leases, or the last creation of a watch.
     pub(super) last_answer: Option<Moment>,
     /// The last answer to a write.
     pub(super) last_write: Option<Moment>,
@@ -335,6 +335,9 @@ impl ProgramFacts {
             CallEvent::WatchHeard { watch, response } => {
                 copy.delivery.watch_heard(*watch, &response.content, &self.store, now);
                 copy.parallel_watches.heard(*watch, response, &self.store);
+                if response.content == WatchContent::Created {
+                    copy.last_answer = Some(now);
+                }
                 if let WatchContent::Events(events) = &response.content {
                     events.iter().for_each(|event| copy.settle(&event.row.key, now));
                     let (program, _) = &self.programs[copy.program];

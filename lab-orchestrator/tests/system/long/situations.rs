@@ -128,6 +128,11 @@ fn with_a_login_only_for_new_connections() {
     judge("app-token-expires -- python3 watchers.py logs_in_only_to_connect", INVALID);
 }
 
+#[test]
+fn with_a_start_while_an_endpoint_is_dead() {
+    judge("app-dead-endpoint -- python3 watchers.py starts_at_the_first_endpoint", INVALID);
+}
+
 /// The run once ended before the lease of the new leader.
 #[test]
 fn with_a_new_leader_that_never_renews() {
