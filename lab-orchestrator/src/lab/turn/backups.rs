@@ -322,10 +322,12 @@ fn parse_line(line: &str, to_run_micros: impl Fn(Option<Timestamp>) -> u64) -> V
         Backup { file: file.to_owned(), revision, at_micros: to_run_micros(at), verdict }
     };
     let mut backups = Vec::new();
-    for renamed in &damaged {
-        let file = renamed.strip_suffix(DAMAGED).unwrap_or(renamed);
+    // The error about a damaged file begins with its old name.
+    let damaged_files =
+        damaged.iter().map(|renamed| renamed.strip_suffix(DAMAGED).unwrap_or(renamed));
+    for file in damaged_files.clone() {
         let message = errors.iter().find_map(|error| error.strip_prefix(file));
-        let why = message.and_then(|message| message.strip_prefix(" cannot be restored: "));
+        let why = message.and_then(|message| Some(message.split_once(": ")?.1));
         let why = why.unwrap_or("it cannot be restored").to_owned();
         backups.push(backup(file, BackupVerdict::Damaged { why }));
     }
@@ -334,7 +336,8 @@ fn parse_line(line: &str, to_run_micros: impl Fn(Option<Timestamp>) -> u64) -> V
         (false, false) => backups.push(backup(&file, BackupVerdict::Taken)),
         (true, _) => {
             // The errors of damaged backups were handled above.
-            let is_other = |error: &&String| !error.contains(" cannot be restored: ");
+            let is_other =
+                |error: &&String| !damaged_files.clone().any(|file| error.starts_with(file));
             let why: Vec<_> = errors.iter().filter(is_other).map(String::as_str).collect();
             if !why.is_empty() {
                 backups.push(backup("", BackupVerdict::Failed { why: why.join("; ") }));
