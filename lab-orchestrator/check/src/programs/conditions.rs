@@ -195,7 +195,13 @@ impl ProgramFacts {
             }
             Some(Err((why, _))) => Some(Unmet::Violated(why)),
             Some(Ok(_)) | None => {
-                copy.describe_stuck_part(no, &self.store).map(Unmet::Inconclusive)
+                let stuck = copy.describe_stuck_part(no, &self.store);
+                let restart = || {
+                    copy.restarts
+                        .doubt(no, self.now_micros)
+                        .filter(|_| copy.contact.unread.is_empty())
+                };
+                stuck.or_else(restart).map(Unmet::Inconclusive)
             }
         }
     }

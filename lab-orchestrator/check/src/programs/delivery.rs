@@ -23,7 +23,7 @@ struct Received {
     /// Value and revision; `None` if the key does not exist.
     content: Option<(String, i64)>,
     /// The event with which it first got this state.
-    seq: u64,
+    at: Moment,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -87,7 +87,7 @@ impl Delivery {
 
     /// Whether a change of a key was made after an event, or has arrived after it.
     pub(super) fn has_changed(&self, key: &str, store: &Store, after_seq: u64) -> bool {
-        let has_arrived = self.received.get(key).is_some_and(|last| last.seq > after_seq);
+        let has_arrived = self.received.get(key).is_some_and(|last| last.at.seq > after_seq);
         store.now(key).is_some_and(|last| last.at.seq > after_seq)
             || has_arrived && store.versions(key).len() > 1
     }
@@ -118,8 +118,8 @@ impl Delivery {
     }
 
     /// The event with which the copy learned that a key does not exist.
-    pub(super) fn deletion_seq(&self, key: &str) -> Option<u64> {
-        self.received.get(key).filter(|it| it.content.is_none()).map(|it| it.seq)
+    pub(super) fn deletion_arrived(&self, key: &str) -> Option<Moment> {
+        self.received.get(key).filter(|last| last.content.is_none()).map(|last| last.at)
     }
 
     /// Handles a change in the cluster.
@@ -130,7 +130,7 @@ impl Delivery {
         // The copy has asked not to hear of this deletion. Its lines must still not show the key.
         let wants_deletion = self.with_deletions.iter().any(|keys| keys.contains(key));
         if store.value(key).is_none() && self.has_watched(key) && !wants_deletion {
-            self.received.insert(key.to_owned(), Received { content: None, seq: now.seq });
+            self.received.insert(key.to_owned(), Received { content: None, at: now });
             self.missing.remove(key);
             return;
         }
@@ -138,7 +138,7 @@ impl Delivery {
         if !self.received.contains_key(key) {
             let before = store.versions(key).iter().rev().nth(1).and_then(Version::content);
             let content = before.map(|(value, revision)| (value.to_owned(), revision));
-            self.received.insert(key.to_owned(), Received { content, seq: now.seq });
+            self.received.insert(key.to_owned(), Received { content, at: now });
         }
         self.missing.entry(key.to_owned()).or_insert(now);
         self.compare(key, store, now);
@@ -160,7 +160,7 @@ impl Delivery {
 
     fn receive(&mut self, key: &str, content: Option<(String, i64)>, store: &Store, now: Moment) {
         if self.received.get(key).is_none_or(|known| known.content != content) {
-            self.received.insert(key.to_owned(), Received { content, seq: now.seq });
+            self.received.insert(key.to_owned(), Received { content, at: now });
         }
         self.compare(key, store, now);
     }
@@ -175,7 +175,7 @@ impl Delivery {
     ) {
         let known = in_range(&self.received, keys).map(|(key, _)| key.as_str());
         let absent = known.chain(store.keys_in(keys)).filter(|key| !exists(key));
-        let is_new = |key: &&str| self.deletion_seq(key).is_none();
+        let is_new = |key: &&str| self.deletion_arrived(key).is_none();
         for key in BTreeSet::from_iter(absent.filter(is_new).map(str::to_owned)) {
             self.receive(&key, None, store, now);
         }
@@ -208,7 +208,7 @@ impl Delivery {
     /// has asked. Only a serializable read can be, or one after a restore.
     pub(super) fn check_age(&mut self, keys: &KeyRange, revision: i64, [asked, now]: [Moment; 2]) {
         let is_newer = |known: &Received| {
-            known.seq < asked.seq && known.content.as_ref().is_some_and(|(_, it)| *it > revision)
+            known.at.seq < asked.seq && known.content.as_ref().is_some_and(|(_, it)| *it > revision)
         };
         if self.went_back.is_none() {
             let newer = in_range(&self.received, keys).find(|(_, known)| is_newer(known));

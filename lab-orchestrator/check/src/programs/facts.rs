@@ -15,6 +15,7 @@ use super::exits::{Checks, Exits, Line, Signal};
 use super::locks::Locks;
 use super::mentions::{Mentions, adapt_prefix};
 use super::parallel_watches::{ParallelWatches, Shortfall};
+use super::restarts::Restarts;
 use super::roles::{Roles, is_resignation};
 use super::store::{Store, in_range};
 use super::writes::{Write, branch};
@@ -54,6 +55,7 @@ pub(super) struct CopyFacts {
     pub(super) contact: Contact,
     pub(super) delivery: Delivery,
     parallel_watches: ParallelWatches,
+    pub(super) restarts: Restarts,
     pub(super) mentions: Mentions,
     pub(super) is_output_cut: bool,
     open: BTreeMap<OpId, OpenCall>,
@@ -180,9 +182,13 @@ impl ProgramFacts {
             self.disturbances.expect_end(*no);
             self.look_at_faults(now);
         }
-        let Some(copy) = self.copies.get_mut(no).filter(|copy| !copy.exits.has_ended) else {
+        let Some(copy) = self.copies.get_mut(no) else { return };
+        if signal.is_some() {
+            copy.restarts.expect_end();
+        }
+        if copy.exits.has_ended {
             return;
-        };
+        }
         if self.end.is_none() {
             copy.contact.meet(fault.to_owned(), now);
         }
@@ -245,6 +251,7 @@ impl ProgramFacts {
             ProgramEvent::Process(process) => {
                 let none = CopySettings::default();
                 copy.exits.observe(no, process, copy.settings.as_ref().unwrap_or(&none), now);
+                copy.restarts.process_changed(process, copy.exits.signal.is_some());
                 roles.process_changed(no, process, now);
             }
             ProgramEvent::Line(text) => {
@@ -322,7 +329,7 @@ impl ProgramFacts {
                     }
                 };
                 if !matches!(outcome, Outcome::Info { .. }) {
-                    copy.last_answer = Some(now);
+                    copy.served(now);
                 }
                 copy.check_token(&call, outcome);
                 self.locks.answered(no, &call, outcome, now);
@@ -330,13 +337,14 @@ impl ProgramFacts {
             }
             CallEvent::WatchOpened { watch, request, .. } => {
                 copy.delivery.watch_opened(*watch, request);
+                copy.restarts.watch_opened(request);
                 copy.parallel_watches.opened(*watch, request);
             }
             CallEvent::WatchHeard { watch, response } => {
                 copy.delivery.watch_heard(*watch, &response.content, &self.store, now);
                 copy.parallel_watches.heard(*watch, response, &self.store);
                 if response.content == WatchContent::Created {
-                    copy.last_answer = Some(now);
+                    copy.served(now);
                 }
                 if let WatchContent::Events(events) = &response.content {
                     events.iter().for_each(|event| copy.settle(&event.row.key, now));
@@ -372,6 +380,14 @@ impl CopyFacts {
         watch
             .or_else(|| self.parallel_watches.shortfall(store).map(worker))
             .or_else(|| self.with_stale_token.first().map(token))
+    }
+
+    fn served(&mut self, now: Moment) {
+        self.last_answer = Some(now);
+        // The last answer to a process can be recorded after its end.
+        if !self.exits.has_ended {
+            self.restarts.answered(now);
+        }
     }
 
     /// Each kind of call can come from another client of the copy, with its own token.
@@ -421,6 +437,7 @@ impl CopyFacts {
             if let TxnOp::Range { keys } = operation {
                 self.delivery.check_age(keys, answer.revision, [asked, now]);
                 self.mentions.add_read();
+                self.restarts.add_read(keys);
             }
         }
         if let Call::Txn { compare, .. } = call {

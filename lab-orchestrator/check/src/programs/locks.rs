@@ -22,6 +22,9 @@ use crate::history::Moment;
 /// leases twice a second. Microseconds.
 const EXPIRY_SLACK_MICROS: u64 = 2_000_000;
 
+/// The longest TTL of a lease that can be a candidate's session before its first claim, microseconds.
+const MAX_SESSION_MICROS: u64 = 60_000_000;
+
 /// Number of claimed keys from which on a plain put to a new key is no claim.
 const MAX_PLAIN_CLAIMS: usize = 64;
 
@@ -81,6 +84,7 @@ pub(super) struct Locks {
     pub(super) open: Vec<Tenure>,
     pub(super) ended: Vec<Tenure>,
     /// The lease that each copy has last got or renewed, and its time from then on in microseconds.
+    /// A possible session stays here as long as it ends later than the copy's other leases.
     leases: BTreeMap<MemberNo, (i64, Range<u64>)>,
 }
 
@@ -172,7 +176,20 @@ impl Locks {
             }
             _ => return,
         };
-        self.leases.insert(copy, (lease, now.at_micros..micros.saturating_add(now.at_micros)));
+        let time = now.at_micros..micros.saturating_add(now.at_micros);
+        let is_outlived = self.leases.get(&copy).is_some_and(|(other, other_time)| {
+            *other != lease && other_time.end > time.end && self.may_be_session(*other)
+        });
+        if !is_outlived {
+            self.leases.insert(copy, (lease, time));
+        }
+    }
+
+    /// Whether a copy may compete for a lock with this lease.
+    fn may_be_session(&self, lease: i64) -> bool {
+        let mut claims = self.contested.iter().filter_map(|lock| self.claims.get(lock));
+        self.granted.get(&lease).is_some_and(|ttl| *ttl <= MAX_SESSION_MICROS)
+            || claims.any(|(_, leases)| leases.contains_key(&lease))
     }
 
     /// Handles a change in the cluster. Returns whether it concerns a lock.
@@ -293,11 +310,12 @@ impl Locks {
         ttls.max().copied().unwrap_or(0)
     }
 
-    /// Whether a copy has no key of a lock, and its last lease has ended. A lease from before the end
+    /// Whether a copy has no key of a lock, and its leases have ended. A lease from before the end
     /// of its last lock has another purpose, and does not count.
     pub(super) fn has_expired(&self, copy: MemberNo, now_micros: u64) -> bool {
         let has_ended = |(lease, time): &(i64, Range<u64>)| {
-            let last = self.ended.iter().rfind(|tenure| tenure.copy == copy);
+            let last =
+                self.ended.iter().rfind(|tenure| tenure.copy == copy && self.is_lock(&tenure.lock));
             let is_later = |end: Mark| end.at.at_micros > time.start;
             last.is_some_and(|tenure| tenure.lease == *lease || tenure.end.is_some_and(is_later))
                 || now_micros > time.end.saturating_add(EXPIRY_SLACK_MICROS)

@@ -20,6 +20,9 @@ const MAX_REST_CHARS: usize = 2_000;
 /// Time between two equal lines up to which they count as periodic, microseconds.
 const PERIOD_MICROS: u64 = 3_000_000;
 
+/// Time in which a program can apply the changes that have arrived, microseconds.
+const CATCH_UP_MICROS: u64 = 3_000_000;
+
 /// Words before a value, and after it, that make it an earlier one.
 const BEFORE_OLD_VALUE: [&str; 8] =
     ["before", "from", "was", "old", "oldvalue", "prev", "prevvalue", "previous"];
@@ -197,7 +200,8 @@ fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'
 
 /// Removes the usual differences between JSON that was stored, and JSON that was parsed and printed.
 fn as_compact_json(text: &str) -> String {
-    without_escapes(text).replace('\'', "\"").replace(": ", ":").replace(", ", ",")
+    let text = without_escapes(text).replace('\'', "\"").replace(": ", ":").replace(", ", ",");
+    text.replace("True", "true").replace("False", "false").replace("None", "null")
 }
 
 /// Whether a text in lower case begins with one of these words, other than as an empty field or a
@@ -372,6 +376,15 @@ impl Mentions {
         self.of_key(key, store).first().map(|(_, mention)| &mention.newest)
     }
 
+    /// The last line that names a key, if it says that the key was not stored and announces no retry.
+    pub(super) fn final_failure(&self, key: &str, store: &Store) -> Option<&Line> {
+        let (rest, last) = *self.of_key(key, store).first()?;
+        let has_failed = last.is_failure
+            || denies_storing(&last.newest)
+            || !last.is_bare && store.values_of(key).iter().any(|value| fails_after(rest, value));
+        (has_failed && !last.announces_retry).then_some(&last.newest)
+    }
+
     /// Whether a line has stated one of the values of this key.
     pub(super) fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
         let values = store.values_of(key);
@@ -481,9 +494,9 @@ impl Mentions {
         delivery: &Delivery,
     ) -> Option<(&str, &Line)> {
         self.keys(prefix, store).into_iter().find_map(|key| {
-            let arrived = delivery.deletion_seq(key).filter(|_| store.value(key).is_none())?;
+            let arrived = delivery.deletion_arrived(key).filter(|_| store.value(key).is_none())?;
             let (rest, last) = *self.of_key(key, store).first()?;
-            let is_stale = arrived < last.newest.at.seq
+            let is_stale = arrived.seq < last.newest.at.seq
                 && last.earlier_micros + PERIOD_MICROS < last.newest.at.at_micros
                 && store.written_by_lab.contains_key(key)
                 && !last.is_deletion
@@ -494,7 +507,7 @@ impl Mentions {
 
     /// One line can be on its way while the deletion arrives, so it takes two.
     fn compare_deleted(&self, key: &str, known: &Known<'_>) -> Result<(), Violation> {
-        let Some(arrived) = known.delivery.deletion_seq(key) else { return Ok(()) };
+        let Some(arrived) = known.delivery.deletion_arrived(key) else { return Ok(()) };
         let values = known.store.values_of(key);
         let mentions = self.of_key(key, known.store);
         let states_value = |(rest, mention): &&(&str, &Mention)| {
@@ -504,8 +517,16 @@ impl Mentions {
             .iter()
             .take_while(states_value)
             .flat_map(|(_, it)| [it.newest.at.seq, it.earlier_seq]);
+        // A program can still be applying the change before the deletion. It then goes on without the key.
+        let was_catching_up = |last: &Line| {
+            last.at.at_micros < arrived.at_micros + CATCH_UP_MICROS
+                && self.is_used_after(last.at.seq, known.prefix, known.store)
+        };
         match mentions.first() {
-            Some((_, Mention { newest, .. })) if late.filter(|seq| *seq > arrived).count() > 1 => {
+            Some((_, Mention { newest, .. }))
+                if late.filter(|seq| *seq > arrived.seq).count() > 1
+                    && !was_catching_up(newest) =>
+            {
                 Err((format!("`{key}` is deleted, but {}", newest.quoted), vec![newest.at.seq]))
             }
             _ => Ok(()),

@@ -6,7 +6,7 @@
 //!  the program's calls ─────────► writes ──┴─────────────► retries: rule `retries`
 //!  connections, faults ─► contact: rule `hit`
 //!  lines ─► roles: rule `one_leader`;  mentions: rule `sees`
-//!  process ─► exits: rules `exit_code` and `check`
+//!  process ─► exits: rules `exit_code` and `check`;  restarts: doubts about a new process
 //! ```
 //!
 //! `facts` folds the events once. `conditions` and `keys` answer the runner's questions from these
@@ -27,6 +27,7 @@ mod late_claims;
 mod locks;
 mod mentions;
 mod parallel_watches;
+mod restarts;
 mod retries;
 mod roles;
 mod store;

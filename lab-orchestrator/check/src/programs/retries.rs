@@ -9,7 +9,7 @@ mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_protocol::{CallFault, MemberNo, key_family};
+use lab_protocol::{CallFault, KeyRange, MemberNo, TxnOp, key_family};
 
 use self::doubts::{
     key_words, repeated_claim, repeated_handler, repeated_update, untested_creation,
@@ -32,6 +32,17 @@ pub(super) struct Unanswered<'a> {
     pub(super) key: &'a str,
     /// The time until the copy got another answer about the key, microseconds; `None` if never.
     pub(super) settled_micros: Option<u64>,
+}
+
+impl Unanswered<'_> {
+    /// Whether its copy has asked to delete this one key before it has put another one.
+    pub(super) fn was_undone(&self, facts: &ProgramFacts) -> bool {
+        let deletion = TxnOp::Delete { keys: KeyRange::one(self.key) };
+        let own = facts.writes.iter().filter(|write| write.copy == self.write.copy);
+        own.skip_while(|write| write.invoked.seq <= self.write.invoked.seq)
+            .take_while(|write| write.puts().all(|(key, ..)| key == self.key))
+            .any(|write| write.operations().eq([&deletion]))
+    }
 }
 
 /// Returns the unanswered puts of these copies, except those of locks.

@@ -129,15 +129,14 @@ impl Story {
         self.rows.iter().find(|row| row.key == key).expect("the key exists").lease
     }
 
-    /// Grants the lease 999, or revokes a lease and so deletes a key.
-    fn lease_call(&mut self, copy: MemberNo, call: Call, deleted: Option<&str>) {
+    /// Grants the lease `number`, or revokes a lease and so deletes a key.
+    fn lease_call(&mut self, copy: MemberNo, call: Call, number: i64, deleted: Option<&str>) {
         let op = OpId(self.script.events.len() as u64);
         let call = Some(call);
         let method = "Lease".into();
         self.calls(copy, CallEvent::Invoked { op, member: MemberNo(1), method, call });
         deleted.iter().for_each(|key| self.change(key, "-", 0));
-        let outcome =
-            Outcome::Ok(Answer { revision: self.revision, term: 2, value: None, number: 999 });
+        let outcome = Outcome::Ok(Answer { revision: self.revision, term: 2, value: None, number });
         self.calls(copy, CallEvent::Returned { op, outcome, coverage: Vec::new() });
     }
 
@@ -250,10 +249,17 @@ impl Story {
             [how @ ("under" | "below"), lock, key] => {
                 self.txn(copy, how, Some(lock), &put(key, "1", 0))
             }
-            ["grants"] => self.lease_call(copy, Call::LeaseGrant { ttl_seconds: 5 }, None),
-            ["revokes", key] => {
-                self.lease_call(copy, Call::LeaseRevoke { lease: self.lease_of(key) }, Some(key))
+            ["grants"] => self.lease_call(copy, Call::LeaseGrant { ttl_seconds: 5 }, 999, None),
+            ["grants", ttl] => {
+                let call = Call::LeaseGrant { ttl_seconds: ttl.parse().unwrap() };
+                self.lease_call(copy, call, ttl.parse().unwrap(), None);
             }
+            ["revokes", key] => self.lease_call(
+                copy,
+                Call::LeaseRevoke { lease: self.lease_of(key) },
+                999,
+                Some(key),
+            ),
             ["deletes", key] => {
                 self.txn(copy, "", None, &TxnOp::Delete { keys: KeyRange::one(key) })
             }

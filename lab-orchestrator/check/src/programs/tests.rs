@@ -492,3 +492,33 @@ fn a_valid_watch_names_the_changes_that_its_keys_do_not_allow() {
         assert_eq!(because.contains(limit.unwrap_or("give --put")), limit.is_some(), "{because}");
     }
 }
+
+#[test]
+fn a_new_process_must_have_the_keys_and_stay_up() {
+    let in_sync = "p1 in sync".parse().unwrap();
+    for (rest, expected) in [
+        ("1 stop, 1 ends 143, 1 up, 1 watches", false),
+        ("1 stop, 1 ends 143, 1 up, 1 watches, 1 reads", true),
+        ("1 stop, 1 ends 143, 1 up, 1 replays", true),
+        ("1 ends 1, 1 up, 1 reads", true),
+        ("1 ends 1, 1 up, 1 reads, 1 ends 1, 1 up", false),
+        ("1 ends 0, 1 up, 1 reads, 1 ends 0", true),
+        ("1 ends 1, 1 stop", true),
+    ] {
+        let facts = facts_of(&format!("1 reads, {rest}"), 1, true);
+        assert_eq!(facts.holds(&in_sync, &[MemberNo(101)].into(), START), expected, "{rest}");
+    }
+}
+
+/// The end of a short lease once ended the wait for the lease of the election.
+#[test]
+fn a_copy_has_expired_only_after_its_longest_session() {
+    for (leases, expected) in [
+        ("1 grants 15, 1 grants 3", false),
+        ("1 grants 15, 1 grants 3, 1 attaches present 3, lab present -", false),
+        ("1 grants 3600, 1 grants 3", true),
+    ] {
+        let facts = facts_of(&format!("2 takes lock, {leases}, wait"), 2, true);
+        assert_eq!(facts.locks.has_expired(MemberNo(101), facts.now_micros), expected, "{leases}");
+    }
+}

@@ -148,6 +148,21 @@ impl ProgramFacts {
         )))
     }
 
+    /// Finds a reported failure for a key that was stored, and has expired or was taken since.
+    fn failure_of_a_removed_key(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
+        retries::unanswered(self, &[no]).into_iter().find_map(|put| {
+            let key = put.key;
+            self.store.now(key).filter(|last| last.value.is_none())?;
+            let line = copy.mentions.final_failure(key, &self.store)?;
+            (!put.was_undone(self)).then(|| {
+                Finding::unknown(format!(
+                    "{}, but `{key:.100}` was stored for a while. Only --check can show whether it was used",
+                    line.quoted
+                ))
+            })
+        })
+    }
+
     fn sees(&self, no: MemberNo, copy: &CopyFacts) -> Finding {
         let prefix = self.programs[copy.program].0.sees.as_ref();
         let stale = prefix
@@ -162,6 +177,7 @@ impl ProgramFacts {
                  still has this key",
                 line.quoted
             )),
+            Some(Ok(_)) if let Some(doubt) = self.failure_of_a_removed_key(no, copy) => doubt,
             Some(Ok(_)) if let Some(key) = self.unprinted_key(copy) => Finding::valid(format!(
                 "no line disagrees, but none has a value of `{key:.100}` as it is stored, so this key \
                  was not judged"

@@ -196,6 +196,7 @@ fn a_value_counts_also_as_json_prints_it() {
         &[
             (&printed(r#"{"a": 1}"#), Invalid),
             (&printed("{'a': 2}"), Valid),
+            ("lab k/1 [1], 1 says k/1=[1], lab k/1 [true], 1 says k/1=[True]", Valid),
             (r"lab k/1 x, 1 says k/1 x, lab k/1 grün, 1 says k/1 gr\u00fcn in C:\users", Valid),
         ],
     );
@@ -308,4 +309,27 @@ fn a_key_with_one_value_in_another_form_is_named() {
 #[test]
 fn a_folder_is_no_invented_key() {
     check(".sees", 1, &[("lab k/a/1 on, 1 says watching k/a/ on m1, 1 says k/a/1=on", Valid)]);
+}
+
+#[test]
+fn a_reported_failure_is_a_doubt_if_the_key_was_stored_for_a_while() {
+    let story = |rest| format!("1 unanswered k/1 a, 1 says failed: k/1 a, {rest}, 1 says k/2 b");
+    check(
+        ".sees",
+        1,
+        &[
+            (&story("1 puts k/2 b, 1 deletes k/1"), Unknown),
+            (&story("lab k/1 -, 1 puts k/2 b"), Unknown),
+            (&story("1 deletes k/1, 1 puts k/2 b"), Valid),
+        ],
+    );
+}
+
+#[test]
+fn a_cache_has_time_to_apply_a_deletion() {
+    let old = "1 says k/1=a, 1 says k/2=b";
+    let story = |rest| {
+        format!("lab k/1 a, lab k/2 b, 1 watches, lab k/1 -, 1 hears, {old}, {old}, wait, {rest}")
+    };
+    check("sees", 1, &[(&story("1 says k/2=b"), Valid), (&story(old), Invalid)]);
 }

@@ -1,0 +1,78 @@
+//! Finds a new process of a copy that has not taken over from the old one.
+//!
+//! The other rules count all processes of a copy as one, because a program can save its state.
+
+use std::collections::BTreeSet;
+
+use lab_protocol::{Ended, KeyRange, MemberNo, Process, WatchRequest};
+
+use crate::history::Moment;
+
+/// Time from its first answer after which a process that replaces a failed one counts as working,
+/// microseconds.
+const STEADY_MICROS: u64 = 1_500_000;
+
+/// Number of read ranges that are kept for one copy.
+const MAX_RANGES: usize = 64;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Restarts {
+    /// The ranges that the present process has read.
+    read: BTreeSet<KeyRange>,
+    /// The ranges that only earlier processes have read.
+    forgotten: BTreeSet<KeyRange>,
+    /// Those of them that the present process watches without a revision to continue from.
+    watched_from_now: BTreeSet<KeyRange>,
+    /// Whether the last process has ended by itself, with an error.
+    has_failed: bool,
+    /// The time of the first answer to the present process, microseconds.
+    first_answer_micros: Option<u64>,
+}
+
+impl Restarts {
+    pub(super) fn process_changed(&mut self, process: &Process, is_signalled: bool) {
+        let Process::Down { ended, .. } = process else { return };
+        self.forgotten.append(&mut self.read);
+        self.watched_from_now.clear();
+        self.has_failed = !is_signalled && *ended != Ended::Exit { code: 0 };
+        self.first_answer_micros = None;
+    }
+
+    /// Takes the lab's order to end the copy, which can come between two of its processes.
+    pub(super) fn expect_end(&mut self) {
+        self.has_failed = false;
+    }
+
+    pub(super) fn answered(&mut self, now: Moment) {
+        self.first_answer_micros.get_or_insert(now.at_micros);
+    }
+
+    pub(super) fn add_read(&mut self, keys: &KeyRange) {
+        self.forgotten.retain(|old| !keys.contains(&old.key) && !old.contains(&keys.key));
+        self.watched_from_now.retain(|watched| self.forgotten.contains(watched));
+        if self.read.len() + self.forgotten.len() < MAX_RANGES {
+            self.read.insert(keys.clone());
+        }
+    }
+
+    pub(super) fn watch_opened(&mut self, request: &WatchRequest) {
+        if request.start_revision == 0 && self.forgotten.contains(&request.keys) {
+            self.watched_from_now.insert(request.keys.clone());
+        }
+    }
+
+    /// Says why the present process may not have the keys that the copy has got.
+    pub(super) fn doubt(&self, copy: MemberNo, now_micros: u64) -> Option<String> {
+        let is_steady = self.first_answer_micros.is_some_and(|at| at + STEADY_MICROS <= now_micros);
+        if self.has_failed && !is_steady {
+            return Some(format!(
+                "{copy} has ended with an error, and no new process has stayed up"
+            ));
+        }
+        let keys = self.watched_from_now.first()?.to_string();
+        Some(format!(
+            "the new process of {copy} watches `{keys:.100}` from now, but only an earlier one has read \
+             these keys"
+        ))
+    }
+}
