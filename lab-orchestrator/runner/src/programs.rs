@@ -88,9 +88,15 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Runs the check once for each key. Returns the first failure.
+    /// Runs the check for each key. Returns the first failure.
     async fn check_copy(&mut self, copy: MemberNo) -> Result<Option<String>, ActionError> {
-        for variables in self.session.observed.counters.programs.check_runs(copy) {
+        let runs = self.session.observed.counters.programs.check_runs(copy);
+        // A program that asks the members in turn must not pass by a lucky turn.
+        let count = match runs.iter().any(|variables| variables.key.is_some()) {
+            true => runs.len().max(self.session.known_state().members.len()),
+            false => runs.len(),
+        };
+        for variables in runs.into_iter().cycle().take(count) {
             self.submit(Command::Check { copy, variables: Box::new(variables) }).await?;
             self.session.catch_up()?;
             if let Some(why) = self.session.observed.counters.programs.check_failure(copy) {

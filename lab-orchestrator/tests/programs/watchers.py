@@ -95,6 +95,15 @@ def keeps_deleted_keys(client: Client, cache: Cache) -> None:
     show(cache)
 
 
+def merges_after_a_break(client: Client, cache: Cache) -> None:
+    """Applies the deletions of its watch, but keeps a key that a new read no longer has."""
+    present, revision = read(client)
+    cache.update(present)
+    for answer in client.stream("watch", create_request={**KEYS, "start_revision": revision + 1}):
+        apply(cache, answer)
+        show(cache)
+
+
 def ignores_changes(client: Client, cache: Cache) -> None:
     cache.update({**read(client)[0], **cache})
     show(cache)
@@ -134,6 +143,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         logs_in_only_to_connect,
         starts_at_the_first_endpoint,
         keeps_deleted_keys,
+        merges_after_a_break,
         ignores_changes,
         refreshes_known_keys,
         never_hears_deletions,

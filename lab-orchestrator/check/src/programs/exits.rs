@@ -32,6 +32,8 @@ pub(super) struct Exits {
     pub(super) has_ended: bool,
     /// Number of ends after which the lab has started it again by itself.
     restarts: usize,
+    /// Whether a process has ended without the lab's signal.
+    has_ended_itself: bool,
     bad_exit: Option<Violation>,
     /// The reason why the exit codes prove nothing.
     doubt: Option<String>,
@@ -52,6 +54,7 @@ impl Exits {
         };
         self.has_ended = true;
         self.ends.push(now);
+        self.has_ended_itself |= self.signal.is_none();
         match (ended, self.signal) {
             (Ended::Exit { code: KILLED }, Some(Signal::Term)) => {
                 self.doubt = Some(format!("{copy} did not end after SIGTERM, and was killed"));
@@ -80,8 +83,11 @@ impl Exits {
             (Some((why, evidence)), ..) => Finding::invalid(why, evidence),
             (None, Some(why), _) => Finding::unknown(why),
             _ if !self.has_ended => Finding::unknown(format!("{copy} has not run to its end")),
-            (None, None, 0) => Finding::valid("no copy ended with an error"),
-            (None, None, count) => Finding::valid(format!("restarts of {copy}: {count}")),
+            (None, None, count) if self.has_ended_itself => Finding::valid(format!(
+                "restarts of {copy}: {count}. At its own exit the lab has killed all its processes, as \
+                 systemd does"
+            )),
+            (None, None, _) => Finding::valid("no copy ended with an error"),
         }
     }
 }
@@ -90,6 +96,7 @@ impl Exits {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checks {
     passed: usize,
+    failed: usize,
     /// The last run, if it has failed.
     pub(super) failure: Option<Violation>,
 }
@@ -98,6 +105,7 @@ impl Checks {
     pub(super) fn observe(&mut self, copy: MemberNo, code: i32, texts: [&str; 2], now: Moment) {
         let [variables, line] = texts;
         self.passed += usize::from(code == 0);
+        self.failed += usize::from(code != 0);
         self.failure = (code != 0).then(|| {
             let why = format!("your check ended with {code} for COPY={copy}{variables}");
             let output = if line.is_empty() { String::new() } else { format!(": `{line:.200}`") };
@@ -113,7 +121,10 @@ impl Checks {
         match (self.failure.clone(), self.passed) {
             (Some((why, evidence)), _) => Finding::invalid(why, evidence),
             (None, 0) => Finding::unknown(format!("no step has run the check of {copy}")),
-            (None, count) => Finding::valid(format!("passed runs for {copy}: {count}")),
+            (None, count) => Finding::valid(format!(
+                "passed runs for {copy}: {count}, failed and repeated: {}",
+                self.failed
+            )),
         }
     }
 }

@@ -120,12 +120,17 @@ impl<'a> Fence<'a> {
             return Guard::Unclear;
         }
         let has_lease = put.is_some_and(|(_, lease)| lease != 0);
-        let writers = self.writers[key].len().max(self.senders.get(key).map_or(0, BTreeSet::len));
+        let senders = self.senders.get(key).map_or(0, BTreeSet::len);
+        let writers = self.writers[key].len().max(senders);
         match (writers, self.free_keys.contains(key)) {
             (1, true) => Guard::Free,
             (1, _) if has_lease => self.guard_by_twin(write.copy, key).min(Guard::Unclear),
             (1, _) => self.guard_by_twin(write.copy, key),
             (_, true) => Guard::Unclear,
+            // Each copy can submit jobs, which the holder deletes.
+            (_, false) if put.is_some() && senders == 1 => {
+                self.guard_by_twin(write.copy, key).max(Guard::Unclear)
+            }
             (_, false) => Guard::Guarded,
         }
     }

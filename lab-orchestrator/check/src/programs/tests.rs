@@ -522,3 +522,15 @@ fn a_copy_has_expired_only_after_its_longest_session() {
         assert_eq!(facts.locks.has_expired(MemberNo(101), facts.now_micros), expected, "{leases}");
     }
 }
+
+#[test]
+fn a_last_write_without_a_comparison_and_an_answer_is_a_doubt() {
+    let fenced = "1 takes lock, 1 fenced x, lab lock -, 2 takes lock, 1 refused x";
+    check("locks", 2, &[(fenced, Valid), (&format!("{fenced}, 1 lost x final"), Unknown)]);
+}
+
+#[test]
+fn a_job_that_a_former_holder_submits_is_no_sure_violation() {
+    let story = "1 takes lock, 2 creates jobs/1, lab lock -, 2 takes lock, 1 creates jobs/2, 2 evicts jobs/2";
+    check("locks", 2, &[(story, Unknown)]);
+}

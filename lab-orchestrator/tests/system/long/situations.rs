@@ -133,6 +133,17 @@ fn with_a_start_while_an_endpoint_is_dead() {
     judge("app-dead-endpoint -- python3 watchers.py starts_at_the_first_endpoint", INVALID);
 }
 
+/// The deletion once reached the watch before it became silent.
+#[test]
+fn with_a_deletion_during_the_silence() {
+    judge("app-silent-watch -- python3 watchers.py merges_after_a_break", INVALID);
+}
+
+#[test]
+fn with_a_check_that_fails_in_turn() {
+    judge("app-dead-endpoint --check ./fails-in-turn.sh -- python3 watchers.py polls", INVALID);
+}
+
 /// The run once ended before the lease of the new leader.
 #[test]
 fn with_a_new_leader_that_never_renews() {

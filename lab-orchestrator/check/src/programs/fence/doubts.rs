@@ -74,8 +74,8 @@ impl<'a> Fence<'a> {
             }
         };
         Finding::valid(format!(
-            "{loss}{}; no late write was applied{exception}; {evidence}. Only the writes of this run are \
-             judged, and only role lines or --check show work outside etcd",
+            "{loss}{}; no late write was applied{exception}; {evidence}. Only the writes that were sent \
+             in this run are judged, and only role lines or --check show work outside etcd",
             recovery.unwrap_or_default()
         ))
     }
@@ -243,7 +243,8 @@ impl<'a> Fence<'a> {
         })
     }
 
-    /// Returns a plain put of a copy that has lost its lock, to a key that no write has reached.
+    /// Returns a plain put of a copy that has lost its lock, without an answer. Its key needs the lock,
+    /// or no write has reached it.
     fn unfenced_attempt(&self) -> Option<(&Write, &str)> {
         let is_at_risk = |write: &&&Write| {
             let has_held = |(it, _): &(&Tenure, Mark)| {
@@ -252,9 +253,12 @@ impl<'a> Fence<'a> {
             write.is_unknown() && write.compare().is_empty() && self.lost.iter().any(has_held)
         };
         self.writes.iter().filter(is_at_risk).find_map(|write| {
-            let is_new =
-                |key: &str| !self.writers.contains_key(key) && !self.is_exempt(write.copy, key);
-            let (key, ..) = write.puts().find(|(key, _, lease)| *lease == 0 && is_new(key))?;
+            let needs_lock = |key: &str| {
+                let change = self.applied.iter().find(|(change, _)| change.key == key);
+                !self.is_exempt(write.copy, key)
+                    && change.is_none_or(|(change, _)| self.guard(change) == Guard::Guarded)
+            };
+            let (key, ..) = write.puts().find(|(key, _, lease)| *lease == 0 && needs_lock(key))?;
             Some((*write, key))
         })
     }
