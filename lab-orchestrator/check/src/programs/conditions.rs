@@ -198,7 +198,7 @@ impl ProgramFacts {
                 let stuck = copy.describe_stuck_part(no, &self.store);
                 let restart = || {
                     copy.restarts
-                        .doubt(no, self.now_micros)
+                        .doubt(no, &self.store, self.now_micros)
                         .filter(|_| copy.contact.unread.is_empty())
                 };
                 stuck.or_else(restart).map(Unmet::Inconclusive)
@@ -216,8 +216,14 @@ impl ProgramFacts {
         let (program, _) = &self.programs[copy.program];
         let prefix = program.sees.as_ref().filter(|_| program.lines_optional)?;
         let first_change = copy.delivery.first_arrived?;
-        let is_silent = !copy.mentions.is_used_after(first_change.seq, prefix, &self.store);
-        is_silent.then_some("It has printed no value since the first change arrived")
+        let is_silent =
+            |since: Moment| !copy.mentions.is_used_after(since.seq, prefix, &self.store);
+        if is_silent(first_change) {
+            return Some("It has printed no value since the first change arrived");
+        }
+        let has_all = copy.delivery.missing(&self.store).next().is_none();
+        (has_all && copy.mentions.has_read_since_event && is_silent(copy.delivery.last_arrived?))
+            .then_some("It has read its keys again, and has printed no value since the last change arrived")
     }
 
     /// Whether the rule `sees` applies to a copy.
@@ -242,6 +248,7 @@ impl ProgramFacts {
         // A held put has its answer, but the copy can have reported a failure before it.
         let held = own.clone().filter(|write| write.was_held()).flat_map(|write| write.puts());
         let held = held.map(|(key, ..)| (key, true));
+        let is_left_out = |key: &str| self.is_unguarded(no, key) || self.is_on_its_way(copy, key);
         let compared = copy.mentions.compare(&Known {
             copy: no,
             prefix,
@@ -255,6 +262,7 @@ impl ProgramFacts {
                 held.chain(unanswered.map(|put| (put.key, put.settled_micros.is_some()))),
             ),
             prints_all: !program.lines_optional,
+            is_left_out: &is_left_out,
         });
         Some(compared.map_err(|(why, evidence)| match program.lines_optional {
             true => (format!("{why}. If its lines mean something else, give --check"), evidence),

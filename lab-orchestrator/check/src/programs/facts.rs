@@ -16,7 +16,7 @@ use super::locks::Locks;
 use super::mentions::{Mentions, adapt_prefix};
 use super::parallel_watches::{ParallelWatches, Shortfall};
 use super::restarts::Restarts;
-use super::roles::{Roles, is_resignation};
+use super::roles::{Roles, adapt_words, is_resignation};
 use super::store::{Store, in_range};
 use super::writes::{Write, branch};
 use crate::history::Moment;
@@ -207,6 +207,14 @@ impl ProgramFacts {
         }
     }
 
+    /// Whether a program has changed a key so late that a copy need not have heard of it.
+    pub(super) fn is_on_its_way(&self, copy: &CopyFacts, key: &str) -> bool {
+        let (Some(end), Some(last)) = (self.end, self.store.now(key)) else { return false };
+        last.at.at_micros + ON_ITS_WAY_MICROS > end.at_micros
+            && !self.store.written_by_lab.contains_key(key)
+            && !copy.answers_in_doubt.contains_key(key)
+    }
+
     /// Describes the oldest change up to a time that a copy has not got.
     pub(super) fn oldest_missing(&self, copy: MemberNo, until_micros: u64) -> Option<Violation> {
         let missing = self.copies.get(&copy)?.delivery.missing(&self.store);
@@ -257,6 +265,9 @@ impl ProgramFacts {
             ProgramEvent::Line(text) => {
                 let quoted = format!("{no} printed `{text:.200}` at {}", seconds(now.at_micros));
                 let line = Line { at: now, quoted };
+                if program.lines_optional && !roles.is_used() {
+                    program.one_leader.iter_mut().for_each(|words| adapt_words(words, no, text));
+                }
                 let leads = program.one_leader.as_ref().and_then(|words| words.leads(no, text));
                 // A program that was not written for the situation has its own words.
                 let resigns =

@@ -91,7 +91,7 @@ pub(super) struct Mentions {
     /// Whether no line had stated a value before the first event of a watch; `None` until that event.
     prints_only_events: Option<bool>,
     /// Whether the copy has read keys since the last event of a watch.
-    has_read_since_event: bool,
+    pub(super) has_read_since_event: bool,
 }
 
 /// What the lab knows about a copy besides its lines.
@@ -106,6 +106,8 @@ pub(super) struct Known<'a> {
     pub(super) unanswered: BTreeMap<&'a str, bool>,
     /// Whether it must print every key, and not only those without an answer or with a printed value.
     pub(super) prints_all: bool,
+    /// Whether a key that it watches may have another value in its lines.
+    pub(super) is_left_out: &'a dyn Fn(&str) -> bool,
 }
 
 fn is_of_key(letter: char) -> bool {
@@ -416,6 +418,9 @@ impl Mentions {
         for (key, _) in store.existing().filter(|(key, _)| key.starts_with(prefix)) {
             if any_values.len() < 100 {
                 any_values.extend(store.value(key));
+            }
+            if !known.prints_all && known.delivery.has_watched(key) && (known.is_left_out)(key) {
+                continue;
             }
             if known.prints_all
                 || known

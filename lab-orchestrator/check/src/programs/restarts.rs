@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use lab_protocol::{Ended, KeyRange, MemberNo, Process, WatchRequest};
 
+use super::store::Store;
 use crate::history::Moment;
 
 /// Time from its first answer after which a process that replaces a failed one counts as working,
@@ -29,6 +30,10 @@ pub(super) struct Restarts {
     first_answer_micros: Option<u64>,
 }
 
+fn overlap(one: &KeyRange, other: &KeyRange) -> bool {
+    one.contains(&other.key) || other.contains(&one.key)
+}
+
 impl Restarts {
     pub(super) fn process_changed(&mut self, process: &Process, is_signalled: bool) {
         let Process::Down { ended, .. } = process else { return };
@@ -48,7 +53,7 @@ impl Restarts {
     }
 
     pub(super) fn add_read(&mut self, keys: &KeyRange) {
-        self.forgotten.retain(|old| !keys.contains(&old.key) && !old.contains(&keys.key));
+        self.forgotten.retain(|old| !overlap(keys, old));
         self.watched_from_now.retain(|watched| self.forgotten.contains(watched));
         if self.read.len() + self.forgotten.len() < MAX_RANGES {
             self.read.insert(keys.clone());
@@ -56,20 +61,22 @@ impl Restarts {
     }
 
     pub(super) fn watch_opened(&mut self, request: &WatchRequest) {
-        if request.start_revision == 0 && self.forgotten.contains(&request.keys) {
-            self.watched_from_now.insert(request.keys.clone());
+        if request.start_revision == 0 {
+            let watched = self.forgotten.iter().filter(|old| overlap(&request.keys, old));
+            self.watched_from_now.extend(watched.cloned());
         }
     }
 
     /// Says why the present process may not have the keys that the copy has got.
-    pub(super) fn doubt(&self, copy: MemberNo, now_micros: u64) -> Option<String> {
+    pub(super) fn doubt(&self, copy: MemberNo, store: &Store, now_micros: u64) -> Option<String> {
         let is_steady = self.first_answer_micros.is_some_and(|at| at + STEADY_MICROS <= now_micros);
         if self.has_failed && !is_steady {
             return Some(format!(
                 "{copy} has ended with an error, and no new process has stayed up"
             ));
         }
-        let keys = self.watched_from_now.first()?.to_string();
+        let has_keys = |keys: &&KeyRange| store.keys_in(keys).any(|key| store.value(key).is_some());
+        let keys = self.watched_from_now.iter().find(has_keys)?.to_string();
         Some(format!(
             "the new process of {copy} watches `{keys:.100}` from now, but only an earlier one has read \
              these keys"

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use lab_protocol::{MemberNo, Process};
-use lab_scenario::{places_of, without_escapes};
+use lab_scenario::{LeaderWords, places_of, without_escapes};
 
 use super::exits::Line;
 use super::locks::{Locks, Tenure};
@@ -48,6 +48,14 @@ pub(super) fn is_resignation(copy: MemberNo, text: &str) -> bool {
     };
     let counts = |at: usize| !is_denied(at) && !is_about_another(at);
     RESIGNATIONS.iter().any(|words| places_of(&text, words).any(counts))
+}
+
+/// Replaces a situation's words by those of an election, if this line begins a leadership only with them.
+pub(super) fn adapt_words(words: &mut LeaderWords, copy: MemberNo, text: &str) {
+    let usual = LeaderWords { from: "leading".into(), until: "following".into() };
+    if words.leads(copy, text).is_none() && usual.leads(copy, text) == Some(true) {
+        *words = usual;
+    }
 }
 
 #[derive(Clone, Debug)]

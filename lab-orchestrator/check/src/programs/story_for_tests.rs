@@ -272,8 +272,8 @@ impl Story {
     }
 }
 
-/// Returns the facts of a story. Each part is `wait`, `lab KEY VALUE`, `watch NUMBER`, `crash` or
-/// `down` for the member, or begins with the number of a copy.
+/// Returns the facts of a story. Each part is `wait`, `end`, `lab KEY VALUE`, `watch NUMBER`,
+/// `crash` or `down` for the member, or begins with the number of a copy.
 pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
     let mut story = Story {
         script: Script::new(1),
@@ -287,11 +287,13 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
         story.add(Event::Program { copy, event: ProgramEvent::Planned("app".into()) });
         story.add(Event::Program { copy, event: ProgramEvent::Configured(Box::default()) });
     }
-    for part in text.split(", ") {
+    let ending = if text.contains(", end, ") { &[][..] } else { &["wait", "end"] };
+    for part in text.split(", ").chain(ending.iter().copied()) {
         match Vec::from_iter(part.split(' '))[..] {
             ["wait"] => story.script = story.script.wait(3_000),
             ["crash"] => story.script = story.script.asked(Command::Crash { member: MemberNo(1) }),
             ["watch", number] => story.watch = WatchId(number.parse().unwrap()),
+            ["end"] => story.add(Event::Step { number: 2, text: THE_END.into() }),
             ["down"] => story.script = story.script.down(1),
             ["lab", key, value] => {
                 let call = Call::Put { key: key.into(), value: value.into() };
@@ -306,7 +308,6 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
             _ => story.of_copy(MemberNo(100 + part[..1].parse::<u8>().unwrap()), &part[2..]),
         }
     }
-    story.script = story.script.wait(3_000).then(Event::Step { number: 2, text: THE_END.into() });
     let mut facts = ProgramFacts::of(&[Program {
         rules: vec![CallRule::Watches, CallRule::Locks, CallRule::Retries],
         one_leader: Some(LeaderWords { from: "leads".into(), until: "follows".into() }),

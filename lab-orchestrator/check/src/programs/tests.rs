@@ -505,7 +505,7 @@ fn a_new_process_must_have_the_keys_and_stay_up() {
         ("1 ends 0, 1 up, 1 reads, 1 ends 0", true),
         ("1 ends 1, 1 stop", true),
     ] {
-        let facts = facts_of(&format!("1 reads, {rest}"), 1, true);
+        let facts = facts_of(&format!("lab k/1 a, 1 polls k/1, {rest}"), 1, true);
         assert_eq!(facts.holds(&in_sync, &[MemberNo(101)].into(), START), expected, "{rest}");
     }
 }
@@ -533,4 +533,12 @@ fn a_last_write_without_a_comparison_and_an_answer_is_a_doubt() {
 fn a_job_that_a_former_holder_submits_is_no_sure_violation() {
     let story = "1 takes lock, 2 creates jobs/1, lab lock -, 2 takes lock, 1 creates jobs/2, 2 evicts jobs/2";
     check("locks", 2, &[(story, Unknown)]);
+}
+
+#[test]
+fn a_waiting_copy_that_begins_to_write_the_key_of_the_holder_is_a_doubt() {
+    let start =
+        "1 takes lock, 1 attaches x 101, 2 connects, 2 cut, 1 crash, 1 ends 137, lab lock -";
+    let with_lock = format!("{start}, 2 takes lock, 2 attaches x 102");
+    check("locks", 2, &[(&with_lock, Valid), (&format!("{start}, 2 attaches x 102"), Unknown)]);
 }

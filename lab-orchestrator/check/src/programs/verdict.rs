@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use lab_protocol::{CheckResult, Judgement, MemberNo};
-use lab_scenario::CallRule;
+use lab_scenario::{CallRule, LeaderWords};
 
 use super::conditions::OUTPUT_CUT;
 use super::facts::{CopyFacts, ProgramFacts};
@@ -93,7 +93,10 @@ impl ProgramFacts {
                 ),
                 CallRule::Locks => (
                     "no write of a copy that has lost its lock is applied",
-                    fence::judge(self, &numbers, evidence(has_roles)),
+                    name_unused_words(
+                        fence::judge(self, &numbers, evidence(has_roles)),
+                        program.one_leader.as_ref().filter(|_| !has_roles),
+                    ),
                 ),
                 CallRule::Retries => (
                     "a write with an unknown outcome is not applied twice",
@@ -242,6 +245,16 @@ fn watches(
             )),
         )),
     }
+}
+
+/// Adds the words for the roles that no copy has printed. The program can have other ones.
+fn name_unused_words(mut finding: Finding, words: Option<&LeaderWords>) -> Finding {
+    if let Some(LeaderWords { from, until }) =
+        words.filter(|_| finding.judgement != Judgement::Invalid)
+    {
+        finding.because += &format!(". No line was judged: role lines have `{from}` and `{until}`");
+    }
+    finding
 }
 
 /// Returns the worst result of the copies. A valid one has the reasons of all.

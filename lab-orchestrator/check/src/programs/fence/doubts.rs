@@ -126,6 +126,13 @@ impl<'a> Fence<'a> {
                 write.copy
             ));
         }
+        if let Some(Applied { write, key, .. }) = self.work_without_lock() {
+            return Some(format!(
+                "{} wrote `{key:.100}` without the lock, and only holders had written it before. The copy \
+                 may take itself for the holder. {ADVICE}",
+                write.copy
+            ));
+        }
         if let Some((write, key)) = self.foreign_revoke() {
             return Some(format!(
                 "{} revoked the lease of `{key:.100}`, and a revoke cannot compare the lock. Delete the \
@@ -139,6 +146,30 @@ impl<'a> Fence<'a> {
                  refused, yet the copy may take itself for the holder",
                 write.copy
             ));
+        }
+        None
+    }
+
+    /// Returns a put by a copy without a lock, after its first fault, to a key that until then only
+    /// other copies have put, as holders.
+    fn work_without_lock(&self) -> Option<&Applied<'a>> {
+        let mut first_holders = BTreeMap::new();
+        let mut open_to_all = BTreeSet::new();
+        for (applied, standing) in self.applied.iter().filter(|(change, _)| change.put.is_some()) {
+            let Applied { write, key, .. } = *applied;
+            if matches!(standing, Standing::Holds) {
+                first_holders.entry(key).or_insert(write.copy);
+                continue;
+            }
+            let fault = self.facts.copies.get(&write.copy)?.contact.first_met;
+            if open_to_all.insert(key)
+                && first_holders.get(key).is_some_and(|holder| *holder != write.copy)
+                && fault.is_some_and(|fault| fault.seq < write.invoked.seq)
+                && !self.is_exempt(write.copy, key)
+                && !write.puts().any(|(other, ..)| self.facts.locks.is_claimed(other))
+            {
+                return Some(applied);
+            }
         }
         None
     }

@@ -181,7 +181,8 @@ fn usual_log_lines_do_not_fail_a_right_program() {
             ("lab k/1 2, lab k/1 4, 1 says k/1 (version 2) = 4", Valid),
             (&cache("synced", "reads"), Unknown),
             (&cache("synced", "hears"), Invalid),
-            (&cache("k/1=x", "reads"), Invalid),
+            (&cache("k/1=x", "reads"), Unknown),
+            (&cache("k/1=x", "reads, 1 says k/1=y"), Invalid),
         ],
     );
 }
@@ -332,4 +333,15 @@ fn a_cache_has_time_to_apply_a_deletion() {
         format!("lab k/1 a, lab k/2 b, 1 watches, lab k/1 -, 1 hears, {old}, {old}, wait, {rest}")
     };
     check("sees", 1, &[(&story("1 says k/2=b"), Valid), (&story(old), Invalid)]);
+}
+
+#[test]
+fn the_words_of_an_election_count_in_each_situation() {
+    check(".one_leader", 2, &[("1 says leading, 2 says leading", Invalid)]);
+}
+
+#[test]
+fn a_watcher_need_not_print_its_own_last_write() {
+    let story = "lab k/1 a, 1 watches, 1 puts k/me up, 1 says k/1=a k/me=up, end, 1 puts k/me down";
+    check(".sees", 1, &[(story, Valid)]);
 }
