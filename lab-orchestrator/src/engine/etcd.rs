@@ -118,6 +118,7 @@ impl Etcd {
         MemberFiles {
             log: "member/wal",
             log_ending: ".wal",
+            flip_in_log: super::etcd_wal::flip_in_records,
             state: "member/snap/db",
             snapshot: "member/snap",
             snapshot_ending: ".snap",

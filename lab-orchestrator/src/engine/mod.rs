@@ -17,6 +17,7 @@
 mod addresses;
 pub mod control;
 mod etcd;
+mod etcd_wal;
 mod raft_node;
 mod restored;
 mod start_settings;

@@ -13,6 +13,8 @@ pub struct MemberFiles {
     pub log: &'static str,
     /// Suffix of a segment's name.
     pub log_ending: &'static str,
+    /// Flips bits in the bytes of a segment, so that the member finds a wrong checksum.
+    pub flip_in_log: fn(&mut [u8]),
     /// Path of the state's database.
     pub state: &'static str,
     /// Directory of the snapshots.
@@ -26,6 +28,7 @@ impl MemberFiles {
     pub const OF_RAFT_NODE: Self = Self {
         log: "member/wal",
         log_ending: ".wal",
+        flip_in_log: flip_in_each_block,
         state: "member/state.redb",
         snapshot: "member/snap",
         snapshot_ending: "/db",
@@ -43,7 +46,8 @@ impl MemberFiles {
         damage: Damage,
     ) -> Result<String, String> {
         let path = self.find(files, data_dir, file)?;
-        damage_file(files, &path, damage)
+        let flip = if file == MemberFile::Log { self.flip_in_log } else { flip_in_each_block };
+        damage_file(files, &path, damage, flip)
             .map_err(|error| format!("{} cannot be damaged: {error}", path.display()))?;
         Ok(path.strip_prefix(data_dir).unwrap_or(&path).display().to_string())
     }
@@ -86,23 +90,29 @@ fn newest(files: &dyn Files, dir: PathBuf, suffix: &str) -> PathBuf {
 /// Size of a disk block in bytes: a disk writes or loses it as a whole.
 const BLOCK: usize = 4096;
 
-/// Damages a file, but not the zeros at its end, which only reserve space. [`Damage::BitFlip`]
-/// flips a bit in each block: if only one block were damaged, the member would possibly never read
-/// it.
-fn damage_file(files: &dyn Files, path: &Path, damage: Damage) -> std::io::Result<()> {
+/// Flips a bit in each block: if only one block were damaged, the member would possibly never read it.
+fn flip_in_each_block(bytes: &mut [u8]) {
+    for block in bytes.chunks_mut(BLOCK) {
+        if let Some(last) = block.iter().rposition(|byte| *byte != 0) {
+            block[last / 2] ^= 1;
+        }
+    }
+}
+
+/// Damages a file, but not the zeros at its end, which only reserve space.
+fn damage_file(
+    files: &dyn Files,
+    path: &Path,
+    damage: Damage,
+    flip: fn(&mut [u8]),
+) -> std::io::Result<()> {
     let mut bytes = files.read(path)?;
     let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     if written == 0 {
         return Err(std::io::Error::other("nothing was written to it yet"));
     }
     match damage {
-        Damage::BitFlip => {
-            for block in bytes.chunks_mut(BLOCK) {
-                if let Some(last) = block.iter().rposition(|byte| *byte != 0) {
-                    block[last / 2] ^= 1;
-                }
-            }
-        }
+        Damage::BitFlip => flip(&mut bytes),
         Damage::Truncate => bytes.truncate(written - (written / 3).max(1)),
     }
     // Overwrite it in place: a process that has it open would not see a new file of that name.
@@ -121,12 +131,13 @@ mod tests {
     fn only_written_bytes_are_damaged() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("log");
+        let damage = |damage| damage_file(&RealFiles, &path, damage, flip_in_each_block);
         std::fs::write(&path, [7, 7, 7, 7, 7, 7, 0, 0, 0, 0]).expect("written");
-        damage_file(&RealFiles, &path, Damage::BitFlip).expect("damaged");
+        damage(Damage::BitFlip).expect("damaged");
         assert_eq!(std::fs::read(&path).expect("read"), [7, 7, 6, 7, 7, 7, 0, 0, 0, 0]);
-        damage_file(&RealFiles, &path, Damage::Truncate).expect("damaged");
+        damage(Damage::Truncate).expect("damaged");
         assert_eq!(std::fs::read(&path).expect("read"), [7, 7, 6, 7]);
         std::fs::write(&path, [0; 4]).expect("written");
-        assert!(damage_file(&RealFiles, &path, Damage::BitFlip).is_err());
+        assert!(damage(Damage::BitFlip).is_err());
     }
 }
