@@ -13,12 +13,16 @@
 use std::ffi::OsStr;
 use std::io::{self, Read as _, Write as _};
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, wait};
 
 /// The first argument that makes `raft-lab` a keeper. The second one is a line for `sh`.
 pub const KEEPER_ARGUMENT: &str = "--keep-program";
+
+/// Time in which the shell starts the program. A SIGTERM during that start can reach only the shell,
+/// which then waits for the program for ever.
+const START_TIME: Duration = Duration::from_millis(200);
 
 /// Runs a line to its end, and returns its exit code as a shell does.
 pub fn keep(line: &OsStr) -> io::Result<u8> {
@@ -43,6 +47,7 @@ pub fn keep(line: &OsStr) -> io::Result<u8> {
 }
 
 fn pass_signals(shell: Pid) {
+    let started = Instant::now();
     // Errors mean that the program or the lab has ended.
     for byte in io::stdin().lock().bytes().map_while(Result::ok) {
         match Signal::from_named_raw(byte.into()) {
@@ -51,6 +56,7 @@ fn pass_signals(shell: Pid) {
                 io::stderr().write_all(&[byte]).ok();
             }
             Some(signal @ (Signal::TERM | Signal::CONT)) => {
+                std::thread::sleep(START_TIME.saturating_sub(started.elapsed()));
                 // The program ends its own daemons after SIGTERM.
                 kill_process_group(shell, signal).ok();
                 signal_all(shell, Signal::CONT, "RSDItZX");

@@ -207,10 +207,14 @@ impl ProgramFacts {
         }
     }
 
-    /// Whether a program has changed a key so late that a copy need not have heard of it.
+    /// Whether a program has changed a key so late that a copy need not have heard of it: at the end of
+    /// the run, or of the copy.
     pub(super) fn is_on_its_way(&self, copy: &CopyFacts, key: &str) -> bool {
-        let (Some(end), Some(last)) = (self.end, self.store.now(key)) else { return false };
-        last.at.at_micros + ON_ITS_WAY_MICROS > end.at_micros
+        let is_late = match (self.end, self.store.now(key)) {
+            (Some(end), Some(last)) => last.at.at_micros + ON_ITS_WAY_MICROS > end.at_micros,
+            _ => copy.exits.signal.is_some(),
+        };
+        is_late
             && !self.store.written_by_lab.contains_key(key)
             && !copy.answers_in_doubt.contains_key(key)
     }

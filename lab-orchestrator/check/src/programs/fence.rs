@@ -78,10 +78,17 @@ impl<'a> Fence<'a> {
         let with_standing = |applied: Applied<'a>| {
             let timeline = timelines.get(&applied.write.copy)?;
             let earlier = timeline.partition_point(|(from, _)| *from <= applied.revision);
-            let standing = match timeline[..earlier].last() {
-                Some((_, standing @ (Standing::Holds | Standing::Lost(..)))) => *standing,
-                Some((_, Standing::Free)) | None => after_release(&applied, &tenures),
+            // A held write belongs to the tenure in which it was sent, also if its copy has the next one.
+            let is_loss_on_the_way = |(_, standing): &&(i64, Standing<'a>)| {
+                matches!(standing, Standing::Lost(tenure, end)
+                    if (tenure.began.seq..end.at.seq).contains(&applied.write.invoked.seq))
             };
+            let if_held = if applied.write.was_held() { &timeline[..earlier] } else { &[] };
+            let standing =
+                match if_held.iter().find(is_loss_on_the_way).or(timeline[..earlier].last()) {
+                    Some((_, standing @ (Standing::Holds | Standing::Lost(..)))) => *standing,
+                    Some((_, Standing::Free)) | None => after_release(&applied, &tenures),
+                };
             Some((applied, standing))
         };
         let all = applied(&facts.writes, &facts.store).into_iter();
@@ -195,14 +202,22 @@ impl<'a> Fence<'a> {
             let Standing::Lost(tenure, end) = *standing else { return None };
             // Without an answer only its value speaks for it, and its comparison has failed.
             let is_refused = applied.write.is_unknown()
-                && applied
-                    .write
-                    .compare()
-                    .iter()
-                    .any(|it| it.key == tenure.key && self.names_holder(tenure.copy, it))
+                && applied.write.compare().iter().any(|compare| {
+                    compare.key == tenure.key
+                        && self.names_holder(tenure.copy, compare)
+                        && !self.had_value(compare, applied.revision)
+                })
                 && !self.facts.locks.is_claimed(applied.key);
             (!is_refused).then_some((applied, tenure, end))
         })
+    }
+
+    /// Whether a key had the compared value just before a revision, as a lock has in its copy's next tenure.
+    fn had_value(&self, compare: &Compare, revision: i64) -> bool {
+        let CompareTarget::Value(value) = &compare.target else { return false };
+        let mut versions = self.facts.store.versions(&compare.key).iter();
+        let before = versions.rfind(|version| version.revision < revision);
+        before.is_some_and(|version| version.value.as_ref() == Some(value))
     }
 
     /// Describes the first late write to a key with this guard, and says what would prevent it.
@@ -322,4 +337,5 @@ const ADVICE: &str = "Compare the lock's key in the same transaction; if the key
                       name it with --unguarded";
 
 const WEAK_COMPARISON: &str = "Its comparison also holds without its lock. Compare for equality: the \
-                               create revision or the lease of the lock, or a value with $COPY in it";
+                               create revision or the lease of the lock, or a value that is \
+                               new for each claim";

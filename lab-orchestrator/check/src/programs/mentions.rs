@@ -264,6 +264,14 @@ fn dismisses(before_key: &str) -> bool {
     })
 }
 
+/// Whether the text after a key says that it has no value, as `: None` does.
+fn states_no_value(rest: &str) -> bool {
+    let first = rest.split(|letter: char| !letter.is_alphanumeric()).find(|word| !word.is_empty());
+    first.is_some_and(|word| {
+        ["none", "null", "nil", "undefined"].contains(&word.to_lowercase().as_str())
+    })
+}
+
 /// Whether a line cannot tell two values apart, because the lab has kept only their equal beginnings.
 fn look_alike(one: &str, other: &str) -> bool {
     let start = |value| beginning_of_cut_value(value).unwrap_or(value);
@@ -387,6 +395,18 @@ impl Mentions {
         (has_failed && !last.announces_retry).then_some(&last.newest)
     }
 
+    /// The last line that names a key, unless it reports a failure or has the key's present value.
+    pub(super) fn possible_success(&self, key: &str, prefix: &str, store: &Store) -> Option<&Line> {
+        let (rest, last) = *self.of_key(key, store).first()?;
+        let present = BTreeSet::from_iter(store.value(key));
+        let is_true = last.is_failure
+            || last.announces_retry
+            || denies_storing(&last.newest)
+            || !last.is_bare && reports(rest, &FAILURE)
+            || stated(rest, prefix, &present).is_some();
+        (!is_true).then_some(&last.newest)
+    }
+
     /// Whether a line has stated one of the values of this key.
     pub(super) fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
         let values = store.values_of(key);
@@ -451,6 +471,7 @@ impl Mentions {
         let is_statement = |(rest, mention): &&(&str, &Mention)| {
             stated(rest, prefix, &values).is_some()
                 || rest.starts_with('=')
+                || states_no_value(rest) && !known.written.contains_key(key)
                 || was_deleted && mention.is_deletion
         };
         let Some(&(last_rest, last)) = mentions.first() else {

@@ -67,7 +67,8 @@ impl Story {
         self.add(Event::ChangesSeen(Box::new(seen)));
     }
 
-    /// Makes a transaction with one operation. `how` says what happens to it.
+    /// Makes a transaction with one operation. `how` says what happens to it. A `+` separates the
+    /// compared keys.
     fn txn(&mut self, copy: MemberNo, how: &str, compared: Option<&str>, operation: &TxnOp) {
         let op = OpId(self.script.events.len() as u64);
         let target = match how {
@@ -75,7 +76,11 @@ impl Story {
             _ => CompareTarget::CreateRevision(0),
         };
         let result = if how == "below" { CompareResult::Less } else { CompareResult::Equal };
-        let compare = compared.map(|key| Compare { key: key.into(), result, target });
+        let compare = compared.into_iter().flat_map(|keys| keys.split('+')).map(|key| Compare {
+            key: key.into(),
+            result,
+            target: target.clone(),
+        });
         let mut then = vec![operation.clone()];
         if how == "commits" {
             then.push(TxnOp::Put { key: "result".into(), value: String::new(), lease: 0 });
@@ -91,7 +96,7 @@ impl Story {
                 self.of_copy(copy, if part.is_empty() { "revokes lock" } else { part });
             }
         }
-        let succeeded = !matches!(how, "refused" | "weak" | "lost" | "expired");
+        let succeeded = !matches!(how, "refused" | "denied" | "weak" | "lost" | "expired");
         let result = match operation {
             TxnOp::Range { .. } => TxnResult::Range(self.rows.clone()),
             TxnOp::Put { key, value, lease } if succeeded => {
@@ -161,6 +166,7 @@ impl Story {
                 self.while_held = parts.join(" ");
                 self.txn(copy, "held", None, &put(key, value, 0));
             }
+            ["loses", key] => self.change(key, "-", 0),
             ["floods"] => self.add(event(ProgramEvent::OutputCut)),
             ["pause"] => self.add(process(Process::Paused { pid: 1 })),
             ["up"] => self.add(process(Process::Up { pid: 1 })),
@@ -246,7 +252,13 @@ impl Story {
             ["probes", key] => {
                 self.txn(copy, "counts", None, &TxnOp::Range { keys: KeyRange::one(key) })
             }
-            [how @ ("under" | "below"), lock, key] => {
+            ["prunes", key] => self.txn(
+                copy,
+                "releases",
+                Some("lock"),
+                &TxnOp::Delete { keys: KeyRange::one(key) },
+            ),
+            [how @ ("under" | "below" | "denied"), lock, key] => {
                 self.txn(copy, how, Some(lock), &put(key, "1", 0))
             }
             ["grants"] => self.lease_call(copy, Call::LeaseGrant { ttl_seconds: 5 }, 999, None),

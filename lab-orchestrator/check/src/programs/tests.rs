@@ -542,3 +542,26 @@ fn a_waiting_copy_that_begins_to_write_the_key_of_the_holder_is_a_doubt() {
     let with_lock = format!("{start}, 2 takes lock, 2 attaches x 102");
     check("locks", 2, &[(&with_lock, Valid), (&format!("{start}, 2 attaches x 102"), Unknown)]);
 }
+
+#[test]
+fn a_refusal_by_the_lock_proves_no_other_comparison() {
+    let story = |work| {
+        format!(
+            "1 takes lock, 1 {work}, lab lock -, 2 takes lock, 2 fenced phase, 1 denied lock+phase x"
+        )
+    };
+    check(
+        "locks",
+        2,
+        &[
+            (&story("under lock+phase y"), Valid),
+            (&story("under phase y"), Unknown),
+            (&story("prunes y"), Unknown),
+        ],
+    );
+}
+
+#[test]
+fn a_held_write_is_late_also_in_the_next_tenure_of_its_copy() {
+    check("locks", 2, &[("1 takes lock, 1 held x a while loses lock; takes lock", Invalid)]);
+}

@@ -14,6 +14,9 @@ use crate::{Finding, seconds};
 /// Number of the lines about writes without an answer that a verdict quotes.
 const MAX_QUOTED_LINES: usize = 5;
 
+/// Time by which a line from before a call can reach the journal after it, microseconds.
+const LINE_DELAY_MICROS: u64 = 200_000;
+
 impl ProgramFacts {
     /// The result of each rule that applies, on all events so far.
     pub(crate) fn results(&self) -> Vec<CheckResult> {
@@ -104,11 +107,14 @@ impl ProgramFacts {
                 ),
             };
             let lacks_calls = any(&|copy| copy.contact.has_too_many_calls);
-            let finding = if lacks_calls {
+            let mut finding = if lacks_calls {
                 Finding::unknown("the lab has not recorded all calls")
             } else {
                 finding
             };
+            if any(&|copy| copy.settings.iter().any(|settings| !settings.unguarded.is_empty())) {
+                finding.because += ". The keys of --unguarded were not judged";
+            }
             all.push((rule.word(), guards, finding));
         }
         all
@@ -166,6 +172,28 @@ impl ProgramFacts {
         })
     }
 
+    /// Finds a line that can report the success of a put which was never applied.
+    fn success_of_a_lost_put(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
+        let (program, _) = &self.programs[copy.program];
+        let prefix =
+            program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
+        retries::unanswered(self, &[no]).into_iter().find_map(|put| {
+            let key = put.key;
+let sent = put.write.invoked;
+            let line = copy.mentions.possible_success(key, prefix, &self.store)?;
+            let is_unchanged = self.store.now(key).is_none_or(|last| last.at.seq < sent.seq);
+            let is_stored = put.write.puts().any(|(_, value, _)| self.store.value(key) == Some(value));
+            let is_result = line.at.at_micros > sent.at_micros + LINE_DELAY_MICROS;
+            (is_unchanged && !is_stored && is_result).then(|| {
+                Finding::unknown(format!(
+                    "the put of `{key:.100}` was never applied, and {}. The lab cannot tell whether this \
+                     reports a failure: give --check",
+                    line.quoted
+                ))
+            })
+        })
+    }
+
     fn sees(&self, no: MemberNo, copy: &CopyFacts) -> Finding {
         let prefix = self.programs[copy.program].0.sees.as_ref();
         let stale = prefix
@@ -181,6 +209,14 @@ impl ProgramFacts {
                 line.quoted
             )),
             Some(Ok(_)) if let Some(doubt) = self.failure_of_a_removed_key(no, copy) => doubt,
+            Some(Ok(_)) if let Some(doubt) = self.success_of_a_lost_put(no, copy) => doubt,
+            Some(Ok(_))
+                if let Some(doubt) = self
+                    .lines_after_lost_answers(no, copy)
+                    .filter(|finding| finding.judgement == Judgement::Unknown) =>
+            {
+                doubt
+            }
             Some(Ok(_)) if let Some(key) = self.unprinted_key(copy) => Finding::valid(format!(
                 "no line disagrees, but none has a value of `{key:.100}` as it is stored, so this key \
                  was not judged"

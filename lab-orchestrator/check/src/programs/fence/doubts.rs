@@ -4,6 +4,7 @@
 //! evidence shows the roles, and every other write of a holder is tied to its lock.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use lab_protocol::{
     Call, Compare, CompareResult, CompareTarget, MemberNo, Outcome, TxnOp, TxnResult,
@@ -91,7 +92,7 @@ impl<'a> Fence<'a> {
         if let Some((write, lock)) = self.weakly_fenced_write() {
             return Some(format!(
                 "a write of {} compares `{lock:.100}` in a way that also holds for the next holder. \
-                 Compare its create revision, its lease, or a value of this copy alone",
+                 Compare its create revision, its lease, or a value that is new for each claim",
                 write.copy
             ));
         }
@@ -186,18 +187,26 @@ impl<'a> Fence<'a> {
         let locks = &self.facts.locks;
         self.writes.iter().find_map(|write| {
             let weak = write.compare().iter().find(|compare| locks.is_claimed(&compare.key))?;
-            let is_work = write.puts().any(|(key, ..)| !locks.is_claimed(key));
+            let is_work = write.operations().any(|operation| match operation {
+                TxnOp::Put { key, .. } => !locks.is_claimed(key),
+                TxnOp::Delete { keys } => !self.is_exempt(write.copy, &keys.key),
+                TxnOp::Range { .. } => false,
+            });
             let is_fenced =
                 write.compare().iter().any(|compare| self.names_holder(write.copy, compare));
             (is_work && !is_fenced).then_some((*write, weak.key.as_str()))
         })
     }
 
-    /// Whether a write compares its lock, or the key of one of these proven fencing tokens.
+    /// Whether a write compares its lock, or a key in the way of one of these proven fencing tokens.
     fn is_fenced(&self, write: &Write, tokens: &[&Compare]) -> bool {
         write.compare().iter().any(|compare| {
             self.names_holder(write.copy, compare)
-                || tokens.iter().any(|token| token.key == compare.key)
+                || tokens.iter().any(|token| {
+                    token.key == compare.key
+                        && token.result == compare.result
+                        && discriminant(&token.target) == discriminant(&compare.target)
+                })
         })
     }
 
@@ -248,11 +257,17 @@ impl<'a> Fence<'a> {
 
     /// Returns the comparisons of a refused write that can be fencing tokens: another copy has changed
     /// their key, and the copy has not read a new operand for each write. Such a compare-and-swap is
-    /// refused only once.
+    /// refused only once. A write that also compares a lock proves nothing about its other keys.
     fn tokens_of(&self, refused: &'a Write) -> impl Iterator<Item = &'a Compare> {
         let copy = refused.copy;
+        let has_lock =
+            refused.compare().iter().any(|compare| self.facts.locks.is_claimed(&compare.key));
         refused.compare().iter().filter(move |compare| {
             let Compare { key, result, target } = compare;
+            let has_one_value = self.facts.store.values_of(key).len() < 2;
+            if has_lock || has_one_value && matches!(target, CompareTarget::Value(_)) {
+                return false;
+            }
             let is_swap = match target {
                 CompareTarget::ModRevision(_) | CompareTarget::Version(_) => true,
                 CompareTarget::Value(_) => *result == CompareResult::Equal,

@@ -345,3 +345,27 @@ fn a_watcher_need_not_print_its_own_last_write() {
     let story = "lab k/1 a, 1 watches, 1 puts k/me up, 1 says k/1=a k/me=up, end, 1 puts k/me down";
     check(".sees", 1, &[(story, Valid)]);
 }
+
+#[test]
+fn other_words_about_a_lost_put_are_a_doubt() {
+    let story = |key, line| {
+        format!(
+            "lab k/1 new, 1 says k/1 new, 1 lost {key} paid, wait, 1 reads, 1 says {key} {line}"
+        )
+    };
+    check(
+        ".sees",
+        1,
+        &[
+            (&story("k/2", "stored"), Unknown),
+            (&story("k/1", "paid"), Unknown),
+            (&story("k/1", "is still new"), Valid),
+            (&story("k/2", "has failed"), Valid),
+        ],
+    );
+}
+
+#[test]
+fn a_stored_key_that_is_printed_as_none_is_wrong() {
+    check("sees", 1, &[("lab k/1 a, 1 says k/1: a, 1 says k/1: None", Invalid)]);
+}
