@@ -62,7 +62,8 @@ pub(super) fn judge(
     }
     let fence = Fence::new(facts, copies);
     fence
-        .violation()
+        .foreign_put()
+        .or_else(|| fence.violation())
         .or_else(|| fence.late_claim())
         .unwrap_or_else(|| fence.without_violation(other_evidence))
 }
@@ -236,6 +237,23 @@ impl<'a> Fence<'a> {
         let has_failed = matches!(write.outcome(), Some(Outcome::Txn(answer)) if !answer.succeeded);
         let advice = if compares_lock && !has_failed { WEAK_COMPARISON } else { ADVICE };
         Some((why, advice, vec![write.invoked.seq, end.at.seq]))
+    }
+
+    /// Finds a lock that a step or another client has overwritten. It keeps its create revision, so a right
+    /// comparison still holds.
+    fn foreign_put(&self) -> Option<Finding> {
+        let (Tenure { key, .. }, _) = self.lost.iter().find(|(tenure, end)| {
+            let mut versions = self.facts.store.versions(&tenure.key).iter();
+            let put =
+                versions.find(|version| version.revision == end.revision && version.lease == 0);
+            put.and_then(|version| version.value.as_deref()).is_some_and(|value| {
+                self.facts.locks.is_claimed(&tenure.key)
+                    && !self.value_senders.contains_key(&(tenure.key.as_str(), value))
+            })
+        })?;
+        Some(Finding::unknown(format!(
+            "a step or another client has overwritten the lock `{key:.100}`. Give the lock another name"
+        )))
     }
 
     fn violation(&self) -> Option<Finding> {

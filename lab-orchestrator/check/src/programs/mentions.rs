@@ -407,6 +407,12 @@ impl Mentions {
         (!is_true).then_some(&last.newest)
     }
 
+    /// The last line that names a key, if it announces a retry.
+    pub(super) fn announced_retry(&self, key: &str, store: &Store) -> Option<&Line> {
+        let (_, last) = *self.of_key(key, store).first()?;
+        last.announces_retry.then_some(&last.newest)
+    }
+
     /// Whether a line has stated one of the values of this key.
     pub(super) fn states_value(&self, key: &str, prefix: &str, store: &Store) -> bool {
         let values = store.values_of(key);
@@ -498,7 +504,9 @@ impl Mentions {
                 (stating, ". It must find out the result of a write without an answer")
             }
             _ if !is_stated => (stating, ""),
-            Some(true) if last.announces_retry => return Ok(()),
+            Some(is_settled) if last.announces_retry && (*is_settled || !known.prints_all) => {
+                return Ok(());
+            }
             Some(_) if last.is_failure || !last.is_bare && fails_after(last_rest, value) => {
                 (last, ", which reports a failure")
             }

@@ -146,8 +146,8 @@ pub(super) fn judge(
     };
     let rests_on = other_evidence.map(|it| format!("{it} show its results"));
     Finding::valid(format!(
-        "writes without an answer: {}, of which the lab has dropped {lost}; the calls show none \
-         that was applied twice{}; {}. Only the code that wrote {tested} has met a lost answer, and \
+        "writes without an answer: {}, of which the lab has dropped {lost}; the calls show no \
+         harmful retry{}; {}. Only the code that wrote {tested} has met a lost answer, and \
          {late}. A retry under a new key with a new or a usual value looks like the next write, and \
          one after the end of the run is not seen",
         unanswered.len(),

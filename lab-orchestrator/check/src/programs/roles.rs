@@ -16,6 +16,9 @@ use crate::{Finding, Violation, seconds};
 /// the change of a lock can be apart. Microseconds.
 const WAKING_MICROS: u64 = 2_000_000;
 
+/// Age of a key from which on it is not the cause of a new leadership, microseconds.
+const REGISTERED_MICROS: u64 = 5_000_000;
+
 /// Number of lines that ended a leadership which a verdict quotes.
 const MAX_QUOTED: usize = 3;
 
@@ -255,9 +258,29 @@ impl Roles {
         self.two_leaders.clone().or(late).map(invalid).or_else(|| self.claim_without_lock(locks?))
     }
 
+    /// Returns the keys that only one copy claims, and that it has also had without saying that it leads.
+    fn registrations<'a>(&self, locks: &'a Locks) -> BTreeSet<&'a str> {
+        let is_silent = |tenure: &&Tenure| {
+            let events = tenure.began.seq..tenure.end.map_or(u64::MAX, |end| end.at.seq);
+            let first = self
+                .beginnings
+                .iter()
+                .find(|(copy, line)| *copy == tenure.copy && events.contains(&line.at.seq));
+            first.is_none_or(|(_, line)| {
+                tenure.began.at_micros + REGISTERED_MICROS < line.at.at_micros
+                    && self.pause_at(tenure.copy, line).is_none()
+            })
+        };
+        let records = locks.tenures().filter(|tenure| locks.is_record(&tenure.lock));
+        records.filter(is_silent).map(|tenure| tenure.lock.as_str()).collect()
+    }
+
     /// Finds a copy that began to lead without the lock, although its other claims had one.
     fn claim_without_lock(&self, locks: &Locks) -> Option<Finding> {
-        let tenures = Vec::from_iter(locks.tenures());
+        let registrations = self.registrations(locks);
+        let tenures = Vec::from_iter(
+            locks.tenures().filter(|tenure| !registrations.contains(tenure.lock.as_str())),
+        );
         let lock_of = |(copy, line): &(MemberNo, Line)| {
             let said = line.at.at_micros;
             let decided = self.pause_at(*copy, line).map_or(said, |pause| pause.start);
@@ -278,7 +301,8 @@ impl Roles {
                     && !self.job_locks.contains(&tenure.lock)
                     && tenure.end.is_none_or(|end| line.at.seq < end.at.seq)
             };
-            lock_of(beginning).and(tenures.iter().find(is_kept))
+            let kept = tenures.iter().filter(is_kept);
+            lock_of(beginning).and(kept.min_by_key(|tenure| locks.is_record(&tenure.lock)))
         };
         let lock = &self.beginnings.iter().find_map(elects)?.lock;
         let (_, line) = self.beginnings.iter().find(|beginning| lock_of(beginning).is_none())?;

@@ -565,3 +565,8 @@ fn a_refusal_by_the_lock_proves_no_other_comparison() {
 fn a_held_write_is_late_also_in_the_next_tenure_of_its_copy() {
     check("locks", 2, &[("1 takes lock, 1 held x a while loses lock; takes lock", Invalid)]);
 }
+
+#[test]
+fn a_lock_that_a_step_has_overwritten_proves_nothing() {
+    check("locks", 2, &[("1 takes lock, lab lock 1, 1 fenced x", Unknown)]);
+}

@@ -1,21 +1,12 @@
 //! The results of the rules for each program.
 
-use std::collections::BTreeSet;
-
 use lab_protocol::{CheckResult, Judgement, MemberNo};
 use lab_scenario::{CallRule, LeaderWords};
 
 use super::conditions::OUTPUT_CUT;
 use super::facts::{CopyFacts, ProgramFacts};
-use super::mentions::denies_storing;
 use super::{fence, retries};
 use crate::{Finding, seconds};
-
-/// Number of the lines about writes without an answer that a verdict quotes.
-const MAX_QUOTED_LINES: usize = 5;
-
-/// Time by which a line from before a call can reach the journal after it, microseconds.
-const LINE_DELAY_MICROS: u64 = 200_000;
 
 impl ProgramFacts {
     /// The result of each rule that applies, on all events so far.
@@ -115,6 +106,10 @@ impl ProgramFacts {
             if any(&|copy| copy.settings.iter().any(|settings| !settings.unguarded.is_empty())) {
                 finding.because += ". The keys of --unguarded were not judged";
             }
+            let unread = copies.iter().find_map(|(_, copy)| copy.contact.describe_unread());
+            if let Some(unread) = unread.filter(|_| rule != CallRule::Watches) {
+                finding.because += &format!("; {unread}");
+            }
             all.push((rule.word(), guards, finding));
         }
         all
@@ -126,71 +121,6 @@ impl ProgramFacts {
         let prefix = program.sees.as_ref().filter(|_| program.lines_optional)?;
         self.store.written_by_lab.keys().map(String::as_str).find(|key| {
             copy.delivery.follows(key) && !copy.mentions.states_value(key, prefix, &self.store)
-        })
-    }
-
-    /// Quotes the last line for each key that was stored without an answer. It can report a failure in
-    /// words that the lab does not know.
-    fn lines_after_lost_answers(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
-        let (program, _) = &self.programs[copy.program];
-        let prefix =
-            program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
-        let mut keys =
-            BTreeSet::from_iter(retries::unanswered(self, &[no]).iter().map(|put| put.key));
-        keys.retain(|key| self.store.value(key).is_some_and(|value| !value.is_empty()));
-        let mut quotes = Vec::new();
-        for key in keys {
-            let Some(line) = copy.mentions.last_line(key, &self.store) else { continue };
-            if denies_storing(line) || !copy.mentions.states_value(key, prefix, &self.store) {
-                return Some(Finding::unknown(format!(
-                    "`{key:.100}` is stored, and {}. The lab cannot tell whether \
-                     this reports a success: give --check",
-                    line.quoted
-                )));
-            }
-            quotes.push(line.quoted.as_str());
-        }
-        quotes.truncate(MAX_QUOTED_LINES);
-        let quotes = Some(quotes.join("; ")).filter(|text| !text.is_empty())?;
-        Some(Finding::valid(format!(
-            "no line disagrees. After writes without an answer, these count as a success: {quotes}"
-        )))
-    }
-
-    /// Finds a reported failure for a key that was stored, and has expired or was taken since.
-    fn failure_of_a_removed_key(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
-        retries::unanswered(self, &[no]).into_iter().find_map(|put| {
-            let key = put.key;
-            self.store.now(key).filter(|last| last.value.is_none())?;
-            let line = copy.mentions.final_failure(key, &self.store)?;
-            (!put.was_undone(self)).then(|| {
-                Finding::unknown(format!(
-                    "{}, but `{key:.100}` was stored for a while. Only --check can show whether it was used",
-                    line.quoted
-                ))
-            })
-        })
-    }
-
-    /// Finds a line that can report the success of a put which was never applied.
-    fn success_of_a_lost_put(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
-        let (program, _) = &self.programs[copy.program];
-        let prefix =
-            program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
-        retries::unanswered(self, &[no]).into_iter().find_map(|put| {
-            let key = put.key;
-let sent = put.write.invoked;
-            let line = copy.mentions.possible_success(key, prefix, &self.store)?;
-            let is_unchanged = self.store.now(key).is_none_or(|last| last.at.seq < sent.seq);
-            let is_stored = put.write.puts().any(|(_, value, _)| self.store.value(key) == Some(value));
-            let is_result = line.at.at_micros > sent.at_micros + LINE_DELAY_MICROS;
-            (is_unchanged && !is_stored && is_result).then(|| {
-                Finding::unknown(format!(
-                    "the put of `{key:.100}` was never applied, and {}. The lab cannot tell whether this \
-                     reports a failure: give --check",
-                    line.quoted
-                ))
-            })
         })
     }
 
@@ -208,15 +138,7 @@ let sent = put.write.invoked;
                  still has this key",
                 line.quoted
             )),
-            Some(Ok(_)) if let Some(doubt) = self.failure_of_a_removed_key(no, copy) => doubt,
-            Some(Ok(_)) if let Some(doubt) = self.success_of_a_lost_put(no, copy) => doubt,
-            Some(Ok(_))
-                if let Some(doubt) = self
-                    .lines_after_lost_answers(no, copy)
-                    .filter(|finding| finding.judgement == Judgement::Unknown) =>
-            {
-                doubt
-            }
+            Some(Ok(_)) if let Some(doubt) = self.doubt_about_results(no, copy) => doubt,
             Some(Ok(_)) if let Some(key) = self.unprinted_key(copy) => Finding::valid(format!(
                 "no line disagrees, but none has a value of `{key:.100}` as it is stored, so this key \
                  was not judged"

@@ -175,7 +175,7 @@ fn usual_log_lines_do_not_fail_a_right_program() {
             ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'x' to b'y'", Valid),
             ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'y' to b'x'", Invalid),
             ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying, 1 puts k/1 a", Valid),
-            ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying", Invalid),
+            ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying", Unknown),
             ("1 unanswered k/1 a, 1 reads, 1 says put k/1 a failed: not retrying", Invalid),
             ("1 unanswered k/1 a, 1 reads, 1 says k/1 a: write failed", Invalid),
             ("lab k/1 2, lab k/1 4, 1 says k/1 (version 2) = 4", Valid),
@@ -368,4 +368,14 @@ fn other_words_about_a_lost_put_are_a_doubt() {
 #[test]
 fn a_stored_key_that_is_printed_as_none_is_wrong() {
     check("sees", 1, &[("lab k/1 a, 1 says k/1: a, 1 says k/1: None", Invalid)]);
+}
+
+#[test]
+fn a_registration_does_not_excuse_a_leader_without_the_lock() {
+    let start = "1 takes q/65, 1 says leads, 2 takes q/66, 2 takes node, lab q/66 -";
+    check(
+        "one_leader",
+        2,
+        &[(&format!("{start}, wait, wait, 1 says follows, 2 says leads"), Invalid)],
+    );
 }
