@@ -133,20 +133,31 @@ pub fn beginning_of_cut_value(short: &str) -> Option<&str> {
 }
 
 /// Returns what a key shares with the others that a program creates in the same way: its folder, with
-/// `*` for each part that has a digit. Of a key without a folder, the words before its first number.
+/// `*` for each part that has an id. Of a key without a folder, the words before its first id.
 pub fn key_family(key: &str) -> String {
-    let has_digit = |part: &&str| part.contains(|letter: char| letter.is_ascii_digit());
     match key.rsplit_once('/') {
         Some((folder, _)) => {
-            let parts = folder.split('/').map(|part| if has_digit(&part) { "*" } else { part });
+            let parts = folder.split('/').map(|part| if has_id(part) { "*" } else { part });
             parts.flat_map(|part| [part, "/"]).collect()
         }
         None => {
             let stem = key.trim_end_matches(char::is_alphanumeric);
             let words = stem.split_inclusive(|letter: char| !letter.is_alphanumeric());
-            words.take_while(|word| !has_digit(word)).collect()
+            words.take_while(|word| !has_id(word)).collect()
         }
     }
+}
+
+/// Whether a part of a key has a digit, other than the only one in a name such as `k8s` or `orders-v2`.
+fn has_id(part: &str) -> bool {
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    let is_small = |letter: char| letter.is_ascii_lowercase();
+    let Some((before, after)) = part.split_once(is_digit) else { return false };
+    let is_in_word = before.ends_with(is_small)
+        && after.starts_with(is_small)
+        && part.contains(|letter| ('g'..='z').contains(&letter));
+    let is_version = before.ends_with("-v") || before.ends_with("_v");
+    after.contains(is_digit) || !(is_in_word || is_version)
 }
 
 #[cfg(test)]
@@ -172,5 +183,16 @@ mod tests {
         assert_eq!(beginning_of_cut_value(&one), beginning_of_cut_value(&other));
         assert!(beginning_of_cut_value(&one).is_some_and(|start| start.starts_with("xé")));
         assert_eq!(beginning_of_cut_value(&short_value("a…#b")), None);
+    }
+
+    /// Two such folders were one family, so the repeated values of one excused those of the other.
+    #[test]
+    fn a_digit_in_a_name_is_no_id() {
+        for folder in ["shop/orders-v2/", "k8s-jobs/", "/app/s3uploads/"] {
+            assert_eq!(key_family(&format!("{folder}7")), folder);
+        }
+        for id in ["p1", "order-7", "ab3f", "x7k9q"] {
+            assert_eq!(key_family(&format!("jobs/{id}/spec")), "jobs/*/");
+        }
     }
 }

@@ -42,7 +42,8 @@ impl Runner<'_> {
     ) -> Result<(), ActionError> {
         let copies = self.find(target, &BTreeSet::new())?;
         let call = self.session.observed.counters.programs.next_change(&copies, change);
-        self.write_key(call.map_err(ActionError::Inconclusive)?).await
+        let Some(call) = call.map_err(ActionError::Inconclusive)? else { return Ok(()) };
+        self.write_key(call).await
     }
 
     /// Makes a put or a deletion, and waits until the lab has seen its result. Before that, a copy

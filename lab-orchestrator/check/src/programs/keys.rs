@@ -103,7 +103,8 @@ impl ProgramFacts {
         }
     }
 
-    /// Returns the write that makes a change for these copies.
+    /// Returns the write that makes a change for these copies; `None` if the key to create exists. A new
+    /// value could undo the change before it.
     ///
     /// # Errors
     /// The lab knows no key that they follow.
@@ -111,7 +112,7 @@ impl ProgramFacts {
         &self,
         copies: &BTreeSet<MemberNo>,
         change: KeyChange,
-    ) -> Result<Call, String> {
+    ) -> Result<Option<Call>, String> {
         if self.is_empty() {
             return Err("only the programs of a scenario have keys".into());
         }
@@ -124,12 +125,15 @@ impl ProgramFacts {
         };
         let key = (*key).to_owned();
         if change == KeyChange::Delete {
-            return Ok(Call::Delete { key });
+            return Ok(Some(Call::Delete { key }));
+        }
+        if change == KeyChange::Create && self.store.value(&key).is_some() {
+            return Ok(None);
         }
         let puts = self.store.written_by_lab.get(&key).copied().unwrap_or_default();
         let mut next = values.iter().cycle().skip(puts).take(values.len());
         let value = next.find(|value| self.store.value(&key) != Some(&short_value(value)));
-        Ok(Call::Put { key, value: (*value.unwrap_or(&values[0])).to_owned() })
+        Ok(Some(Call::Put { key, value: (*value.unwrap_or(&values[0])).to_owned() }))
     }
 
     /// Whether the lab has seen the result of a put or a deletion in an event after `seq`.

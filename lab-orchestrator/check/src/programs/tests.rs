@@ -273,7 +273,7 @@ fn each_followed_key_of_the_user_can_be_changed() {
     let settings = facts.copies.get_mut(&copy).and_then(|it| it.settings.as_mut()).unwrap();
     settings.keys = given.map(|(key, values)| (key.to_owned(), values)).into();
     let change = facts.next_change(&[copy].into(), KeyChange::Change);
-    assert_eq!(change, Ok(Call::Put { key: "polled".into(), value: "2".into() }));
+    assert_eq!(change, Ok(Some(Call::Put { key: "polled".into(), value: "2".into() })));
     assert_eq!(facts.unchanged_key(copy, u64::MAX), Some("k/1"));
     assert_eq!(facts.unchanged_key(copy, 0), None);
 }
@@ -569,4 +569,11 @@ fn a_held_write_is_late_also_in_the_next_tenure_of_its_copy() {
 #[test]
 fn a_lock_that_a_step_has_overwritten_proves_nothing() {
     check("locks", 2, &[("1 takes lock, lab lock 1, 1 fenced x", Unknown)]);
+}
+
+/// With one key of two values, the creation undid the change that a restore should take back.
+#[test]
+fn a_key_that_exists_is_not_created() {
+    let facts = facts_of("1 watches, lab k/1 on, lab k/1 off", 1, true);
+    assert_eq!(facts.next_change(&[MemberNo(101)].into(), KeyChange::Create), Ok(None));
 }
