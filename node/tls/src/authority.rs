@@ -1,6 +1,6 @@
 //! A certificate authority (CA) for development and tests: it issues and revokes certificates.
 //!
-//! All keys are ECDSA with P-256. The subject of a certificate has only a common name.
+//! New keys are ECDSA with P-256. The subject of a certificate has only a common name.
 
 use std::fmt;
 use std::fs;
@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName,
     DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
-    RevokedCertParams, SerialNumber, date_time_ymd,
+    PKCS_ECDSA_P256_SHA256, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
@@ -88,7 +88,7 @@ impl From<rcgen::Error> for AuthorityError {
 impl CertificateAuthority {
     /// Creates a CA with a new key. It is valid for ten years.
     pub fn new(common_name: &str) -> Result<Self, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let params = authority_params(common_name);
         let certificate_pem = params.self_signed(&key)?.pem();
         Ok(Self { issuer: Issuer::new(params, key), certificate_pem })
@@ -129,7 +129,7 @@ impl CertificateAuthority {
 
     /// Issues a certificate with a new key.
     pub fn issue(&self, spec: &CertificateSpec) -> Result<IssuedCertificate, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = spec.params()?;
         params.use_authority_key_identifier_extension = true;
         let certificate_pem = params.signed_by(&key, &self.issuer)?.pem();
@@ -197,7 +197,7 @@ impl CertificateSpec {
 
     /// Creates the certificate without a CA: its own key signs it.
     pub fn self_signed(&self) -> Result<IssuedCertificate, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate_pem = self.params()?.self_signed(&key)?.pem();
         Ok(IssuedCertificate { certificate_pem, key_pem: key.serialize_pem() })
     }
@@ -278,4 +278,9 @@ fn since_epoch(time: SystemTime) -> Duration {
 #[expect(clippy::disallowed_methods, reason = "certificates are valid by the wall clock")]
 fn now() -> SystemTime {
     SystemTime::now()
+}
+
+/// Makes a key. rcgen's default is P-384, for which ring has much slower code.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

@@ -123,3 +123,13 @@ async fn a_client_checks_issuer_dates_usage_and_host() {
     let error = handshake(&foreign, ca.certificate_pem(), "db.example").await;
     assert!(error.contains("unknown authority"), "{error}");
 }
+
+/// With rcgen's default, P-384, several labs with TLS on a busy machine took 30 s to connect.
+#[test]
+fn new_keys_are_of_p256() {
+    let ca = CertificateAuthority::new("CA").expect("a CA");
+    for pem in [ca.key_pem(), ca.issue(&member()).expect("issued").key_pem] {
+        let key = rcgen::KeyPair::from_pem(&pem).expect("a key");
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+}
