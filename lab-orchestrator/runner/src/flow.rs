@@ -68,6 +68,13 @@ impl Runner<'_> {
             let within =
                 CLUSTER_FORM_TIMEOUT.max(self.shortest_limit).max(self.within.unwrap_or_default());
             let formed = self.session.wait_for(&Condition::AllAgree, within).await;
+            // No program has started yet, so none can be at fault.
+            let formed = formed.map_err(|error| match error {
+                ActionError::Violated(why) if !scenario.programs.is_empty() => {
+                    ActionError::Inconclusive(why)
+                }
+                other => other,
+            });
             self.record_failure("the start", "the cluster forms", formed)?;
             let enabled = self.wait_for_users().await;
             self.record_failure("the start", "the cluster gets its users", enabled)?;
