@@ -84,7 +84,7 @@ impl Exits {
             (None, Some(why), _) => Finding::unknown(why),
             _ if !self.has_ended => Finding::unknown(format!("{copy} has not run to its end")),
             (None, None, count) if self.has_ended_itself => Finding::valid(format!(
-                "restarts of {copy}: {count}. At its own exit the lab has killed all its processes, as \
+                "restarts of {copy}: {count}. When it exited, the lab killed its other processes, as \
                  systemd does"
             )),
             (None, None, _) => Finding::valid("no copy ended with an error"),

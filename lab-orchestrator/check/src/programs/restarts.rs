@@ -35,6 +35,7 @@ fn overlap(one: &KeyRange, other: &KeyRange) -> bool {
 }
 
 impl Restarts {
+    /// Takes a change of the process. `is_signalled` says whether the lab has ended it.
     pub(super) fn process_changed(&mut self, process: &Process, is_signalled: bool) {
         let Process::Down { ended, .. } = process else { return };
         self.forgotten.append(&mut self.read);
@@ -48,10 +49,12 @@ impl Restarts {
         self.has_failed = false;
     }
 
+    /// Takes an answer to the present process.
     pub(super) fn answered(&mut self, now: Moment) {
         self.first_answer_micros.get_or_insert(now.at_micros);
     }
 
+    /// Takes a read. It counts for every old range that it overlaps.
     pub(super) fn add_read(&mut self, keys: &KeyRange) {
         self.forgotten.retain(|old| !overlap(keys, old));
         self.watched_from_now.retain(|watched| self.forgotten.contains(watched));
@@ -60,6 +63,7 @@ impl Restarts {
         }
     }
 
+    /// Takes the request for a watch.
     pub(super) fn watch_opened(&mut self, request: &WatchRequest) {
         if request.start_revision == 0 {
             let watched = self.forgotten.iter().filter(|old| overlap(&request.keys, old));

@@ -198,7 +198,7 @@ impl<'a> Fence<'a> {
         })
     }
 
-    /// Whether a write compares its lock, or a key in the way of one of these proven fencing tokens.
+    /// Whether a write compares its lock, or makes the same kind of comparison as a proven fencing token.
     fn is_fenced(&self, write: &Write, tokens: &[&Compare]) -> bool {
         write.compare().iter().any(|compare| {
             self.names_holder(write.copy, compare)
