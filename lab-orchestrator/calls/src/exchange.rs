@@ -19,9 +19,12 @@ use crate::part::{BySide, Side, Unreadable};
 /// Length of the longest name of a method, in characters.
 const MAX_NAME_CHARS: usize = 80;
 
+/// The beginning of the paths of reads and writes in the API v2.
+const V2_KEYS: &str = "/v2/keys";
+
 /// Methods that deliver keys, but are not decoded.
 const UNREAD_METHODS: [(&str, Unreadable); 4] = [
-    ("/v2/keys", Unreadable("the API v2")),
+    (V2_KEYS, Unreadable("the API v2")),
     ("/etcdserverpb.KV/RangeStream", Unreadable("RangeStream")),
     ("/v3electionpb.Election/Leader", Unreadable("the leader of an election")),
     ("/v3electionpb.Election/Observe", Unreadable("the leader of an election")),
@@ -51,6 +54,11 @@ impl Reports {
 
     pub(crate) fn unread(&mut self, Unreadable(what): Unreadable) {
         self.events.push_back(CallEvent::Unread(what.to_owned()));
+    }
+
+    /// Reports that the last unread thing can contain writes.
+    pub(crate) fn unread_write(&mut self) {
+        self.events.push_back(CallEvent::UnreadWrite);
     }
 
     fn returned(&mut self, op: OpId, outcome: Outcome) {
@@ -116,6 +124,9 @@ impl Exchange {
         if let Some((_, what)) = UNREAD_METHODS.iter().find(|(start, _)| path.starts_with(start)) {
             reports.unread(*what);
         }
+        if path.starts_with(V2_KEYS) {
+            reports.unread_write();
+        }
         if method.is_none() {
             exchange.invoke(None, reports);
         }
@@ -158,6 +169,9 @@ impl Exchange {
         // An error can be plain text.
         if from == Side::Program || self.status == 200 {
             reports.unread(what);
+        }
+        if from == Side::Program && self.may_become_write() {
+            reports.unread_write();
         }
         self.bodies = BySide::default();
         if !self.has_request {

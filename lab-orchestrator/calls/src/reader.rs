@@ -117,6 +117,7 @@ impl Reader {
     pub(crate) fn stop_reading(&mut self, what: Unreadable) {
         self.protocol = Protocol::Opaque;
         self.reports.unread(what);
+        self.reports.unread_write();
         self.give_up_all("the lab cannot read the rest of the connection", false);
     }
 

@@ -214,6 +214,23 @@ fn only_a_list_of_members_gets_the_addresses_of_the_links() {
 }
 
 #[test]
+fn an_unread_request_says_whether_it_can_be_a_write() {
+    for (request, can_write) in [
+        (post("kv/txn", r#"{"success":[{"request_txn":{}}]}"#), true),
+        (b"PUT /v2/keys/a HTTP/1.1\r\n\r\n".to_vec(), true),
+        (b"\x16\x03\x01".to_vec(), true),
+        (post("kv/range", r#"{"key":7}"#), false),
+        (post("election/observe", "{}"), false),
+    ] {
+        let mut wire = Wire::new(64);
+        wire.passes(Program, &request);
+        let events = wire.events();
+        assert!(events.iter().any(|event| matches!(event, CallEvent::Unread(_))), "{events:?}");
+        assert_eq!(events.contains(&CallEvent::UnreadWrite), can_write, "{events:?}");
+    }
+}
+
+#[test]
 fn unknown_bytes_pass_and_are_named() {
     let upgrade = b"HTTP/1.1 101 Switching Protocols\r\n\r\n\x81\x00";
     for (request, response, name) in [

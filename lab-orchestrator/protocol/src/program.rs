@@ -95,6 +95,8 @@ pub enum CallEvent {
     Unread(String),
     /// The copy has made too many calls. Its later calls are not in the journal.
     TooMany,
+    /// The last thing that was not read can contain writes.
+    UnreadWrite,
 }
 
 /// The part of a range that an answer shows.

@@ -43,6 +43,7 @@ impl CallLines {
             CallEvent::Hit { fault, op: Some(op) } => format!("#{} fault: {fault}", op.0),
             CallEvent::Hit { fault, op: None } => format!("fault: {fault}"),
             CallEvent::Unread(what) => format!("not read: {what}"),
+            CallEvent::UnreadWrite => "this can contain writes".to_owned(),
             CallEvent::TooMany => "later calls are left out".to_owned(),
         })
     }

@@ -126,6 +126,8 @@ pub(super) struct Contact {
     pub(super) first_call_micros: Option<u64>,
     /// The things that the lab could not read.
     pub(super) unread: BTreeSet<String>,
+    /// Whether one of them can contain writes.
+    pub(super) has_unread_write: bool,
     pub(super) has_too_many_calls: bool,
     /// Whether a fault was in the cluster, or was aimed at it.
     is_concerned: bool,
@@ -155,6 +157,7 @@ impl Contact {
                 self.meet(fault.to_string(), now);
             }
             CallEvent::Unread(what) => _ = self.unread.insert(what.clone()),
+            CallEvent::UnreadWrite => self.has_unread_write = true,
             CallEvent::TooMany => self.has_too_many_calls = true,
             CallEvent::Returned { .. }
             | CallEvent::WatchHeard { .. }

@@ -54,9 +54,11 @@ impl Restarts {
         self.first_answer_micros.get_or_insert(now.at_micros);
     }
 
-    /// Takes a read. It counts for every old range that it overlaps.
+    /// Takes a read. A range counts for every old one that it overlaps, because it can be one page
+    /// of it. A single key counts only for itself.
     pub(super) fn add_read(&mut self, keys: &KeyRange) {
-        self.forgotten.retain(|old| !overlap(keys, old));
+        let replaces = |old: &KeyRange| old == keys || keys.end.is_some() && overlap(keys, old);
+        self.forgotten.retain(|old| !replaces(old));
         self.watched_from_now.retain(|watched| self.forgotten.contains(watched));
         if self.read.len() + self.forgotten.len() < MAX_RANGES {
             self.read.insert(keys.clone());

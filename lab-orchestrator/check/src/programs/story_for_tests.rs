@@ -167,6 +167,7 @@ impl Story {
                 self.txn(copy, "held", None, &put(key, value, 0));
             }
             ["loses", key] => self.change(key, "-", 0),
+            ["nests"] => self.calls(copy, CallEvent::UnreadWrite),
             ["floods"] => self.add(event(ProgramEvent::OutputCut)),
             ["pause"] => self.add(process(Process::Paused { pid: 1 })),
             ["up"] => self.add(process(Process::Up { pid: 1 })),

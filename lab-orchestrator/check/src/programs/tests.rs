@@ -191,6 +191,7 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             ("1 grabs lock, lab lock -, 2 takes lock, 1 puts result a", Invalid),
             ("1 grabs own, 1 takes lock, lab lock -, 2 takes lock, 1 puts result a", Invalid),
             ("1 takes lock, 1 ends 1, lab lock -, 2 takes lock", Valid),
+            ("1 takes lock, 1 nests, 1 ends 1, lab lock -, 2 takes lock", Unknown),
             ("1 takes q/65, 2 takes q/66, lab q/66 -, 1 ends 1, lab q/65 -", Unknown),
             ("1 takes q/65, 2 takes q/66, lab q/66 -, 1 ends 1, lab q/65 -, 2 ends 1", Valid),
             (
@@ -499,6 +500,7 @@ fn a_new_process_must_have_the_keys_and_stay_up() {
     for (rest, expected) in [
         ("1 stop, 1 ends 143, 1 up, 1 watches", false),
         ("1 stop, 1 ends 143, 1 up, 1 watches, 1 reads", true),
+        ("1 stop, 1 ends 143, 1 up, 1 polls k/ready, 1 watches", false),
         ("1 stop, 1 ends 143, 1 up, 1 replays", true),
         ("1 ends 1, 1 up, 1 reads", true),
         ("1 ends 1, 1 up, 1 reads, 1 ends 1, 1 up", false),

@@ -98,8 +98,12 @@ impl ProgramFacts {
                 ),
             };
             let lacks_calls = any(&|copy| copy.contact.has_too_many_calls);
+            let lacks_writes =
+                rule != CallRule::Watches && any(&|copy| copy.contact.has_unread_write);
             let mut finding = if lacks_calls {
                 Finding::unknown("the lab has not recorded all calls")
+            } else if lacks_writes && finding.judgement == Judgement::Valid && !has_check {
+                Finding::unknown("only --check can judge the writes that the lab has not seen")
             } else {
                 finding
             };
