@@ -116,7 +116,9 @@ impl<'a> Fence<'a> {
 
     /// Whether a key is a lock, or the user has said that it needs none.
     fn is_exempt(&self, copy: MemberNo, key: &str) -> bool {
-        self.facts.locks.is_claimed(key) || self.facts.is_unguarded(copy, key)
+        self.facts.locks.is_claimed(key)
+            || self.facts.locks.queue_of(key).is_some()
+            || self.facts.is_unguarded(copy, key)
     }
 
     fn guard(&self, applied: &Applied<'_>) -> Guard {

@@ -73,7 +73,7 @@ pub(super) struct Locks {
     claimants: BTreeMap<String, BTreeSet<MemberNo>>,
     /// For each family of keys, the number of names that each copy was the first to claim.
     names_by_family: BTreeMap<String, BTreeMap<MemberNo, usize>>,
-    /// The locks that a copy has claimed with a comparison.
+    /// The locks that a copy has claimed with a comparison, or whose queue a write has compared.
     compared: BTreeSet<String>,
     /// Those of them that several copies have claimed.
     contested: BTreeSet<String>,
@@ -107,6 +107,7 @@ pub(super) fn differing_parts<'a>(one: &'a str, other: &'a str) -> Option<[&'a s
 impl Locks {
     /// Learns the claims in a write.
     pub(super) fn invoked(&mut self, write: &Write) {
+        self.learn_plain_queue(write);
         for (key, _, lease) in write.puts().filter(|(.., lease)| *lease != 0) {
             let is_compared = write.compare().iter().any(|compare| compare.key == key);
             if !is_compared
@@ -130,6 +131,25 @@ impl Locks {
                 self.contested.insert(lock.to_owned());
             }
         }
+    }
+
+    /// Takes a queue that the copies join by plain puts for their lock, if a write compares a key of it.
+    /// The claim of another lock does not show this: it can compare a registration.
+    fn learn_plain_queue(&mut self, write: &Write) {
+        if !self.compared.is_empty() || write.puts().any(|(.., lease)| lease != 0) {
+            return;
+        }
+        let queue = write.compare().iter().find_map(|compare| self.queue_of(&compare.key));
+        if let Some(queue) = queue.map(str::to_owned) {
+            self.contested.extend(self.is_contested(&queue).then(|| queue.clone()));
+            self.compared.insert(queue);
+        }
+    }
+
+    /// Returns the name of the queue in which this key is a place.
+    pub(super) fn queue_of(&self, key: &str) -> Option<&str> {
+        let (lock, _) = self.claims.get(key)?;
+        (lock != key && self.is_lock(lock)).then_some(lock)
     }
 
     /// Whether a write expects its key to exist, and its copy holds a lock that it had claimed earlier.

@@ -355,6 +355,10 @@ fn a_write_without_an_answer_is_not_applied_twice() {
         &[
             (&later("1 unanswered k/3 c, 1 puts k/3 c"), Valid),
             (&later("1 unanswered k/3 c, 1 reads"), Valid),
+            (
+                &later("1 deletes k/2, 1 puts k/9 b, 1 unanswered k/3 c, 1 puts k/4 c, 1 reads"),
+                Unknown,
+            ),
             (&later("1 unanswered k/3 c, 1 reads, 1 puts west/3 c"), Unknown),
             (&later("1 unanswered k/3 c, 1 reads, 1 puts done/3 c, 1 puts done/2 b"), Valid),
             ("1 unanswered k/1 a, 1 reads, 1 puts k/2 a, 1 puts k/3 b", Unknown),
@@ -578,4 +582,22 @@ fn a_lock_that_a_step_has_overwritten_proves_nothing() {
 fn a_key_that_exists_is_not_created() {
     let facts = facts_of("1 watches, lab k/1 on, lab k/1 off", 1, true);
     assert_eq!(facts.next_change(&[MemberNo(101)].into(), KeyChange::Create), Ok(None));
+}
+
+#[test]
+fn a_queue_can_be_joined_by_plain_puts() {
+    let story = |rest: &str| {
+        format!("1 grabs q/65, 2 grabs q/66, 1 under q/65 result, 1 loses q/65, {rest}")
+    };
+    let withdrawal = "1 grabs q/65, 1 deletes q/65";
+    check(
+        "locks",
+        2,
+        &[
+            (&story(&format!("1 denied q/65 result, {withdrawal}")), Valid),
+            (&story("1 puts result a"), Invalid),
+            (&story("1 deletes q/66"), Invalid),
+            (&format!("1 grabs q/65, 2 grabs q/66, 1 loses q/65, {withdrawal}"), Unknown),
+        ],
+    );
 }

@@ -91,8 +91,8 @@ impl<'a> Fence<'a> {
         }
         if let Some((write, lock)) = self.weakly_fenced_write() {
             return Some(format!(
-                "a write of {} compares `{lock:.100}` in a way that also holds for the next holder. \
-                 Compare its create revision, its lease, or a value that is new for each claim",
+                "a write of {} compares `{lock:.100}` in a way that may not stop a former holder. \
+                 Compare for equality: its create revision, its lease, or a value that is new for each claim",
                 write.copy
             ));
         }

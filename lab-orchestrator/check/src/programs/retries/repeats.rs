@@ -28,14 +28,16 @@ pub(super) fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Op
             .count()
     };
     let unique = by_value.values().filter(|puts| puts.len() == 1).count();
-    let families_with_repeats = |before_seq: u64| {
-        let repeated = by_value.values().filter(|puts| answered(puts, before_seq) > 1).flatten();
-        BTreeSet::from_iter(repeated.map(|put| field_family(put.key)))
-    };
+    let repeated =
+        |before_seq: u64| by_value.values().filter(move |puts| answered(puts, before_seq) > 1);
+    let family_of = |put: &&Applied<'_>| field_family(put.key);
+    // A copy can give up just before an answer, remove that key and retry.
+    let is_clean_retry = |puts: &[&Applied<'_>]| matches!(puts, [first, second] if is_rolled_back(facts, first, second));
     // The retry of a whole batch also repeats answered puts, so only earlier repeats are usual ones.
     let first_doubt = facts.writes.iter().find(|write| is_in_doubt(write))?;
-    let with_repeats = families_with_repeats(first_doubt.invoked.seq);
-    let with_late_repeats = families_with_repeats(u64::MAX);
+    let usual = repeated(first_doubt.invoked.seq).filter(|puts| !is_clean_retry(puts));
+    let with_repeats = BTreeSet::from_iter(usual.flatten().map(family_of));
+    let with_late_repeats = BTreeSet::from_iter(repeated(u64::MAX).flatten().map(family_of));
     // A library can retry under the same key, before its caller retries under a new one.
     let pairs = by_value.iter().flat_map(|(of, puts)| puts.windows(2).map(move |pair| (of, pair)));
     let findings = pairs.filter_map(|((copy, value), pair)| {
@@ -74,7 +76,7 @@ pub(super) fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Op
         );
         if with_late_repeats.contains(&field_family(first.key)) {
             return Some(Finding::unknown(format!(
-                "{why}. Since the fault it has also repeated answered puts, as the retry of a whole \
+                "{why}. It has also repeated answered puts, as the retry of a whole \
                  batch does. If these are different writes, give them different values"
             )));
         }
