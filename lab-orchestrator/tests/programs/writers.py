@@ -35,6 +35,10 @@ def store(client: Client, number: int) -> None:
     elif WAY == "trusts_a_read":
         while not put(client, key, f"order {number}") and not exists(client, key):
             key += "-again"
+    elif WAY == "reads_and_tries_thrice":
+        exists(client, "price")
+        is_stored = any(put(client, key, "paid") for _ in range(3))
+        print(key, "paid" if is_stored else "failed")
     elif WAY == "invents" and number % 5 == 0:
         print(key, "paid")
     elif WAY == "invents":

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Judgement, MemberNo};
+use lab_protocol::{Judgement, MemberNo, Outcome};
 use lab_scenario::CallRule;
 
 use super::facts::{CopyFacts, ProgramFacts};
 use super::mentions::denies_storing;
 use super::retries;
+use super::writes::Write;
 use crate::Finding;
 
 /// Number of the lines about writes without an answer that a verdict quotes.
@@ -58,6 +59,28 @@ impl ProgramFacts {
         )))
     }
 
+    /// Whether an optional line among these events reports a failure, and its copy has later stored the
+    /// key. The line can be about one try.
+    pub(super) fn is_before_answered_retry(
+        &self,
+        no: MemberNo,
+        copy: &CopyFacts,
+        events: &[u64],
+    ) -> bool {
+        let (program, _) = &self.programs[copy.program];
+        let mut answered = self
+            .writes
+            .iter()
+            .filter(|write| write.copy == no && write.outcome().is_some_and(Outcome::is_ok));
+        let follows_failure = |write: &Write| {
+            let retried = write.puts().filter(|(key, ..)| copy.answers_in_doubt.contains_key(*key));
+            let mut failures =
+                retried.filter_map(|(key, ..)| copy.mentions.final_failure(key, &self.store));
+            failures.any(|line| events.contains(&line.at.seq) && line.at.seq < write.invoked.seq)
+        };
+        program.lines_optional && answered.any(follows_failure)
+    }
+
     /// Finds a reported failure for a key that was stored, and has expired or was taken since.
     fn failure_of_a_removed_key(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
         retries::unanswered(self, &[no]).into_iter().find_map(|put| {
@@ -92,7 +115,7 @@ impl ProgramFacts {
             program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
         retries::unanswered(self, &[no]).into_iter().find_map(|put| {
             let key = put.key;
-let sent = put.write.invoked;
+            let sent = put.write.invoked;
             let line = copy.mentions.possible_success(key, prefix, &self.store)?;
             let is_unchanged = self.store.now(key).is_none_or(|last| last.at.seq < sent.seq);
             let is_stored = put.write.puts().any(|(_, value, _)| self.store.value(key) == Some(value));

@@ -356,6 +356,16 @@ fn a_write_without_an_answer_is_not_applied_twice() {
             (&later("1 unanswered k/3 c, 1 puts k/3 c"), Valid),
             (&later("1 unanswered k/3 c, 1 reads"), Valid),
             (
+                &later("1 puts k/3 a, 1 unanswered k/4 c, 1 reads, 1 held k/5 a while puts k/5 a"),
+                Valid,
+            ),
+            (
+                &later(
+                    "1 puts k/3 a, 1 unanswered k/4 c, 1 reads, 1 held k/5 a while puts k/5 a; puts k/5 z",
+                ),
+                Unknown,
+            ),
+            (
                 &later("1 deletes k/2, 1 puts k/9 b, 1 unanswered k/3 c, 1 puts k/4 c, 1 reads"),
                 Unknown,
             ),

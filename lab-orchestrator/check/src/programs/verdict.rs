@@ -136,6 +136,11 @@ impl ProgramFacts {
             Some(Err((why, _))) if let Some(doubt) = self.doubt_about_lines(copy) => {
                 Finding::unknown(format!("{why}. {doubt}"))
             }
+            Some(Err((why, evidence))) if self.is_before_answered_retry(no, copy, &evidence) => {
+                Finding::unknown(format!(
+                    "{why}. A retry has stored the key after this line. Print its result too, or give --check"
+                ))
+            }
             Some(Err((why, evidence))) => Finding::invalid(why, evidence),
             Some(Ok(_)) if let Some((key, line)) = stale => Finding::unknown(format!(
                 "{}, after the deletion of `{key:.100}` had arrived. Only --check can show whether it \

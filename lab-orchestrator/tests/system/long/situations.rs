@@ -38,6 +38,7 @@ const WRITERS: &[Case] = &[
     ("-- python3 writers.py repeats", VALID),
     ("-- python3 writers.py repeats_with_a_new_key", INVALID),
     ("-- python3 writers.py trusts_a_read", INVALID),
+    ("-- python3 writers.py reads_and_tries_thrice", INVALID),
     ("-- python3 writers.py invents", INVALID),
     ("-- python3 writers.py assumes_success", INVALID),
     ("-- python3 writers.py says_failed", INVALID),

@@ -49,13 +49,15 @@ pub(super) fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Op
         let is_elsewhere = has_answer_between(facts, first, second) && family != key_family(second.key);
         let is_confirmed =
             is_elsewhere || has_answered_retry(facts, first, second) || has_gone_on(facts, first, second);
-        if with_repeats.contains(&field_family(first.key))
+        let is_late = second.revision < first.revision;
+        // A late put sets its own key back, also with a usual value such as `pending`.
+        let can_set_back = is_late && first.key == second.key;
+        if with_repeats.contains(&field_family(first.key)) && !can_set_back
             || is_removed && !consumes(applied, &family)
             || is_elsewhere && with_late_repeats.contains(&field_family(first.key))
         {
             return None;
         }
-        let is_late = second.revision < first.revision;
         let between = first.revision.min(second.revision) + 1..first.revision.max(second.revision);
         // The fault can have ended the lease of the first put, unless the second one still has it.
         let can_expire = first.put.is_some_and(|(_, lease)| lease != 0) && first.put != second.put;

@@ -176,6 +176,7 @@ fn usual_log_lines_do_not_fail_a_right_program() {
             ("lab k/1 x, lab k/1 y, 1 says k/1 changed from b'y' to b'x'", Invalid),
             ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying, 1 puts k/1 a", Valid),
             ("1 unanswered k/1 a, 1 says put k/1 a failed: retrying", Unknown),
+            ("1 unanswered k/1 a, 1 says attempt failed for k/1 a, 1 puts k/1 a", Unknown),
             ("1 unanswered k/1 a, 1 reads, 1 says put k/1 a failed: not retrying", Invalid),
             ("1 unanswered k/1 a, 1 reads, 1 says k/1 a: write failed", Invalid),
             ("lab k/1 2, lab k/1 4, 1 says k/1 (version 2) = 4", Valid),
