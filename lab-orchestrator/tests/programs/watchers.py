@@ -84,6 +84,24 @@ def logs_in_only_to_connect(client: Client, _: Cache) -> None:
             client.token = None
 
 
+def ignores_a_refused_watch(client: Client, cache: Cache) -> None:
+    """Opens a new watch after each change, and gets no new token if that watch is refused."""
+    client.renew_token = False
+    client.timeout = None
+    try:
+        if not cache:
+            cache["revision"] = str(read(client)[1])
+        client.connection.close()
+        request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+        for answer in client.stream("watch", create_request=request):
+            if events := answer.get("events"):
+                cache["revision"] = events[-1]["kv"]["mod_revision"]
+                return
+    except OSError as error:
+        if "invalid auth token" not in str(error):
+            client.token = None
+
+
 def starts_at_the_first_endpoint(client: Client, cache: Cache) -> None:
     """Tries other endpoints only after its first read."""
     client.fail_over = bool(cache)
@@ -141,6 +159,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         watches_from_now,
         trusts_the_cluster_id,
         logs_in_only_to_connect,
+        ignores_a_refused_watch,
         starts_at_the_first_endpoint,
         keeps_deleted_keys,
         merges_after_a_break,

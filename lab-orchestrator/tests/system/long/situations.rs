@@ -130,6 +130,11 @@ fn with_a_login_only_for_new_connections() {
 }
 
 #[test]
+fn with_a_new_watch_after_each_change() {
+    judge("app-token-expires -- python3 watchers.py ignores_a_refused_watch", INVALID);
+}
+
+#[test]
 fn with_a_start_while_an_endpoint_is_dead() {
     judge("app-dead-endpoint -- python3 watchers.py starts_at_the_first_endpoint", INVALID);
 }
