@@ -5,6 +5,7 @@ import logging
 import os
 import sys
 import time
+from pathlib import Path
 
 from gateway import Client, encode
 
@@ -48,6 +49,18 @@ def lead_until_a_write_fails(client: Client, lease: str, revision: str) -> None:
                 time.sleep(0.2)
 
 
+def lead_and_exit(client: Client, lease: str, revision: str) -> None:
+    """Shows its role only by a file. Its renewals have no time limit."""
+    mark = Path(os.environ["COPY_DIR"], "leads")
+    mark.touch()
+    renewals = Client(timeout=None)
+    with contextlib.suppress(OSError):
+        while "TTL" in renewals.call("lease/keepalive", ID=lease) and work(client, revision):
+            time.sleep(0.5)
+    mark.unlink()
+    sys.exit(0)
+
+
 def acquire(client: Client, lease: str) -> str | None:
     if WAY == "takes_any_lock" and client.call("kv/range", key=encode("lock")).get("kvs"):
         client.call("kv/deleterange", key=encode("lock"))
@@ -69,6 +82,8 @@ def main() -> None:
                 lease = client.call("lease/grant", TTL=TTL)["ID"]
             first_lease = first_lease or lease
             if revision := acquire(client, lease):
+                if WAY == "hangs_in_a_renewal":
+                    lead_and_exit(client, lease, revision)
                 print("" if is_silent else BEGINS)
                 if WAY == "renews_only_its_first_lease" and lease != first_lease:
                     time.sleep(600)

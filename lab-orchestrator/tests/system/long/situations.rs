@@ -135,6 +135,21 @@ fn with_a_new_watch_after_each_change() {
 }
 
 #[test]
+fn with_a_second_leader_that_hangs_after_the_first_has_ended() {
+    judge(
+        "app-lost-lease --check ./only-one-leads.sh -- python3 leaders.py hangs_in_a_renewal",
+        INVALID,
+    );
+}
+
+#[test]
+fn with_a_revoked_lease() {
+    let file = "../../../book/examples/revoked-lease.toml --allow-programs";
+    judge(&format!("{file} -- python3 leaders.py resigns"), VALID);
+    judge(&format!("{file} -- python3 leaders.py never_resigns"), INVALID);
+}
+
+#[test]
 fn with_a_start_while_an_endpoint_is_dead() {
     judge("app-dead-endpoint -- python3 watchers.py starts_at_the_first_endpoint", INVALID);
 }

@@ -76,7 +76,8 @@ impl<'a> Fence<'a> {
         };
         Finding::valid(format!(
             "{loss}{}; no late write was applied{exception}; {evidence}. Only the writes that were sent \
-             in this run are judged, and only role lines or --check show work outside etcd",
+             in this run are judged, and only role lines or --check show work outside etcd. Unless a step \
+             revokes its lease, a holder can pass by a timeout although it ignores a failed renewal",
             recovery.unwrap_or_default()
         ))
     }
