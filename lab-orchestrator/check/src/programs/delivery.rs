@@ -265,6 +265,10 @@ impl Delivery {
             self.receive_absence(&listed, |key| found.contains(key), store, now);
         }
         if matches!(part, Coverage::KeysOnly | Coverage::KeysToLastRow | Coverage::Nothing) {
+            // A list or a count shows all of an empty range.
+            if store.keys_in(keys).all(|key| store.value(key).is_none()) {
+                self.compacted.remove(keys);
+            }
             return;
         }
         self.follow(keys);

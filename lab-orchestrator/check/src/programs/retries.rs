@@ -5,6 +5,7 @@
 //! after another client's change. They cannot tell a repeated increment from the next one.
 
 mod doubts;
+mod progress;
 mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use lab_protocol::{CallFault, KeyRange, MemberNo, TxnOp, key_family};
 use self::doubts::{
     key_words, repeated_claim, repeated_handler, repeated_update, untested_creation,
 };
+use self::progress::stuck_writer;
 use self::repeats::applied_twice;
 use super::facts::ProgramFacts;
 use super::writes::{Applied, Write, applied};
@@ -104,6 +106,9 @@ pub(super) fn judge(
             }
             false => "every put has got an answer",
         });
+    }
+    if let Some(doubt) = unanswered.iter().find_map(|put| stuck_writer(facts, &applied, put)) {
+        return doubt;
     }
     let untested = |kind_of: fn(&str) -> String| untested_creation(&applied, &unanswered, kind_of);
     if let Some(key) = untested(key_family).or_else(|| untested(key_words)) {

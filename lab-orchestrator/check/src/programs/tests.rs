@@ -611,3 +611,19 @@ fn a_queue_can_be_joined_by_plain_puts() {
         ],
     );
 }
+
+#[test]
+fn a_program_that_stores_nothing_after_the_fault_is_not_valid() {
+    let stuck = format!("1 puts k/1 a, 1 unanswered k/2 b{}", ", 1 conflicts k/2".repeat(5));
+    check("retries", 1, &[(&stuck, Unknown), (&format!("{stuck}, 1 puts k/3 c"), Valid)]);
+    let idle = "1 takes lock, 1 fenced result, 1 ends 1, 1 loses lock, 2 takes lock, wait";
+    check("locks", 2, &[(idle, Unknown), (&format!("{idle}, 2 fenced result"), Valid)]);
+}
+
+#[test]
+fn a_count_replaces_the_read_of_an_empty_compacted_range() {
+    for (start, is_open) in [("wait", false), ("lab k/1 a", true)] {
+        let facts = facts_of(&format!("{start}, 1 watches, 1 compacted, 1 counts"), 1, true);
+        assert_eq!(!facts.copies[&MemberNo(101)].delivery.compacted.is_empty(), is_open);
+    }
+}

@@ -16,6 +16,10 @@ use crate::programs::locks::{Mark, Tenure};
 use crate::programs::writes::{Applied, Write};
 use crate::{Finding, seconds};
 
+/// Time after which a new holder is expected to have written, microseconds. The situations go on for
+/// longer than this.
+const FIRST_WRITE_MICROS: u64 = 5_000_000;
+
 impl<'a> Fence<'a> {
     /// Returns the finding for a run in which no late write was applied.
     pub(super) fn without_violation(&self, other_evidence: Option<&str>) -> Finding {
@@ -34,6 +38,14 @@ impl<'a> Fence<'a> {
         let refusal = self.lost.iter().find_map(|(tenure, end)| self.refusal(tenure, *end));
         if let Some(doubt) = self.doubt(refusal) {
             return Finding::unknown(doubt);
+        }
+        if let Some(Tenure { copy, lock, .. }) =
+            self.idle_holder().filter(|_| other_evidence.is_none())
+        {
+            return Finding::unknown(format!(
+                "{copy} holds `{lock:.100}` at the end, but has stored nothing, unlike the holders \
+                 before it. It may not know that it leads: let it print its role, or give --check"
+            ));
         }
         let loss =
             format!("{} lost `{:.100}` at {}", first.copy, first.lock, seconds(end.at.at_micros));
@@ -150,6 +162,24 @@ impl<'a> Fence<'a> {
             ));
         }
         None
+    }
+
+    /// Returns the holder at the end of the steps, if only earlier holders have done work in etcd.
+    fn idle_holder(&self) -> Option<&'a Tenure> {
+        let end = self.facts.end?;
+        let (last_work, _) = self.applied.iter().rfind(|(applied, standing)| {
+            matches!(standing, Standing::Holds)
+                && applied.write.invoked.seq < end.seq
+                && self.guard(applied) != Guard::Free
+        })?;
+        let is_idle_since = |held: Mark| {
+            last_work.revision < held.revision
+                && held.at.at_micros + FIRST_WRITE_MICROS < end.at_micros
+        };
+        self.tenures.iter().copied().find(|tenure| {
+            tenure.held.is_some_and(is_idle_since)
+                && tenure.end.is_none_or(|own| own.at.seq > end.seq)
+        })
     }
 
     /// Returns a put by a copy without a lock, after its first fault, to a key that until then only
