@@ -229,7 +229,7 @@ impl BackupDirectory {
         self.prune_doubtful(new, &self.path(new))?;
         let mut removed = Vec::new();
         // `new` is the newest backup, so it would be removed here only if `keep` were 0.
-        let protected_until = self.records.replaced.last().copied();
+        let protected_until = self.last_before_unaccepted_cluster();
         let is_replaced = |old: &&BackupName| {
             **old != new && Some(**old) > protected_until && (new.revision > 0 || old.revision == 0)
         };
@@ -253,6 +253,11 @@ impl BackupDirectory {
     pub(super) fn protect_until(&mut self, last: BackupName) {
         self.records.replaced.insert(last);
         self.write_records();
+    }
+
+    /// Returns the last backup before a new cluster that the operator has not accepted.
+    pub(super) fn last_before_unaccepted_cluster(&self) -> Option<BackupName> {
+        self.records.replaced.last().copied()
     }
 
     /// Whether the operator has accepted a new cluster after this backup.

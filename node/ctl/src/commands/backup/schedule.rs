@@ -144,6 +144,13 @@ impl Schedule<'_> {
         {
             self.protect_old_cluster(last);
         }
+        if let Some(last) = self.directory.last_before_unaccepted_cluster() {
+            let why = format!(
+                "the backups after {last} are from an emptied, restored or replaced cluster. If it \
+                 has lost keys, bring them back. Then run `backup --once --accept-new-cluster`"
+            );
+            report_error(&mut period, why);
+        }
         let is_good = self.is_good(&period);
         if let Some(new) = new.filter(|_| is_good)
             && let Err(why) = self.directory.prune(self.keep(), new)

@@ -6,13 +6,14 @@ use serde_json::{Value, json};
 
 use super::replace::{self, Replacement};
 use super::running::{self, Majority, Running, Writes};
-use super::source::BUMP_FLAGS;
+use super::source::{BUMP_FLAGS, later_changes};
 use super::steps::NewCluster;
 use super::survivors;
 use crate::args::PlanRecovery;
 use crate::commands::Context;
 use crate::commands::long_work::LongWork;
 use crate::failure::{Failure, print_error};
+use crate::quote::shell_word;
 use crate::show::TextOrJson;
 
 pub(super) async fn run(
@@ -35,6 +36,9 @@ pub(super) async fn run(
         print_error(&format!(
             "Warning: {path} was not read. If it can have your keys, name it too"
         ));
+    }
+    for warning in args.paths.iter().filter_map(|path| later_changes(path, &work.meter)) {
+        print_error(&format!("Warning: {warning}. For a plan with them, name its directory"));
     }
     let (lines, json) = match running {
         Running::Majority(majority) => {
@@ -216,7 +220,12 @@ fn describe(survivor: &Survivor) -> Vec<String> {
         SurvivorContent::Unusable(unusable) => vec![format!("unusable: {}", unusable.why)],
         SurvivorContent::Snapshot(facts) => {
             let kind = if facts.hash.is_some() { "snapshot" } else { "database without a hash" };
-            vec![format!("{kind}: revision {}", facts.revision)]
+            let mut lines = vec![format!("{kind}: revision {}", facts.revision)];
+            if survivor.is_moment {
+                let words = Vec::from_iter(survivor.arguments.iter().map(|word| shell_word(word)));
+                lines.push(format!("in other commands, name it as: {}", words.join(" ")));
+            }
+            lines
         }
         SurvivorContent::Directory(report) => {
             let Report { program, member, log, committed, revision, damage, .. } = &**report;

@@ -43,6 +43,9 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
         let is_packed = args.identity.is_some() || Store::is_remote(path) || is_zip(path);
         // A member's directory is refused there: all members must get the same file.
         if kind == SourceKind::Member || !(is_place || has_moment || is_packed) {
+            if let Some(warning) = source::later_changes(path, &work.meter) {
+                print_error(&format!("Warning: {warning}"));
+            }
             return work.end(run_restore(settings, None, &work.meter));
         }
         if !has_moment {

@@ -176,8 +176,7 @@ fn open_file(
     meter: &Meter,
 ) -> Result<BackupMoment, Failure> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let dir = path.parent().filter(|dir| *dir != "").unwrap_or(".".as_ref());
-    let store = Store::open(dir, identity, meter)?;
+    let store = Store::open(place_of(path), identity, meter)?;
     // With a moment, a snapshot of `raft-ctl backup` stands for its chain.
     if let Some(snapshot) =
         BackupName::parse(name.trim_end_matches(".age")).filter(|_| when != When::Newest)
@@ -191,7 +190,31 @@ fn open_file(
         true => Store::plain(Box::new(path.to_owned()), identity).at(&shown)?,
         false => store.fetch(&name)?,
     };
-    Ok(BackupMoment::of_file(file, &shown, when, meter)?)
+    let mut moment = BackupMoment::of_file(file, &shown, when, meter)?;
+    moment.warnings.extend(later_changes(path, meter));
+    Ok(moment)
+}
+
+/// Returns a warning if a continuous backup has recorded changes after this snapshot, beside it.
+pub(super) fn later_changes(path: &Path, meter: &Meter) -> Option<String> {
+    let snapshot = BackupName::parse(path.file_name()?.to_str()?.trim_end_matches(".age"))?;
+    let catalog = Catalog::read(&Store::open(place_of(path), None, meter).ok()?).ok()?;
+    let last = catalog.last_revision(snapshot);
+    // The revision in the name is that of the newest row, which is too low after a bump.
+    let mut bases = catalog.chains().into_iter().flat_map(|chain| catalog.bases(chain));
+    let base = bases.find(|(name, _)| *name == snapshot);
+    (last > base.map_or(snapshot.revision, |(_, base)| base.revision)).then(|| {
+        format!(
+            "only the file {} is read, without the changes that were recorded after it. They end at \
+             --to-revision {last} (for a file in --from: --from-revision)",
+            path.display()
+        )
+    })
+}
+
+/// Returns the directory or store that has a file.
+fn place_of(file: &Path) -> &Path {
+    file.parent().filter(|dir| *dir != "").unwrap_or(".".as_ref())
 }
 
 /// Opens the newest snapshot among those of another tool.

@@ -43,8 +43,29 @@ async fn an_emptied_cluster_is_not_the_newest_moment_in_silence() {
     assert_eq!(group.json("snapshot status rescued.db")["revision"], 20);
     group.start(1);
     group.read(0).await;
-    group.ctl("backup --once --accept-new-cluster");
+    let errors = |flags: &str| group.json(&format!("backup --once {flags}"))["errors"].to_string();
+    assert_has(&errors(""), "emptied, restored or replaced");
+    assert_eq!(errors("--accept-new-cluster"), "[]");
     assert!(!group.ctl("snapshot restore backups --data-dir b").contains("Warning"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_reader_of_a_snapshot_names_the_changes_beside_it() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    let recorder = group.record("");
+    recorder.wait_for_output("new chain");
+    let last = group.put(1, "order", "1").await;
+    group.wait_until_recorded("backups").await;
+    drop(recorder);
+    let file = files(&group.path("backups"), ".db").remove(0).display().to_string();
+    let warning = format!("They end at --to-revision {last}");
+    assert_has(&group.ctl(&format!("recover undo {file} order")), &warning);
+    group.crash(1);
+    for command in ["snapshot restore --data-dir new", "recover plan"] {
+        assert_has(&group.ctl(&format!("{command} {file}")), &warning);
+    }
+    let name = format!("name it as: backups --to-revision {last}");
+    assert_has(&group.ctl("recover plan backups"), &name);
 }
 
 /// The recorder does not run while the restored cluster passes its old revision.
