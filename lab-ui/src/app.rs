@@ -553,9 +553,8 @@ impl App {
             }
             Action::ShowTerminal(open) => {
                 self.terminal = open;
-                if !open {
-                    focus("#open-terminal");
-                }
+                // A terminal that is not open yet takes the focus when it appears.
+                focus(if open { "#terminal-input" } else { "#open-terminal" });
                 true
             }
             Action::ShowRecovery(shown) => {

@@ -132,6 +132,13 @@ pub(super) async fn paste(environment: &Environment) -> Result<()> {
                  line.querySelector('.line').textContent.split('$ ')[1]).join('; ')";
     let both = format!("{lines} === 'done raft-ctl put a b; done ls'");
     lab_page.tab.wait("both pasted commands are done", &both, lines, TIMEOUT).await?;
+    lab_page.tab.press("#open-terminal", "/").await?;
+    let focused = "document.activeElement.id";
+    let is_in_field = format!("{focused} === 'terminal-input'");
+    lab_page
+        .tab
+        .wait("`/` leads back to the open terminal", &is_in_field, focused, TIMEOUT)
+        .await?;
     lab_page.end().await
 }
 
