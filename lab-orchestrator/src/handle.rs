@@ -30,8 +30,8 @@ pub(crate) enum Request {
         command: Command,
         reply: oneshot::Sender<Result<CommandId, SubmitError>>,
     },
-    /// Append an event to the journal.
-    Append { event: Event },
+    /// Append an event to the journal, and then reply.
+    Append { event: Event, reply: oneshot::Sender<()> },
 }
 
 impl LabHandle {
@@ -91,7 +91,13 @@ impl LabHandle {
     }
 
     /// Appends an event that the lab itself does not cause, such as the beginning of a step.
+    /// Returns when followers can read it.
     pub(crate) async fn append(&self, event: Event) -> Result<(), SubmitError> {
-        self.requests.send(Request::Append { event }).await.map_err(|_| SubmitError::Ended)
+        let (reply, appended) = oneshot::channel();
+        self.requests
+            .send(Request::Append { event, reply })
+            .await
+            .map_err(|_| SubmitError::Ended)?;
+        appended.await.map_err(|_| SubmitError::Ended)
     }
 }

@@ -142,9 +142,9 @@ impl Runner<'_> {
                 self.say(&format!("{number:>3}  {text}"));
                 // In the journal the step begins before its first command.
                 self.session.lab.append(Event::Step { number, text: text.clone() }).await?;
-                self.session.catch_up()?;
-                if repetition == 0 {
-                    self.session.since = self.session.observed.counters.baseline();
+                match repetition {
+                    0 => self.session.count_from_step(number)?,
+                    _ => self.session.catch_up()?,
                 }
                 let done = self.perform_step(number, repetition, step).await;
                 let guards = step

@@ -120,17 +120,34 @@ impl JournalSession {
 
     /// Reads everything that is in the journal now.
     pub fn catch_up(&mut self) -> Result<(), LabFailure> {
+        self.read_events(None).map(drop)
+    }
+
+    /// Makes conditions count from the step that was just appended, as the checks do. A simulated
+    /// lab has not recorded that step yet, but its time stands still until it has.
+    pub(crate) fn count_from_step(&mut self, number: u32) -> Result<(), LabFailure> {
+        let at_step = self.read_events(Some(number))?;
+        self.since = at_step.unwrap_or_else(|| self.observed.counters.baseline());
+        Ok(())
+    }
+
+    /// Reads all unread events. Returns the counters at the beginning of `step`, if it is among them.
+    fn read_events(&mut self, step: Option<u32>) -> Result<Option<Baseline>, LabFailure> {
+        let mut at_step = None;
         loop {
             let events = self.lab.take_events(BATCH)?;
             for event in &events {
                 self.observed.observe(event);
+                if matches!(event.event, Event::Step { number, .. } if Some(number) == step) {
+                    at_step = Some(self.observed.counters.baseline());
+                }
                 let SessionChecks { suite, scorer, lesson } = &mut *self.checks;
                 suite.observe(event);
                 scorer.iter_mut().for_each(|scorer| scorer.observe(event));
                 lesson.iter_mut().for_each(|lesson| lesson.observe(event));
             }
             if events.len() < BATCH {
-                return Ok(());
+                return Ok(at_step);
             }
         }
     }
@@ -380,5 +397,69 @@ fn concerns_answers(condition: &Condition) -> bool {
         Condition::Not(condition) => concerns_answers(condition),
         Condition::Both(one, other) => concerns_answers(one) || concerns_answers(other),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures_util::future::BoxFuture;
+    use lab_protocol::Numbered;
+
+    use super::*;
+
+    /// A lab that only has unread events.
+    struct Recorded(Vec<Arc<Numbered>>);
+
+    impl LabConnection for Recorded {
+        fn take_events(&mut self, _: usize) -> Result<Vec<Arc<Numbered>>, LabFailure> {
+            Ok(std::mem::take(&mut self.0))
+        }
+
+        fn now(&self) -> LabTime {
+            unreachable!()
+        }
+
+        fn submit(&self, _: Command) -> BoxFuture<'_, CommandResult> {
+            unreachable!()
+        }
+
+        fn submit_in_background(&mut self, _: Command) {
+            unreachable!()
+        }
+
+        fn take_background_result(&mut self) -> Option<CommandResult> {
+            unreachable!()
+        }
+
+        fn append(&self, _: Event) -> BoxFuture<'_, Result<(), LabFailure>> {
+            unreachable!()
+        }
+
+        fn wait_for_change(&mut self, _: LabTime) -> BoxFuture<'_, Result<bool, LabFailure>> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn conditions_count_from_the_event_of_their_step() {
+        let step = |number: u32| {
+            let event = Event::Step { number, text: String::new() };
+            Arc::new(Numbered { seq: number.into(), at_micros: number.into(), event })
+        };
+        // Step 4 is not recorded yet.
+        for (number, expected_micros) in [(2, 2), (4, 3)] {
+            let lab = Box::new(Recorded(Vec::from([1, 2, 3].map(step))));
+            let unit = Duration::from_secs(1);
+            let counters = RunCounters::new(TimeUnitLengths {
+                election_timeout: unit,
+                heartbeat: unit,
+                round_trip: unit,
+            });
+            let mut session = JournalSession::new(lab, counters, Vec::new().into());
+            session.count_from_step(number).unwrap();
+            assert_eq!(session.since.at_micros, expected_micros);
+        }
     }
 }

@@ -180,7 +180,10 @@ impl Loop {
 
     fn refuse(&mut self, request: Request) {
         match request {
-            Request::Append { event } => drop(self.journal.append(event)),
+            Request::Append { event, reply } => {
+                self.journal.append(event);
+                reply.send(()).ok(); // The caller may have left.
+            }
             Request::Command { by, command, reply } => {
                 self.last_command += 1;
                 let id = CommandId(self.last_command);

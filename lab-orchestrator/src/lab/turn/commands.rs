@@ -23,11 +23,12 @@ impl Loop {
     /// Handles a request. A command is finished here if it has nothing to wait for.
     pub(super) async fn handle_request(&mut self, request: Request) {
         match request {
-            Request::Append { event } => {
+            Request::Append { event, reply } => {
                 if matches!(&event, Event::Step { text, .. } if text == THE_END) {
                     self.programs.stop_restarting();
                 }
                 self.lab.journal.append(event);
+                reply.send(()).ok(); // The caller may have left.
             }
             Request::Command { by, command, reply } => {
                 let id = self.lab.journal.begin_command(by, &command);

@@ -78,7 +78,10 @@ impl Loop {
         inputs.requests.close();
         while let Ok(request) = inputs.requests.try_recv() {
             match request {
-                Request::Append { event } => self.lab.journal.append(event),
+                Request::Append { event, reply } => {
+                    self.lab.journal.append(event);
+                    reply.send(()).ok(); // The caller may have left.
+                }
                 Request::Command { reply, .. } => {
                     reply.send(Err(SubmitError::Ended)).ok(); // The caller may have left.
                 }
