@@ -17,8 +17,9 @@ pub(crate) struct Extent {
     is_partial: bool,
     /// Highest revision of the keys that it asks for.
     max_revision: i64,
-    /// Whether the rows come in the order of their keys.
+    /// Whether the rows are sorted by their keys.
     is_by_key: bool,
+    is_descending: bool,
 }
 
 impl Extent {
@@ -29,6 +30,7 @@ impl Extent {
                 is_partial: false,
                 max_revision: i64::MAX,
                 is_by_key: true,
+                is_descending: false,
             };
         };
         let min_revision = range.min_mod_revision.max(range.min_create_revision);
@@ -41,8 +43,8 @@ impl Extent {
                 .filter(|max| *max != 0)
                 .min()
                 .unwrap_or(i64::MAX),
-            is_by_key: range.sort_target() == SortTarget::Key
-                && range.sort_order() != SortOrder::Descend,
+            is_by_key: range.sort_target() == SortTarget::Key,
+            is_descending: range.sort_order() == SortOrder::Descend,
         }
     }
 
@@ -52,9 +54,11 @@ impl Extent {
             self.is_partial || self.max_revision < revision || has_more && !self.is_by_key;
         match (self.has_values, has_gaps, has_more) {
             (true, true, _) => Coverage::SomeRows,
+            (true, false, true) if self.is_descending => Coverage::FromLastRow,
             (true, false, true) => Coverage::ToLastRow,
             (true, false, false) => Coverage::All,
             (false, true, _) => Coverage::Nothing,
+            (false, false, true) if self.is_descending => Coverage::KeysFromLastRow,
             (false, false, true) => Coverage::KeysToLastRow,
             (false, false, false) => Coverage::KeysOnly,
         }
@@ -79,7 +83,12 @@ mod tests {
             (
                 wire::RangeRequest { sort_order: SortOrder::Descend.into(), ..names() },
                 true,
-                Coverage::Nothing,
+                Coverage::KeysFromLastRow,
+            ),
+            (
+                wire::RangeRequest { sort_target: SortTarget::Mod.into(), ..all() },
+                true,
+                Coverage::SomeRows,
             ),
             (wire::RangeRequest { count_only: true, ..all() }, false, Coverage::Nothing),
         ] {

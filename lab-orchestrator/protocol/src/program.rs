@@ -114,6 +114,20 @@ pub enum Coverage {
     SomeRows,
     /// No value, and not all keys.
     Nothing,
+    /// All keys from the last row on, with their values. The rows are in descending order.
+    FromLastRow,
+    /// All keys from the last row on, without their values.
+    KeysFromLastRow,
+}
+
+impl Coverage {
+    /// Whether the rows have their values.
+    pub fn has_values(self) -> bool {
+        match self {
+            Self::All | Self::ToLastRow | Self::FromLastRow | Self::SomeRows => true,
+            Self::KeysOnly | Self::KeysToLastRow | Self::KeysFromLastRow | Self::Nothing => false,
+        }
+    }
 }
 
 /// Returns a value as the events of a program have it. A long one ends with its hash, so equal texts

@@ -244,27 +244,23 @@ impl Delivery {
     }
 
     fn read(&mut self, keys: &KeyRange, rows: &[Row], part: Coverage, store: &Store, now: Moment) {
-        let listed = match (part, rows.last()) {
-            (Coverage::All | Coverage::KeysOnly, _) => Some(keys.clone()),
-            (Coverage::ToLastRow | Coverage::KeysToLastRow, Some(last))
-                if keys.contains(&last.key) =>
-            {
+        let last = rows.last().filter(|last| keys.contains(&last.key));
+        let listed = match part {
+            Coverage::All | Coverage::KeysOnly => Some(keys.clone()),
+            Coverage::ToLastRow | Coverage::KeysToLastRow => last.map(|last| {
                 let end = keys.end.as_ref().map(|_| format!("{}\0", last.key));
-                Some(KeyRange { key: keys.key.clone(), end })
+                KeyRange { key: keys.key.clone(), end }
+            }),
+            Coverage::FromLastRow | Coverage::KeysFromLastRow => {
+                last.map(|last| KeyRange { key: last.key.clone(), end: keys.end.clone() })
             }
-            (
-                Coverage::ToLastRow
-                | Coverage::KeysToLastRow
-                | Coverage::SomeRows
-                | Coverage::Nothing,
-                _,
-            ) => None,
+            Coverage::SomeRows | Coverage::Nothing => None,
         };
         if let Some(listed) = listed {
             let found = BTreeSet::from_iter(rows.iter().map(|row| row.key.as_str()));
             self.receive_absence(&listed, |key| found.contains(key), store, now);
         }
-        if matches!(part, Coverage::KeysOnly | Coverage::KeysToLastRow | Coverage::Nothing) {
+        if !part.has_values() {
             // A list or a count shows all of an empty range.
             if store.keys_in(keys).all(|key| store.value(key).is_none()) {
                 self.compacted.remove(keys);

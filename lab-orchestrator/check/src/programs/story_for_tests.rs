@@ -125,6 +125,7 @@ impl Story {
         let coverage = vec![match how {
             "counts" => Coverage::Nothing,
             "pages" => Coverage::KeysToLastRow,
+            "descends" => Coverage::FromLastRow,
             _ => Coverage::All,
         }];
         self.calls(copy, CallEvent::Returned { op, outcome, coverage });
@@ -183,7 +184,7 @@ impl Story {
             }
             ["connects"] => self.calls(copy, CallEvent::Connected { connection: 1, member }),
             ["closes"] => self.calls(copy, CallEvent::Disconnected { connection: 1 }),
-            [how @ ("reads" | "counts" | "pages" | "lags" | "expired")] => {
+            [how @ ("reads" | "counts" | "pages" | "descends" | "lags" | "expired")] => {
                 self.txn(copy, how, None, &TxnOp::Range { keys: all_keys() })
             }
             [how @ ("watches" | "filters" | "reaps" | "replays")] => {

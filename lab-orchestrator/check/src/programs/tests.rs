@@ -81,6 +81,8 @@ fn each_change_arrives_or_is_read_again() {
             ("lab k/1 a, lab k/2 b, 1 reads, lab k/1 -, 1 pages", Valid),
             ("lab k/1 a, lab k/2 b, 1 reads, lab k/1 -, 1 counts", Invalid),
             ("lab k/1 a, lab k/2 b, 1 reads, lab k/2 -, 1 pages", Invalid),
+            ("lab k/1 a, lab k/2 b, 1 reads, lab k/2 -, 1 descends", Valid),
+            ("lab k/1 a, lab k/2 b, 1 reads, lab k/1 -, 1 descends", Invalid),
             ("lab k/1 a, 1 reads, lab k/1 b, 1 probes k/1", Invalid),
             ("1 connects, 1 watches, lab k/1 a, 1 hears, 1 cut", Unknown),
             ("1 watches, lab other a", Unknown),
