@@ -64,7 +64,7 @@ impl Show for BackupPeriod {
         let Status { revision, total_keys, total_bytes, hash: _, integrity: _ } = status;
         let (size, took) = (human_bytes(*total_bytes), duration::format(whole_millis(self.took)));
         let mut text = format!(
-            "{}, {file}, revision {revision}, {total_keys} keys, {size}, from {endpoint}, in {took}, {}",
+            "{}, {file}, revision {revision}, {total_keys} rows, {size}, from {endpoint}, in {took}, {}",
             self.began,
             if *verified { "verified" } else { "not verified" }
         );
@@ -149,7 +149,7 @@ mod tests {
     fn a_good_backup_is_reported() {
         assert_eq!(
             formatted(&period(), Format::Simple),
-            "2026-11-28T18:30:00Z, backups/new.db, revision 1234, 57 keys, 20 kB, from \
+            "2026-11-28T18:30:00Z, backups/new.db, revision 1234, 57 rows, 20 kB, from \
              127.0.0.1:2379, in 312ms, verified, backups/old.db verified again\n"
         );
         assert_eq!(

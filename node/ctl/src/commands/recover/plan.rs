@@ -224,6 +224,7 @@ fn describe(survivor: &Survivor) -> Vec<String> {
             if survivor.is_moment {
                 let words = Vec::from_iter(survivor.arguments.iter().map(|word| shell_word(word)));
                 lines.push(format!("in other commands, name it as: {}", words.join(" ")));
+                lines.push("(after --from, write --from-revision for --to-revision)".to_owned());
             }
             lines
         }
