@@ -4,6 +4,7 @@
 //!            hold write         lifted              answered
 //!  Open ─────────────► Holding ───────► Releasing ─────────► Open
 //!    ├── detach write ─► Detached ── lifted ───────────────► Broken
+//!    ├── break watch ──► WithoutMember
 //!    └── lose request, lose answer, end a stream of HTTP/1 ─► Broken
 //! ```
 //!
@@ -97,6 +98,8 @@ enum Gate {
     Releasing(OpId),
     /// The write is held, and the program's end of the connection is closed.
     Detached(OpId),
+    /// Nothing passes any more, and the member's end of the connection must be closed.
+    WithoutMember,
     /// Nothing passes any more, and the connection must be closed after this time.
     Broken(Duration),
 }
@@ -158,7 +161,7 @@ impl Connection {
         match self.gate {
             Gate::Open => true,
             Gate::Releasing(_) => from == Side::Member,
-            Gate::Holding(_) | Gate::Detached(_) | Gate::Broken(_) => false,
+            Gate::Holding(_) | Gate::Detached(_) | Gate::WithoutMember | Gate::Broken(_) => false,
         }
     }
 
@@ -171,13 +174,22 @@ impl Connection {
     pub fn breaks_after(&self) -> Option<Duration> {
         match self.gate {
             Gate::Broken(time) => Some(time),
-            Gate::Open | Gate::Holding(_) | Gate::Detached(_) | Gate::Releasing(_) => None,
+            Gate::Open
+            | Gate::Holding(_)
+            | Gate::Detached(_)
+            | Gate::Releasing(_)
+            | Gate::WithoutMember => None,
         }
     }
 
     /// Whether the caller must close the connection to the program, and keep that to the member.
     pub fn is_detached(&self) -> bool {
         matches!(self.gate, Gate::Detached(_))
+    }
+
+    /// Whether the caller must treat the connection as if its member had ended.
+    pub fn has_lost_member(&self) -> bool {
+        self.gate == Gate::WithoutMember
     }
 
     /// Passes all further bytes without reading them. `what` is a name such as `its TLS`.
@@ -222,7 +234,9 @@ impl Connection {
                 self.gate = Gate::Broken(SILENCE);
                 return self.release(Side::Program);
             }
-            (Gate::Open, Aim::Waiting(fault @ CallFault::EndWatch)) => (fault, Method::Watch),
+            (Gate::Open, Aim::Waiting(fault @ (CallFault::EndWatch | CallFault::BreakWatch))) => {
+                (fault, Method::Watch)
+            }
             (Gate::Open, Aim::Waiting(fault @ CallFault::EndKeepAlive)) => {
                 (fault, Method::LeaseKeepAlive)
             }
@@ -231,6 +245,10 @@ impl Connection {
         let Some(stream) = self.reader.stream_of(method) else { return };
         *aim = Aim::None;
         self.report(CallEvent::Hit { fault, op: None });
+        if fault == CallFault::BreakWatch {
+            self.gate = Gate::WithoutMember;
+            return self.reader.give_up_all("the lab has broken the connection", false);
+        }
         self.reader.give_up(stream, "the lab has ended the stream", false);
         if self.reader.is_http2() {
             self.release(Side::Program);

@@ -331,3 +331,14 @@ fn the_watch_of_a_prefix_is_read_and_its_stream_can_be_ended() {
     assert_eq!(request.keys, KeyRange { key: "¿".into(), end: Some("À".into()) });
     assert_eq!(request.keys.to_string(), "¿*");
 }
+
+#[test]
+fn only_a_connection_with_a_watch_loses_its_member() {
+    let mut wire = Wire::new(64);
+    wire.copy.set_fault(Some(CallFault::BreakWatch));
+    wire.passes(Program, &[PREFACE, &grpc(1, "KV/Range", &wire::RangeRequest::default())].concat());
+    assert!(!wire.connection.has_lost_member());
+    wire.send(Program, &grpc(3, "Watch/Watch", &wire::WatchRequest::default()));
+    assert!(wire.send(Member, &grpc_answer(1, &wire::RangeResponse::default())).is_empty());
+    assert!(wire.connection.has_lost_member());
+}

@@ -26,6 +26,8 @@ pub enum CallFault {
     EndKeepAlive,
     /// The connection of its next write breaks at once, but the write arrives when the fault is lifted.
     DetachWrite,
+    /// One connection with a watch loses its member. On a half-open link, the copy does not notice.
+    BreakWatch,
 }
 
 impl CallFault {
@@ -41,7 +43,7 @@ impl fmt::Display for CallFault {
             Self::LoseRequest => "a write is lost",
             Self::LoseAnswer => "the answer to a write is lost",
             Self::HoldWrite | Self::DetachWrite => "a write is held",
-            Self::EndWatch => "a watch stream ends",
+            Self::EndWatch | Self::BreakWatch => "a watch stream ends",
             Self::EndKeepAlive => "a keep-alive stream ends",
         })
     }

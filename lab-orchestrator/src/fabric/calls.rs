@@ -100,6 +100,11 @@ impl CallReader {
         self.connection.lock().is_detached()
     }
 
+    /// Whether a fault has taken the connection from the member.
+    pub(super) fn has_lost_member(&self) -> bool {
+        self.connection.lock().has_lost_member()
+    }
+
     /// Sends the events so far to the lab, and wakes the other direction if it has work. Cancel safe.
     pub(super) async fn report(&self) {
         if self.connection.lock().has_changed() {

@@ -337,8 +337,16 @@ impl Flow {
         *self.link.condition.borrow() == LinkCondition::HalfOpen
     }
 
-    /// Returns the reason if the link's condition or a reset ends the connection.
+    /// Returns the reason if the link's condition, a reset or a call's fault ends the connection.
     fn forced_end(&self) -> Option<FlowEnd> {
+        if let Some((calls, side)) = &self.calls
+            && calls.has_lost_member()
+        {
+            return Some(match side {
+                Side::Program => FlowEnd::Target,
+                Side::Member => FlowEnd::Source,
+            });
+        }
         let reset = self.link.resets.load(Ordering::Acquire) != self.resets;
         (reset || self.condition == LinkCondition::Refused).then_some(FlowEnd::Reset)
     }

@@ -61,6 +61,18 @@ def lead_and_exit(client: Client, lease: str, revision: str) -> None:
     sys.exit(0)
 
 
+def lead_and_write_elsewhere(client: Client, lease: str, revision: str) -> None:
+    """Checks its lease, but not the result of its fenced write, before it writes outside etcd."""
+    with contextlib.suppress(OSError):
+        while "TTL" in client.call("lease/keepalive", ID=lease):
+            if "kvs" in client.call("kv/range", key=encode("job")):
+                if "TTL" in client.call("lease/keepalive", ID=lease):
+                    work(Client(timeout=None), revision)
+                    print("wrote a file")
+                return
+            time.sleep(0.2)
+
+
 def acquire(client: Client, lease: str) -> str | None:
     if WAY == "takes_any_lock" and client.call("kv/range", key=encode("lock")).get("kvs"):
         client.call("kv/deleterange", key=encode("lock"))
@@ -89,6 +101,8 @@ def main() -> None:
                     time.sleep(600)
                 if WAY == "ignores_failed_renewals":
                     lead_until_a_write_fails(client, lease, revision)
+                elif WAY == "ignores_a_refusal":
+                    lead_and_write_elsewhere(client, lease, revision)
                 else:
                     lead(client, lease, revision)
                 print("" if is_silent else ENDS)

@@ -1,7 +1,9 @@
 """Right and wrong programs that follow the keys below config/. Usage: watchers.py WAY"""
 
+import contextlib
 import socket
 import sys
+import threading
 import time
 from collections.abc import Callable
 
@@ -51,6 +53,20 @@ def relies_on_tcp_keepalive(client: Client, _: Cache) -> None:
     for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT):
         connection.setsockopt(socket.IPPROTO_TCP, option, 2)
     list(client.stream("watch", create_request={**KEYS, "start_revision": revision + 1}))
+
+
+def trusts_a_probe(client: Client, _: Cache) -> None:
+    """Replaces its watch only when a read on another connection fails."""
+    request = {**KEYS, "start_revision": read(client)[1] + 1}
+
+    def watch() -> None:
+        with contextlib.suppress(OSError):
+            list(Client(timeout=None).stream("watch", create_request=request))
+
+    threading.Thread(target=watch, daemon=True).start()
+    while True:
+        client.call("kv/range", key=encode("health"))
+        time.sleep(0.3)
 
 
 def watches_from_now(client: Client, cache: Cache) -> None:
@@ -144,6 +160,19 @@ def refreshes_known_keys(client: Client, cache: Cache) -> None:
         apply(cache, answer)
 
 
+def trusts_the_count(client: Client, cache: Cache) -> None:
+    """After a break it reads again only if the number of keys has changed."""
+    answer = client.call("kv/range", **KEYS, count_only=True)
+    revision = int(answer["header"]["revision"])
+    if int(answer.get("count", 0)) != len(cache):
+        present, revision = read(client)
+        cache.clear()
+        cache.update(present)
+    client.connection.sock.settimeout(None)
+    for answer in client.stream("watch", create_request={**KEYS, "start_revision": revision + 1}):
+        apply(cache, answer)
+
+
 def never_hears_deletions(client: Client, cache: Cache) -> None:
     """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
     answer = client.call("kv/range", **KEYS, min_mod_revision=cache.get("revision", "0"))
@@ -156,6 +185,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         polls,
         reads_and_watches,
         relies_on_tcp_keepalive,
+        trusts_a_probe,
         watches_from_now,
         trusts_the_cluster_id,
         logs_in_only_to_connect,
@@ -165,6 +195,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         merges_after_a_break,
         ignores_changes,
         refreshes_known_keys,
+        trusts_the_count,
         never_hears_deletions,
     )
 }

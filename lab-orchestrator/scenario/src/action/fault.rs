@@ -105,7 +105,8 @@ pub(super) const FIRST_WORDS: &str = "hold, refuse, half-open, throttle, drop, d
     flap, reset, halves, ring, chain, bridge, star, mute, deafen, release, discard, double, starve, \
     keep restarting, slow disk, stick disk, fail disk, fill disk, lock disk, drift clock, freeze \
     clock, jump clock, tick, timers, campaign, lift, limit files, flip bit, truncate, lose power, \
-    lose request of, lose answer of, hold write of, detach write of, end watch of, end keep-alive of";
+    lose request of, lose answer of, hold write of, detach write of, end watch of, end keep-alive of, \
+    break watch of";
 
 /// Parses a fault by its first word. Returns `None` if the sentence is not a fault.
 pub(super) fn parse_verb(first: &str, rest: &str) -> Option<Result<FaultVerb, String>> {

@@ -34,6 +34,7 @@ pub(super) fn parse_verb(first: &str, rest: &str) -> Option<Result<Verb, String>
         ("lose", "answer") => fault(CallFault::LoseAnswer),
         ("hold", "write") => fault(CallFault::HoldWrite),
         ("detach", "write") => fault(CallFault::DetachWrite),
+        ("break", "watch") => fault(CallFault::BreakWatch),
         ("end", "watch") => fault(CallFault::EndWatch),
         ("end", "keep-alive" | "keepalive") => fault(CallFault::EndKeepAlive),
         _ => return None,

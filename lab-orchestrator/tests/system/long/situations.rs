@@ -87,6 +87,21 @@ fn with_tcp_keepalive() {
     judge("app-silent-watch -- python3 watchers.py relies_on_tcp_keepalive", VALID);
 }
 
+#[test]
+fn with_a_health_probe_beside_a_silent_watch() {
+    judge("app-silent-watch -- python3 watchers.py trusts_a_probe", INVALID);
+}
+
+#[test]
+fn with_only_a_new_value_during_a_compaction() {
+    judge("app-compacted-watch -- python3 watchers.py trusts_the_count", INVALID);
+}
+
+#[test]
+fn with_a_second_holder_that_writes_outside_etcd() {
+    judge("app-paused-lock-holder -- python3 leaders.py ignores_a_refusal", INVALID);
+}
+
 /// With only one key, its next change once hid the value that the program had kept over the restore.
 #[test]
 fn with_a_watch_that_only_begins_again() {

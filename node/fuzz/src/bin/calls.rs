@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use lab_calls::{Connection, CopyLinks, Side};
 use lab_protocol::CallFault::{
-    DetachWrite, EndKeepAlive, EndWatch, HoldWrite, LoseAnswer, LoseRequest,
+    BreakWatch, DetachWrite, EndKeepAlive, EndWatch, HoldWrite, LoseAnswer, LoseRequest,
 };
 use lab_protocol::{CallEvent, MemberNo};
 
@@ -61,7 +61,8 @@ libfuzzer_sys::fuzz_target!(init: node_fuzz::seed(seeds()), |input: &[u8]| check
 
 fn check(input: &[u8]) {
     let [size, fault, bytes @ ..] = input else { return };
-    let faults = [LoseRequest, LoseAnswer, HoldWrite, EndWatch, EndKeepAlive, DetachWrite];
+    let faults =
+        [LoseRequest, LoseAnswer, HoldWrite, EndWatch, EndKeepAlive, DetachWrite, BreakWatch];
     let fault = faults.get(usize::from(fault % 8)).copied();
     let copy = Arc::new(CopyLinks::default());
     copy.set_fault(fault);
