@@ -82,7 +82,13 @@ impl Step {
 pub(crate) fn run(steps: &[Step]) -> Result<()> {
     let steps = if steps.is_empty() { &[Step::Build, Step::Quick, Step::System] } else { steps };
     let has = |any: &[Step]| any.iter().any(|step| steps.contains(step));
-    let check = if has(&[Step::Build, Step::Host]) { verify::run_on_the_host } else { || Ok(()) };
+    let check: fn() -> Result<()> = if has(&[Step::Build]) {
+        || verify::run_on_the_host().and_then(|()| every_name_has_a_test())
+    } else if has(&[Step::Host]) {
+        verify::run_on_the_host
+    } else {
+        || Ok(())
+    };
     if has(&[Step::Build]) && tools::has_protoc() {
         // The downloads need no core. If one fails, the run of its tests repeats and reports it.
         std::thread::scope(|scope| {
@@ -100,9 +106,6 @@ pub(crate) fn run(steps: &[Step]) -> Result<()> {
         book::build(true)?;
     }
 
-    if has(&[Step::Build]) {
-        every_name_has_a_test()?;
-    }
     // One failure must not hide the others.
     let quick = PlainCommand::cargo("test --no-fail-fast");
     let quick = if has(&[Step::Quick, Step::Host]) { quick.run() } else { Ok(()) };
