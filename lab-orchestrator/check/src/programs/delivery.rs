@@ -260,16 +260,17 @@ impl Delivery {
             let found = BTreeSet::from_iter(rows.iter().map(|row| row.key.as_str()));
             self.receive_absence(&listed, |key| found.contains(key), store, now);
         }
+        // A list shows by its revisions which values a cache must read. A count shows only an empty range.
+        if part != Coverage::Nothing {
+            self.compacted
+                .retain(|watched| !watched.contains(&keys.key) && !keys.contains(&watched.key));
+        } else if store.keys_in(keys).all(|key| store.value(key).is_none()) {
+            self.compacted.remove(keys);
+        }
         if !part.has_values() {
-            // A list or a count shows all of an empty range.
-            if store.keys_in(keys).all(|key| store.value(key).is_none()) {
-                self.compacted.remove(keys);
-            }
             return;
         }
         self.follow(keys);
-        self.compacted
-            .retain(|watched| !watched.contains(&keys.key) && !keys.contains(&watched.key));
         for row in rows {
             self.receive(&row.key, Some((row.value.clone(), row.mod_revision)), store, now);
         }

@@ -220,6 +220,7 @@ fn a_copy_with_a_stuck_watch_or_token_is_not_in_sync() {
     for (text, expected) in [
         ("1 watches, 1 compacted, 1 watches", false),
         ("1 watches, 1 compacted, 1 reads", true),
+        ("lab k/1 a, 1 watches, 1 compacted, 1 pages", true),
         ("1 reads, 1 expired x 1, 1 reads", false),
         ("1 reads, 1 expired x 1, 1 puts x 1", true),
         ("1 reads, 1 expired, 1 puts x 1", false),
