@@ -13,7 +13,7 @@
 //! because the program must send them on another connection.
 
 use std::collections::VecDeque;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -43,6 +43,12 @@ pub struct CopyLinks {
     numbers: Arc<AtomicU64>,
     aim: Mutex<Aim>,
     recent_keys: Mutex<RecentKeys>,
+    /// The keys that the lab may change, and whether the copy has watched one of them.
+    given_keys: Vec<String>,
+    has_watched_given_key: AtomicBool,
+    /// Number of times that `break watch` has hit. The fault ends with its first hit, so the other
+    /// connections learn of it by this number.
+    watch_breaks: AtomicU64,
 }
 
 /// The progress of a copy's fault.
@@ -58,14 +64,15 @@ enum Aim {
 
 impl CopyLinks {
     /// `ports` has the port of each member, and that of the copy's link to it, all on loopback.
-    pub fn new(ports: impl IntoIterator<Item = (u16, u16)>) -> Self {
+    /// `given_keys` are the keys that the lab may change.
+    pub fn new(ports: impl IntoIterator<Item = (u16, u16)>, given_keys: Vec<String>) -> Self {
         // With the same length, no length in protobuf or HTTP changes.
         let addresses = ports.into_iter().filter_map(|(member, link)| {
             let member = format!("//127.0.0.1:{member}");
             let link = format!("//127.0.0.1:{link:05}");
             (member.len() == link.len()).then_some((member, link))
         });
-        Self { addresses: addresses.collect(), ..Self::default() }
+        Self { addresses: addresses.collect(), given_keys, ..Self::default() }
     }
 
     /// Sets the fault for the next call, and releases a held write. Each connection notices this in
@@ -117,6 +124,9 @@ pub struct Connection {
     ready: BySide<BytesMut>,
     /// Whether the other direction has something new to do.
     has_changed: bool,
+    has_watched_given_key: bool,
+    /// The value of [`CopyLinks::watch_breaks`] that it has handled.
+    watch_breaks: u64,
 }
 
 impl Connection {
@@ -128,12 +138,14 @@ impl Connection {
         reports.events.push_back(CallEvent::Connected { connection: number, member });
         Self {
             number,
+            watch_breaks: copy.watch_breaks.load(Ordering::Relaxed),
             copy,
             reader: Reader::new(reports),
             gate: Gate::Open,
             withheld: BySide::default(),
             ready: BySide::default(),
             has_changed: false,
+            has_watched_given_key: false,
         }
     }
 
@@ -214,7 +226,14 @@ impl Connection {
 
     /// Takes the oldest event.
     pub fn next_event(&mut self) -> Option<CallEvent> {
-        self.reader.reports.events.pop_front()
+        let event = self.reader.reports.events.pop_front()?;
+        if let CallEvent::WatchOpened { request, .. } = &event
+            && self.copy.given_keys.iter().any(|key| request.keys.contains(key))
+        {
+            self.has_watched_given_key = true;
+            self.copy.has_watched_given_key.store(true, Ordering::Relaxed);
+        }
+        Some(event)
     }
 
     fn report(&mut self, event: CallEvent) {
@@ -225,6 +244,7 @@ impl Connection {
     fn follow_aim(&mut self) {
         let copy = self.copy.clone();
         let mut aim = copy.aim();
+        self.follow_watch_break(&mut aim);
         let (fault, method) = match (self.gate, *aim) {
             (Gate::Holding(op), aim) if aim != Aim::Holding(op) => {
                 self.gate = Gate::Releasing(op);
@@ -234,9 +254,7 @@ impl Connection {
                 self.gate = Gate::Broken(SILENCE);
                 return self.release(Side::Program);
             }
-            (Gate::Open, Aim::Waiting(fault @ (CallFault::EndWatch | CallFault::BreakWatch))) => {
-                (fault, Method::Watch)
-            }
+            (Gate::Open, Aim::Waiting(fault @ CallFault::EndWatch)) => (fault, Method::Watch),
             (Gate::Open, Aim::Waiting(fault @ CallFault::EndKeepAlive)) => {
                 (fault, Method::LeaseKeepAlive)
             }
@@ -245,10 +263,6 @@ impl Connection {
         let Some(stream) = self.reader.stream_of(method) else { return };
         *aim = Aim::None;
         self.report(CallEvent::Hit { fault, op: None });
-        if fault == CallFault::BreakWatch {
-            self.gate = Gate::WithoutMember;
-            return self.reader.give_up_all("the lab has broken the connection", false);
-        }
         self.reader.give_up(stream, "the lab has ended the stream", false);
         if self.reader.is_http2() {
             self.release(Side::Program);
@@ -258,6 +272,27 @@ impl Connection {
         } else {
             self.gate = Gate::Broken(Duration::ZERO);
         }
+    }
+
+    /// Applies `break watch`. It spares other watches than those of the given keys, such as one of a
+    /// heartbeat, because their silence would warn the program.
+    fn follow_watch_break(&mut self, aim: &mut Aim) {
+        let fault = CallFault::BreakWatch;
+        let is_spared =
+            !self.has_watched_given_key && self.copy.has_watched_given_key.load(Ordering::Relaxed);
+        let is_target =
+            self.gate == Gate::Open && !is_spared && self.reader.stream_of(Method::Watch).is_some();
+        if is_target && *aim == Aim::Waiting(fault) {
+            *aim = Aim::None;
+            self.copy.watch_breaks.fetch_add(1, Ordering::Relaxed);
+            self.report(CallEvent::Hit { fault, op: None });
+        }
+        let breaks = self.copy.watch_breaks.load(Ordering::Relaxed);
+        if is_target && breaks != self.watch_breaks {
+            self.gate = Gate::WithoutMember;
+            self.reader.give_up_all("the lab has broken the connection", false);
+        }
+        self.watch_breaks = breaks;
     }
 
     fn pass_request(&mut self, taken: &Taken) {

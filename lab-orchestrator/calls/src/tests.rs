@@ -22,7 +22,10 @@ struct Wire {
 
 impl Wire {
     fn new(piece_bytes: usize) -> Self {
-        let copy = Arc::new(CopyLinks::new([(23_791, 40_001)]));
+        Self::of(Arc::new(CopyLinks::new([(23_791, 40_001)], vec!["given".into()])), piece_bytes)
+    }
+
+    fn of(copy: Arc<CopyLinks>, piece_bytes: usize) -> Self {
         let connection = Connection::open(copy.clone(), MemberNo(1));
         Self { copy, connection, inputs: Default::default(), piece_bytes }
     }
@@ -341,4 +344,26 @@ fn only_a_connection_with_a_watch_loses_its_member() {
     wire.send(Program, &grpc(3, "Watch/Watch", &wire::WatchRequest::default()));
     assert!(wire.send(Member, &grpc_answer(1, &wire::RangeResponse::default())).is_empty());
     assert!(wire.connection.has_lost_member());
+}
+
+#[test]
+fn all_watches_of_the_given_keys_break_and_no_other_one() {
+    let copy = Wire::new(64).copy;
+    let watch = |key: &'static str| {
+        let create = wire::WatchCreateRequest { key: key.into(), ..Default::default() };
+        let request_union = Some(wire::watch_request::RequestUnion::CreateRequest(create));
+        let request = grpc(1, "Watch/Watch", &wire::WatchRequest { request_union });
+        let mut wire = Wire::of(copy.clone(), 64);
+        wire.passes(Program, &[PREFACE, &request].concat());
+        assert_eq!(wire.events().len(), 1);
+        wire
+    };
+    let is_broken = |mut wire: Wire| {
+        wire.send(Program, b"");
+        wire.connection.has_lost_member()
+    };
+    let wires = ["heartbeat", "given", "given"].map(watch);
+    copy.set_fault(Some(CallFault::BreakWatch));
+    assert_eq!(wires.map(is_broken), [false, true, true]);
+    assert!(!is_broken(watch("given")));
 }

@@ -26,7 +26,7 @@ pub enum CallFault {
     EndKeepAlive,
     /// The connection of its next write breaks at once, but the write arrives when the fault is lifted.
     DetachWrite,
-    /// One connection with a watch loses its member. On a half-open link, the copy does not notice.
+    /// The connections with its watches lose their members. On a half-open link, the copy does not notice.
     BreakWatch,
 }
 

@@ -157,11 +157,12 @@ impl Fabric {
     }
 
     /// Opens a listener for each member, whose connections pass the links of this client. With
-    /// `calls`, the fabric reads the client's calls and sends them there.
+    /// `calls`, the fabric reads the client's calls and sends them there. Its last item has the keys
+    /// that the lab may change for this client.
     pub async fn listen_to(
         &mut self,
         from: MemberNo,
-        calls: Option<(ProgramTls, ProgramEvents)>,
+        calls: Option<(ProgramTls, ProgramEvents, Vec<String>)>,
     ) -> io::Result<()> {
         let (mut listeners, mut ports) = (Vec::new(), Vec::new());
         for (&to, &port) in &self.client_ports {
@@ -170,8 +171,8 @@ impl Fabric {
             ports.push((port, listener.local_addr()?.port()));
             listeners.push(listener);
         }
-        let reader = calls.map(|(tls, events)| {
-            let links = Arc::new(CopyLinks::new(ports));
+        let reader = calls.map(|(tls, events, given_keys)| {
+            let links = Arc::new(CopyLinks::new(ports, given_keys));
             self.copies.insert(from, links.clone());
             Arc::new(CopyReader { links, tls, events, clients: Default::default() })
         });

@@ -233,8 +233,10 @@ impl Lab {
                 ProgramTls::Opaque
             }
         };
-        let read =
-            plan.programs.keys().map(|copy| (*copy, Some((tls.clone(), program_events.0.clone()))));
+        let read = plan.programs.iter().map(|(copy, program)| {
+            let keys = program.settings.iter().flat_map(|settings| settings.keys.keys().cloned());
+            (*copy, Some((tls.clone(), program_events.0.clone(), keys.collect())))
+        });
         for (copy, calls) in read.chain(plan.installation.program().map(|copy| (copy, None))) {
             fabric.listen_to(copy, calls).await.map_err(StartError::Fabric)?;
         }

@@ -173,6 +173,29 @@ def trusts_the_count(client: Client, cache: Cache) -> None:
         apply(cache, answer)
 
 
+def keeps_the_revision_of_a_missing_key(client: Client, cache: Cache) -> None:
+    """Polls one key and watches the other, from the last revision that it has seen of that key."""
+    client.call("kv/range", key=encode("config/colour"))
+
+    def watch() -> None:
+        watcher = Client(timeout=None)
+        key = encode("config/shape")
+        revision = 0
+        while True:
+            with contextlib.suppress(OSError):
+                for pair in watcher.call("kv/range", key=key).get("kvs", []):
+                    revision = int(pair["mod_revision"])
+                request = {"key": key, "start_revision": revision + 1}
+                for answer in watcher.stream("watch", create_request=request):
+                    for event in answer.get("events", []):
+                        revision = int(event["kv"]["mod_revision"])
+            time.sleep(0.3)
+
+    if not cache:
+        cache["watch"] = "started"
+        threading.Thread(target=watch, daemon=True).start()
+
+
 def never_hears_deletions(client: Client, cache: Cache) -> None:
     """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
     answer = client.call("kv/range", **KEYS, min_mod_revision=cache.get("revision", "0"))
@@ -196,6 +219,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         ignores_changes,
         refreshes_known_keys,
         trusts_the_count,
+        keeps_the_revision_of_a_missing_key,
         never_hears_deletions,
     )
 }

@@ -102,6 +102,13 @@ fn with_a_second_holder_that_writes_outside_etcd() {
     judge("app-paused-lock-holder -- python3 leaders.py ignores_a_refusal", INVALID);
 }
 
+#[test]
+fn with_a_watch_of_a_key_that_the_restore_has_removed() {
+    let keys = "--put config/colour=1 --put config/colour=2 --put config/shape=3";
+    let program = "python3 watchers.py keeps_the_revision_of_a_missing_key";
+    judge(&format!("app-revision-goes-back {keys} -- {program}"), INVALID);
+}
+
 /// With only one key, its next change once hid the value that the program had kept over the restore.
 #[test]
 fn with_a_watch_that_only_begins_again() {
