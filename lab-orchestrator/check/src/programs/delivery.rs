@@ -6,6 +6,9 @@
 //!
 //! Only some missing changes count: those in a watch that the copy has not given up itself, and those
 //! that the lab has made. A key that a program reads once may change later.
+//!
+//! The lab can see a change later than the copy. After a restore it sees all keys removed, and then
+//! their whole history. So a change in the cluster never replaces what the copy has got.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +19,9 @@ use lab_protocol::{
 
 use super::store::{Store, Version, in_range};
 use crate::history::Moment;
+
+/// Number of overtaken values that are kept for one key.
+const MAX_OVERTAKEN: usize = 32;
 
 /// The state of a key that the copy has got last.
 #[derive(Clone, Debug)]
@@ -42,6 +48,11 @@ pub(super) struct Delivery {
     /// The watched ranges whose history was compacted, and which the copy has not read since.
     pub(super) compacted: BTreeSet<KeyRange>,
     received: BTreeMap<String, Received>,
+    /// Values with their revisions that the lab did not have as the present ones when an older value
+    /// followed them, as by a read of the history. The last one to arrive is first.
+    overtaken: BTreeMap<String, Vec<(String, i64)>>,
+    /// The deleted keys whose deletion its watches filter out, each with that deletion.
+    filtered_deletions: BTreeMap<String, Moment>,
     /// The keys whose present state it has not got, each with the first change that it lacks.
     missing: BTreeMap<String, Moment>,
     /// The last time at which one of its links stopped blocking, microseconds.
@@ -117,9 +128,10 @@ impl Delivery {
         all.filter(move |(key, since)| self.counts(key, *since, store) && is_known(key))
     }
 
-    /// The event with which the copy learned that a key does not exist.
+    /// The event with which the copy learned that a key does not exist, or has filtered this out.
     pub(super) fn deletion_arrived(&self, key: &str) -> Option<Moment> {
-        self.received.get(key).filter(|last| last.content.is_none()).map(|last| last.at)
+        let received = self.received.get(key).filter(|last| last.content.is_none());
+        self.filtered_deletions.get(key).copied().or(received.map(|last| last.at))
     }
 
     /// Handles a change in the cluster.
@@ -130,10 +142,11 @@ impl Delivery {
         // The copy has asked not to hear of this deletion. Its lines must still not show the key.
         let wants_deletion = self.with_deletions.iter().any(|keys| keys.contains(key));
         if store.value(key).is_none() && self.has_watched(key) && !wants_deletion {
-            self.received.insert(key.to_owned(), Received { content: None, at: now });
+            self.filtered_deletions.insert(key.to_owned(), now);
             self.missing.remove(key);
             return;
         }
+        self.filtered_deletions.remove(key);
         // A watch from now owes nothing that was there before it.
         if !self.received.contains_key(key) {
             let before = store.versions(key).iter().rev().nth(1).and_then(Version::content);
@@ -147,7 +160,10 @@ impl Delivery {
     fn compare(&mut self, key: &str, store: &Store, now: Moment) {
         let content = self.received.get(key).and_then(|it| it.content.as_ref());
         let content = content.map(|(value, revision)| (value.as_str(), *revision));
-        if content == store.now(key).and_then(Version::content)
+        let present = store.now(key).and_then(Version::content);
+        let mut overtaken = self.overtaken.get(key).into_iter().flatten();
+        if (content == present
+            || overtaken.any(|(value, revision)| present == Some((value, *revision))))
             && let Some(since) = self.missing.remove(key)
             && self.counts(key, since, store)
         {
@@ -159,10 +175,26 @@ impl Delivery {
     }
 
     fn receive(&mut self, key: &str, content: Option<(String, i64)>, store: &Store, now: Moment) {
+        if let Some((_, revision)) = &content {
+            self.filtered_deletions.remove(key);
+            self.keep_newer_value(key, *revision, store);
+        }
         if self.received.get(key).is_none_or(|known| known.content != content) {
             self.received.insert(key.to_owned(), Received { content, at: now });
         }
         self.compare(key, store, now);
+    }
+
+    /// Keeps the last value of a key if an older one arrives, because the lab may see it only later.
+    fn keep_newer_value(&mut self, key: &str, arriving_revision: i64, store: &Store) {
+        if let Some(Received { content: Some((value, revision)), .. }) = self.received.get(key)
+            && *revision > arriving_revision
+            && store.now(key).and_then(Version::content) != Some((value, *revision))
+        {
+            let overtaken = self.overtaken.entry(key.to_owned()).or_default();
+            overtaken.insert(0, (value.clone(), *revision));
+            overtaken.truncate(MAX_OVERTAKEN);
+        }
     }
 
     /// Records that a range has no other keys than those for which `exists` is true.
@@ -175,7 +207,7 @@ impl Delivery {
     ) {
         let known = in_range(&self.received, keys).map(|(key, _)| key.as_str());
         let absent = known.chain(store.keys_in(keys)).filter(|key| !exists(key));
-        let is_new = |key: &&str| self.deletion_arrived(key).is_none();
+        let is_new = |key: &&str| self.received.get(*key).is_none_or(|last| last.content.is_some());
         for key in BTreeSet::from_iter(absent.filter(is_new).map(str::to_owned)) {
             self.receive(&key, None, store, now);
         }

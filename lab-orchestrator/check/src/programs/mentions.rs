@@ -177,6 +177,8 @@ fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'
         let is_old = |at: &usize| {
             let after = own[at + shown.len()..].trim_start_matches([' ', '"', '\'', '`']);
             BEFORE_OLD_VALUE.contains(&word_before(*at).as_str())
+                || word_before(*at).starts_with("replac")
+                    && (after.starts_with("with ") || after.starts_with("by "))
                 || AFTER_OLD_VALUE.iter().any(|arrow| after.starts_with(arrow))
         };
         let rank = |at: usize| {

@@ -167,6 +167,13 @@ impl Story {
                 self.while_held = parts.join(" ");
                 self.txn(copy, "held", None, &put(key, value, 0));
             }
+            // A value of the last key arrives, whatever the lab has seen so far.
+            ["gets", value, revision] => {
+                let mut event = self.last_change.clone().expect("an earlier put");
+                event.row.value = value.into();
+                event.row.mod_revision = revision.parse().unwrap();
+                self.heard(copy, WatchContent::Events(vec![event]));
+            }
             ["loses", key] => self.change(key, "-", 0),
             ["nests"] => self.calls(copy, CallEvent::UnreadWrite),
             ["floods"] => self.add(event(ProgramEvent::OutputCut)),
@@ -286,7 +293,7 @@ impl Story {
     }
 }
 
-/// Returns the facts of a story. Each part is `wait`, `end`, `lab KEY VALUE`, `watch NUMBER`,
+/// Returns the facts of a story. Each part is `wait`, `end`, `restore`, `lab KEY VALUE`, `watch NUMBER`,
 /// `crash` or `down` for the member, or begins with the number of a copy.
 pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramFacts {
     let mut story = Story {
@@ -308,6 +315,8 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
             ["crash"] => story.script = story.script.asked(Command::Crash { member: MemberNo(1) }),
             ["watch", number] => story.watch = WatchId(number.parse().unwrap()),
             ["end"] => story.add(Event::Step { number: 2, text: THE_END.into() }),
+            // The next changes are the history of the restored cluster.
+            ["restore"] => story.revision = 1,
             ["down"] => story.script = story.script.down(1),
             ["lab", key, value] => {
                 let call = Call::Put { key: key.into(), value: value.into() };

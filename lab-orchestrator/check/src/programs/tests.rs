@@ -630,3 +630,21 @@ fn a_count_replaces_the_read_of_an_empty_compacted_range() {
         assert_eq!(!facts.copies[&MemberNo(101)].delivery.compacted.is_empty(), is_open);
     }
 }
+
+#[test]
+fn a_copy_can_get_a_restored_value_before_the_lab_sees_it() {
+    let story = |watch: &str, early: &str| {
+        let history = "lab k/1 a, lab k/1 b";
+        format!("{history}, 1 {watch}, lab k/1 c, 1 hears, {early}, restore, {history}")
+    };
+    check(
+        "watches",
+        1,
+        &[
+            (&story("filters", "1 gets b 3"), Valid),
+            (&story("filters", "wait"), Invalid),
+            (&story("watches", "1 gets b 3, 1 gets a 2"), Valid),
+            (&story("watches", "1 gets a 2"), Invalid),
+        ],
+    );
+}

@@ -77,6 +77,8 @@ fn lines_agree_with_the_keys_in_both_directions() {
             ("lab k/1 a, lab k/1 b, 1 says k/1 changed from b to a", Invalid),
             ("lab k/1 a, lab k/1 b, 1 says k/1: a -> b", Valid),
             ("lab k/1 a, lab k/1 b, 1 says k/1=b (was a)", Valid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1: replaced a with b", Valid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1: replaced b with a", Invalid),
             ("lab k/1 a, 1 says PUT, 1 says k/1, 1 says a", Valid),
             ("lab k/1 a, 1 says {\"k\\/1\":\"\\na\"}", Valid),
             ("lab k/1 1, 1 says k/1=1, 1 says k/1=10", Invalid),
