@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::MemberNo;
-use lab_scenario::Condition;
+use lab_scenario::{CallRule, Condition};
 
 use super::facts::{CopyFacts, ProgramFacts};
 use super::fence::NO_LOCK;
@@ -248,7 +248,16 @@ impl ProgramFacts {
         // A held put has its answer, but the copy can have reported a failure before it.
         let held = own.clone().filter(|write| write.was_held()).flat_map(|write| write.puts());
         let held = held.map(|(key, ..)| (key, true));
-        let is_left_out = |key: &str| self.is_unguarded(no, key) || self.is_on_its_way(copy, key);
+        let puts = own.clone().flat_map(|write| write.puts());
+        let own_keys = BTreeSet::from_iter(puts.map(|(key, ..)| key));
+        let is_left_out = |key: &str| {
+            let may_lag = self.is_unguarded(no, key) || self.is_on_its_way(copy, key);
+            if program.rules.contains(&CallRule::Retries) {
+                return may_lag && copy.delivery.has_watched(key);
+            }
+            // Lines about its own heartbeat can report a write, which is not judged then.
+            may_lag || own_keys.contains(key) && !self.store.written_by_lab.contains_key(key)
+        };
         let compared = copy.mentions.compare(&Known {
             copy: no,
             prefix,

@@ -13,8 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::{
-    Coverage, KeyRange, Row, TxnAnswer, TxnOp, TxnResult, WatchContent, WatchEventKind,
-    WatchFilter, WatchId, WatchRequest,
+    Compare, CompareResult, CompareTarget, Coverage, KeyRange, Row, TxnAnswer, TxnOp, TxnResult,
+    WatchContent, WatchEventKind, WatchFilter, WatchId, WatchRequest,
 };
 
 use super::store::{Store, Version, in_range};
@@ -225,6 +225,29 @@ impl Delivery {
             store.now(key).is_none_or(|last| last.value.is_some() || last.revision > revision)
         };
         self.receive_absence(keys, exists, store, now);
+    }
+
+    /// Whether a comparison can tell a deleted key from the one that the copy has got. All numbers of
+    /// a deleted key are 0, and each comparison of its value fails.
+    pub(super) fn shows_deletion(&self, Compare { key, result, target }: &Compare) -> bool {
+        let Some(Received { content: Some((value, revision)), .. }) = self.received.get(key) else {
+            return true;
+        };
+        let (operand, known) = match target {
+            CompareTarget::Value(other) => {
+                return *result == CompareResult::Equal || other != value;
+            }
+            CompareTarget::ModRevision(number) | CompareTarget::CreateRevision(number) => {
+                (*number, *revision)
+            }
+            // These are not kept, so only their lowest value is known.
+            CompareTarget::Version(number) | CompareTarget::Lease(number) => (*number, 1),
+        };
+        match result {
+            CompareResult::Equal | CompareResult::NotEqual => true,
+            CompareResult::Greater => (0..known).contains(&operand),
+            CompareResult::Less => (1..=known).contains(&operand),
+        }
     }
 
     fn follow(&mut self, keys: &KeyRange) {

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::{
     Call, CallEvent, Command, CopySettings, Coverage, Event, Fault, KeyRange, Link, MemberNo,
-    Numbered, OpId, Outcome, Process, ProgramEvent, THE_END, TxnOp, WatchContent, key_family,
+    Numbered, OpId, Outcome, Process, ProgramEvent, THE_END, TxnOp, TxnResult, WatchContent,
+    key_family,
 };
 use lab_scenario::Program;
 
@@ -456,16 +457,28 @@ impl CopyFacts {
             }
         }
         if let Call::Txn { compare, .. } = call {
-            for key in compare.iter().map(|compare| &compare.key) {
-                self.delivery.receive_deletions(&KeyRange::one(key), answer.revision, store, now);
+            for comparison in compare {
+                let key = &comparison.key;
+                if self.delivery.shows_deletion(comparison) {
+                    self.delivery.receive_deletions(
+                        &KeyRange::one(key),
+                        answer.revision,
+                        store,
+                        now,
+                    );
+                }
                 self.settle(key, now);
             }
         }
         self.delivery.answered(operations, (answer, coverage), store, now);
-        for (operation, &coverage) in operations.iter().zip(coverage) {
+        for ((operation, result), &coverage) in operations.iter().zip(&answer.results).zip(coverage)
+        {
             let (TxnOp::Range { keys } | TxnOp::Delete { keys }) = operation else { continue };
-            // The count of a range says nothing about one key.
+            // A count or a part of a list says nothing about the keys that it does not name.
             if coverage == Coverage::Nothing && keys.end.is_some() {
+                if let TxnResult::Range(rows) = result {
+                    rows.iter().for_each(|row| self.settle(&row.key, now));
+                }
                 continue;
             }
             let read = in_range(&self.answers_in_doubt, keys).map(|(key, _)| key.clone());

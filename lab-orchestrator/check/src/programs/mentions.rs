@@ -106,7 +106,7 @@ pub(super) struct Known<'a> {
     pub(super) unanswered: BTreeMap<&'a str, bool>,
     /// Whether it must print every key, and not only those without an answer or with a printed value.
     pub(super) prints_all: bool,
-    /// Whether a key that it watches may have another value in its lines.
+    /// Whether a key may have another value in its lines.
     pub(super) is_left_out: &'a dyn Fn(&str) -> bool,
 }
 
@@ -447,7 +447,7 @@ impl Mentions {
             if any_values.len() < 100 {
                 any_values.extend(store.value(key));
             }
-            if !known.prints_all && known.delivery.has_watched(key) && (known.is_left_out)(key) {
+            if !known.prints_all && (known.is_left_out)(key) {
                 continue;
             }
             if known.prints_all

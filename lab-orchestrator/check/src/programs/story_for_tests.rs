@@ -98,6 +98,7 @@ impl Story {
         }
         let succeeded = !matches!(how, "refused" | "denied" | "weak" | "lost" | "expired");
         let result = match operation {
+            TxnOp::Range { .. } if how == "counts" => TxnResult::Range(Vec::new()),
             TxnOp::Range { .. } => TxnResult::Range(self.rows.clone()),
             TxnOp::Put { key, value, lease } if succeeded => {
                 let kept = (how == "proclaims").then(|| self.lease_of(key));
@@ -123,7 +124,7 @@ impl Story {
             })),
         };
         let coverage = vec![match how {
-            "counts" => Coverage::Nothing,
+            "counts" | "samples" => Coverage::Nothing,
             "pages" => Coverage::KeysToLastRow,
             "descends" => Coverage::FromLastRow,
             _ => Coverage::All,
@@ -191,9 +192,9 @@ impl Story {
             }
             ["connects"] => self.calls(copy, CallEvent::Connected { connection: 1, member }),
             ["closes"] => self.calls(copy, CallEvent::Disconnected { connection: 1 }),
-            [how @ ("reads" | "counts" | "pages" | "descends" | "lags" | "expired")] => {
-                self.txn(copy, how, None, &TxnOp::Range { keys: all_keys() })
-            }
+            [
+                how @ ("reads" | "counts" | "samples" | "pages" | "descends" | "lags" | "expired"),
+            ] => self.txn(copy, how, None, &TxnOp::Range { keys: all_keys() }),
             [how @ ("watches" | "filters" | "reaps" | "replays")] => {
                 let filters = match how {
                     "filters" => vec![WatchFilter::NoDelete],

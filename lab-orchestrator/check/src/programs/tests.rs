@@ -648,3 +648,42 @@ fn a_copy_can_get_a_restored_value_before_the_lab_sees_it() {
         ],
     );
 }
+
+#[test]
+fn a_comparison_shows_a_deletion_only_if_that_changes_its_result() {
+    use lab_protocol::CompareResult::{Equal, Greater, Less, NotEqual};
+    use lab_protocol::CompareTarget::{ModRevision, Value, Version};
+
+    let facts = facts_of("lab k/1 a, 1 reads", 1, true);
+    let delivery = &facts.copies[&MemberNo(101)].delivery;
+    for (target, result, expected) in [
+        (ModRevision(2), NotEqual, true),
+        (ModRevision(2), Greater, false),
+        (ModRevision(1), Greater, true),
+        (ModRevision(3), Less, false),
+        (Version(0), Greater, true),
+        (Version(1), Greater, false),
+        (Value("a".into()), Equal, true),
+        (Value("a".into()), NotEqual, false),
+    ] {
+        let compare = lab_protocol::Compare { key: "k/1".into(), result, target };
+        assert_eq!(delivery.shows_deletion(&compare), expected, "{compare:?}");
+    }
+}
+
+#[test]
+fn a_part_of_a_list_confirms_the_keys_that_it_names() {
+    let story = |read: &str| format!("1 unanswered k/1 a, 1 {read}, 1 says k/1=a");
+    check("sees", 1, &[(&story("samples"), Valid), (&story("counts"), Invalid)]);
+}
+
+#[test]
+fn lines_about_own_writes_count_only_with_the_rule_retries() {
+    let story =
+        "lab k/1 a, 1 reads, 1 says k/1=a, 1 unanswered k/ping 7, 1 says could not write k/ping";
+    let mut facts = facts_of(story, 1, true);
+    let copy = MemberNo(101);
+    assert!(matches!(facts.compare_lines(copy, &facts.copies[&copy]), Some(Err(_))));
+    facts.programs[0].0.rules.clear();
+    assert!(matches!(facts.compare_lines(copy, &facts.copies[&copy]), Some(Ok(1))));
+}
