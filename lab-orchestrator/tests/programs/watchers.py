@@ -196,6 +196,20 @@ def keeps_the_revision_of_a_missing_key(client: Client, cache: Cache) -> None:
         threading.Thread(target=watch, daemon=True).start()
 
 
+def reads_only_after_a_break(client: Client, cache: Cache) -> None:
+    """Opens an idle watch again from its last event, even if that revision is compacted."""
+    try:
+        if not cache:
+            cache["revision"] = str(read(client)[1])
+        request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+        for answer in client.stream("watch", create_request=request):
+            for event in answer.get("events", []):
+                cache["revision"] = event["kv"]["mod_revision"]
+    except OSError as error:
+        if isinstance(error.__cause__, ConnectionError):
+            cache.clear()
+
+
 def never_hears_deletions(client: Client, cache: Cache) -> None:
     """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
     answer = client.call("kv/range", **KEYS, min_mod_revision=cache.get("revision", "0"))
@@ -220,6 +234,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         refreshes_known_keys,
         trusts_the_count,
         keeps_the_revision_of_a_missing_key,
+        reads_only_after_a_break,
         never_hears_deletions,
     )
 }

@@ -109,6 +109,11 @@ fn with_a_watch_of_a_key_that_the_restore_has_removed() {
     judge(&format!("app-revision-goes-back {keys} -- {program}"), INVALID);
 }
 
+#[test]
+fn with_a_compaction_while_the_program_is_connected() {
+    judge("app-compacted-watch -- python3 watchers.py reads_only_after_a_break", INVALID);
+}
+
 /// With only one key, its next change once hid the value that the program had kept over the restore.
 #[test]
 fn with_a_watch_that_only_begins_again() {
