@@ -51,7 +51,7 @@ pub(super) struct Delivery {
     /// Values with their revisions that the lab did not have as the present ones when an older value
     /// followed them, as by a read of the history. The last one to arrive is first.
     overtaken: BTreeMap<String, Vec<(String, i64)>>,
-    /// The deleted keys whose deletion its watches filter out, each with that deletion.
+    /// The deleted keys for which its watches have no event, each with that deletion.
     filtered_deletions: BTreeMap<String, Moment>,
     /// The keys whose present state it has not got, each with the first change that it lacks.
     missing: BTreeMap<String, Moment>,
@@ -141,7 +141,8 @@ impl Delivery {
         }
         // The copy has asked not to hear of this deletion. Its lines must still not show the key.
         let wants_deletion = self.with_deletions.iter().any(|keys| keys.contains(key));
-        if store.value(key).is_none() && self.has_watched(key) && !wants_deletion {
+        let is_filtered = store.value(key).is_none() && self.has_watched(key) && !wants_deletion;
+        if is_filtered || self.replays_without(key, store) {
             self.filtered_deletions.insert(key.to_owned(), now);
             self.missing.remove(key);
             return;
@@ -155,6 +156,12 @@ impl Delivery {
         }
         self.missing.entry(key.to_owned()).or_insert(now);
         self.compare(key, store, now);
+    }
+
+    /// Whether a restore has removed a key, and the copy already watches the whole restored history.
+    fn replays_without(&self, key: &str, store: &Store) -> bool {
+        let replays = |watch: &WatchRequest| watch.start_revision == 1 && watch.keys.contains(key);
+        store.now(key).is_some_and(|now| now.revision == 0) && self.watches.values().any(replays)
     }
 
     fn compare(&mut self, key: &str, store: &Store, now: Moment) {

@@ -645,6 +645,8 @@ fn a_copy_can_get_a_restored_value_before_the_lab_sees_it() {
             (&story("filters", "wait"), Invalid),
             (&story("watches", "1 gets b 3, 1 gets a 2"), Valid),
             (&story("watches", "1 gets a 2"), Invalid),
+            (&story("watches", "1 gets b 3, lab k/2 x, 1 hears, 1 replays"), Valid),
+            (&story("watches", "1 gets b 3, lab k/2 x, 1 hears, 1 watches"), Invalid),
         ],
     );
 }
