@@ -1,6 +1,7 @@
 """Right and wrong programs that follow the keys below config/. Usage: watchers.py WAY"""
 
 import contextlib
+import re
 import socket
 import sys
 import threading
@@ -210,6 +211,21 @@ def reads_only_after_a_break(client: Client, cache: Cache) -> None:
             cache.clear()
 
 
+def reads_at_the_compaction(client: Client, cache: Cache) -> None:
+    """Reads the compacted revision, but continues after the revision in that answer's header."""
+    if not cache:
+        cache["revision"] = str(read(client)[1])
+    request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+    try:
+        for answer in client.stream("watch", create_request=request):
+            for event in answer.get("events", []):
+                cache["revision"] = event["kv"]["mod_revision"]
+    except OSError as error:
+        if compacted := re.search(r"compact_revision\D+(\d+)", str(error)):
+            answer = client.call("kv/range", **KEYS, revision=compacted[1])
+            cache["revision"] = answer["header"]["revision"]
+
+
 def never_hears_deletions(client: Client, cache: Cache) -> None:
     """Prints nothing. Its reads ask only for new values, so no deletion reaches it."""
     answer = client.call("kv/range", **KEYS, min_mod_revision=cache.get("revision", "0"))
@@ -235,6 +251,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         trusts_the_count,
         keeps_the_revision_of_a_missing_key,
         reads_only_after_a_break,
+        reads_at_the_compaction,
         never_hears_deletions,
     )
 }

@@ -114,6 +114,11 @@ fn with_a_compaction_while_the_program_is_connected() {
     judge("app-compacted-watch -- python3 watchers.py reads_only_after_a_break", INVALID);
 }
 
+#[test]
+fn with_a_change_after_the_compaction() {
+    judge("app-compacted-watch -- python3 watchers.py reads_at_the_compaction", INVALID);
+}
+
 /// With only one key, its next change once hid the value that the program had kept over the restore.
 #[test]
 fn with_a_watch_that_only_begins_again() {
