@@ -224,7 +224,7 @@ impl Connection {
         !self.reader.reports.events.is_empty()
     }
 
-    /// Takes the oldest event.
+    /// Takes the oldest event, and notes whether it opens a watch of a given key.
     pub fn next_event(&mut self) -> Option<CallEvent> {
         let event = self.reader.reports.events.pop_front()?;
         if let CallEvent::WatchOpened { request, .. } = &event

@@ -48,8 +48,8 @@ pub(super) struct Delivery {
     /// The watched ranges whose history was compacted, and which the copy has not read since.
     pub(super) compacted: BTreeSet<KeyRange>,
     received: BTreeMap<String, Received>,
-    /// Values with their revisions that the lab did not have as the present ones when an older value
-    /// followed them, as by a read of the history. The last one to arrive is first.
+    /// Values, with their revisions, after which the copy has got an older one, as by a read of the
+    /// history. The lab may see them only later. The last one to arrive is first.
     overtaken: BTreeMap<String, Vec<(String, i64)>>,
     /// The deleted keys for which its watches have no event, each with that deletion.
     filtered_deletions: BTreeMap<String, Moment>,
@@ -139,7 +139,8 @@ impl Delivery {
         if !self.follows(key) {
             return;
         }
-        // The copy has asked not to hear of this deletion. Its lines must still not show the key.
+        // The copy is owed no event if it filters deletions out, or replays a restored history. Its
+        // lines must still not show the key.
         let wants_deletion = self.with_deletions.iter().any(|keys| keys.contains(key));
         let is_filtered = store.value(key).is_none() && self.has_watched(key) && !wants_deletion;
         if is_filtered || self.replays_without(key, store) {
