@@ -42,6 +42,13 @@ const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
 const FAILURE: [&str; 8] =
     ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
+/// Names of libraries and other words that begin like these, and report nothing.
+const SIMILAR_WORDS: [&str; 6] =
+    ["failover", "failsafe", "dropwizard", "dropbox", "droplet", "dropin"];
+
+/// Log levels at which a dotted name that ends with `.error` is that of a logger.
+const QUIET_LEVELS: [&str; 2] = ["info", "debug"];
+
 /// Words that are true for a key that was never stored. They can also mean that a key was there already.
 const NOT_STORED: [&str; 4] = ["not stored", "not saved", "not written", "not created"];
 
@@ -221,17 +228,23 @@ fn begins_with(text: &str, words: &[&str]) -> bool {
             || ["\"\"", "''", "[]"].iter().any(|it| field.trim_start().starts_with(it))
     };
     words.iter().any(|word| text.starts_with(word))
-        && name != "failover"
+        && !SIMILAR_WORDS.iter().any(|word| name.starts_with(word))
         && !after_name.strip_prefix([':', '=']).is_some_and(is_empty)
 }
 
 /// Whether a text reports a failure or a deletion by one of these words.
 fn reports(text: &str, words: &[&str]) -> bool {
     let text = text.to_lowercase();
+    // As in `INFO uvicorn.error`.
+    let is_logger = |at: usize| {
+        text[..at].ends_with('.')
+            && text[at..].strip_prefix("error").is_some_and(ends_key)
+            && QUIET_LEVELS.iter().any(|level| places_of(&text, level).next().is_some())
+    };
     words
         .iter()
         .flat_map(|word| text.match_indices(word))
-        .any(|(at, _)| begins_with(&text[at..], words))
+        .any(|(at, _)| begins_with(&text[at..], words) && !is_logger(at))
 }
 
 /// Whether a line reports a deletion. Its keys, their values, and a count such as `0 removed` report

@@ -106,6 +106,13 @@ fn lines_agree_with_the_keys_in_both_directions() {
             ("1 puts k/1 a, 1 says k/1 a, 1 lost k/2 a, 1 says k/2 a", Invalid),
             ("1 puts k/1 a, 1 says k/1 a, 1 lost k/2 b, 1 says k/2 b", Invalid),
             ("1 unanswered k/1 a, 1 reads, 1 says key=k/1 value=a try=2 status=failed", Invalid),
+            ("1 unanswered k/1 a, 1 reads, 1 says INFO:uvicorn.error:stored k/1 a", Valid),
+            ("1 unanswered k/1 a, 1 reads, 1 says INFO urllib.error.URLError k/1 a", Invalid),
+            ("1 unanswered k/1 a, 1 reads, 1 says WARNING socket.error k/1 a", Invalid),
+            (
+                "lab k/1 a, lab k/1 -, 1 reads, 1 says io.dropwizard k/1 a, 1 says io.dropwizard k/1 a",
+                Invalid,
+            ),
             ("1 unanswered k/1 a, 1 reads, 1 says rejected k/1 a", Invalid),
             ("1 unanswered k/1 a, 1 reads, 1 says ok failures=4 key=k/1 value=a", Valid),
             ("1 unanswered k/1 a, 1 reads, 1 says failed_attempts=1 key=k/1 value=a", Valid),
