@@ -41,9 +41,11 @@ impl Runner<'_> {
         target: &Target,
     ) -> Result<(), ActionError> {
         let copies = self.find(target, &BTreeSet::new())?;
-        let call = self.session.observed.counters.programs.next_change(&copies, change);
-        let Some(call) = call.map_err(ActionError::Inconclusive)? else { return Ok(()) };
-        self.write_key(call).await
+        let calls = self.session.observed.counters.programs.next_change(&copies, change);
+        for call in calls.map_err(ActionError::Inconclusive)? {
+            self.write_key(call).await?;
+        }
+        Ok(())
     }
 
     /// Makes a put or a deletion, and waits until the lab has seen its result. Before that, a copy

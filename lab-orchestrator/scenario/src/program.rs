@@ -27,6 +27,8 @@ pub struct Program {
     /// Keys that the lab may change, each with its values. The first values are stored before the
     /// program starts.
     pub keys: BTreeMap<String, Vec<String>>,
+    /// Keys that do not exist at the start, each with its value. The action `create key` stores them.
+    pub new_keys: BTreeMap<String, String>,
     /// A line for `sh` that tests one copy and ends with 0. The action `check` runs it.
     pub check: Option<String>,
     /// The rules that judge its calls.
@@ -101,6 +103,7 @@ impl Default for Program {
             restart: Restart::No,
             exit_codes: Vec::new(),
             keys: BTreeMap::new(),
+            new_keys: BTreeMap::new(),
             check: None,
             rules: Vec::new(),
             unguarded: Vec::new(),

@@ -37,6 +37,10 @@ pub(crate) struct ProgramArgs {
     /// these keys.
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     put: Vec<(String, String)>,
+    /// A key that does not exist at the start, below a prefix that your program follows. The lab
+    /// creates it in app-compacted-watch and app-revision-goes-back.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    put_new: Vec<(String, String)>,
     /// A line for `sh` that tests what a copy really serves, and ends with 0. It gets the copy's
     /// variables, $KEY and $VALUE for each key, and $LEADER.
     #[arg(long, value_name = "LINE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -118,8 +122,14 @@ impl ProgramArgs {
             let is_meant = !program.helper && self.command.is_empty() == program.command.is_some();
             let options = if is_meant { self } else { &none };
             let check = options.check.clone().or(program.check.clone());
-            let settings =
-                Some(CopySettings { has_check: check.is_some(), ..options.settings(program) });
+            let settings = CopySettings { has_check: check.is_some(), ..options.settings(program) };
+            if let Some(key) = settings.new_keys.keys().find(|key| settings.keys.contains_key(*key))
+            {
+                bail!(
+                    "use {key:?} as a new key: the lab stores it before the start; take another name"
+                );
+            }
+            let settings = Some(settings);
             plans.insert(
                 copy,
                 ProgramPlan { name: program.name.clone(), line, folder, check, settings },
@@ -139,6 +149,10 @@ impl ProgramArgs {
         for (key, value) in &self.put {
             keys.entry(key.clone()).or_default().push(value.clone());
         }
+        let new_keys = match self.put.is_empty() && self.put_new.is_empty() {
+            true => program.new_keys.clone(),
+            false => self.put_new.iter().cloned().collect(),
+        };
         CopySettings {
             restarts_on_failure: restart != Restart::No,
             restarts_on_success: restart == Restart::Always,
@@ -149,6 +163,7 @@ impl ProgramArgs {
                 .map(|it| i32::from(*it))
                 .collect(),
             keys,
+            new_keys,
             unguarded: [&program.unguarded[..], &self.unguarded].concat(),
             has_check: false,
         }
@@ -159,6 +174,7 @@ impl ProgramArgs {
         let restart = self.restart.and_then(|word| clap::ValueEnum::to_possible_value(&word));
         let puts = self.put.iter().map(|(key, value)| ("--put", format!("{key}={value}")));
         let all = puts
+            .chain(self.put_new.iter().map(|(key, value)| ("--put-new", format!("{key}={value}"))))
             .chain(self.check.clone().map(|line| ("--check", line)))
             .chain(restart.map(|word| ("--restart", word.get_name().to_owned())))
             .chain(self.exit_codes.iter().map(|code| ("--exit-codes", code.to_string())))

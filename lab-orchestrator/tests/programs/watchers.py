@@ -161,6 +161,29 @@ def refreshes_known_keys(client: Client, cache: Cache) -> None:
         apply(cache, answer)
 
 
+def refreshes_known_names(client: Client, cache: Cache) -> None:
+    """After a break it reads each key that it has ever seen, but no other one."""
+    if not cache:
+        cache.update(read(client)[0])
+    answers = [client.call("kv/range", key=encode(key)) for key in cache]
+    request = {**KEYS, "start_revision": int(answers[0]["header"]["revision"]) + 1}
+    for answer in client.stream("watch", create_request=request):
+        cache.update({decode(event["kv"]["key"]): "" for event in answer.get("events", [])})
+
+
+def replays_into_its_cache(client: Client, cache: Cache) -> None:
+    """Keeps a key of which a restored history has no event."""
+    for answer in client.stream("watch", create_request={**KEYS, "start_revision": 1}):
+        if answer.get("events"):
+            apply(cache, answer)
+            show(cache)
+
+
+def replays_into_a_new_cache(client: Client, _: Cache) -> None:
+    """Right while the history is not compacted."""
+    replays_into_its_cache(client, {})
+
+
 def trusts_the_count(client: Client, cache: Cache) -> None:
     """After a break it reads again only if the number of keys has changed."""
     answer = client.call("kv/range", **KEYS, count_only=True)
@@ -248,6 +271,9 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         merges_after_a_break,
         ignores_changes,
         refreshes_known_keys,
+        refreshes_known_names,
+        replays_into_its_cache,
+        replays_into_a_new_cache,
         trusts_the_count,
         keeps_the_revision_of_a_missing_key,
         reads_only_after_a_break,

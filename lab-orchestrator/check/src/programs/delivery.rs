@@ -75,6 +75,10 @@ impl Delivery {
         !self.keys.is_empty() || !self.ranges.is_empty()
     }
 
+    pub(super) fn follows_a_range(&self) -> bool {
+        !self.ranges.is_empty()
+    }
+
     pub(super) fn has_watched_any(&self) -> bool {
         !self.watched.is_empty()
     }

@@ -23,10 +23,7 @@ impl ProgramFacts {
     pub fn first_puts(&self) -> Vec<Call> {
         let given = self.copies.values().filter(|_| HAS_PROGRAMS).flat_map(given_keys);
         let firsts = BTreeSet::from_iter(given.filter_map(|(key, all)| Some((key, *all.first()?))));
-        firsts
-            .into_iter()
-            .map(|(key, value)| Call::Put { key: key.into(), value: value.into() })
-            .collect()
+        firsts.into_iter().map(put).collect()
     }
 
     /// Returns the keys that the lab may change and that all these copies follow.
@@ -63,6 +60,25 @@ impl ProgramFacts {
             true => given_keys(first).collect(),
             false => seen,
         }
+    }
+
+    /// Returns the keys that did not exist at the start and that a copy follows, each with its value.
+    fn new_keys<'a>(&self, copy: &'a CopyFacts) -> Vec<(&'a str, &'a str)> {
+        let Some(settings) = &copy.settings else { return Vec::new() };
+        // As in `choices`, a read of the situation's own keys does not count beside a watch.
+        let needs_watch = settings.new_keys == self.programs[copy.program].0.new_keys
+            && settings.keys.keys().any(|key| copy.delivery.has_watched(key));
+        let follows = if needs_watch { Delivery::has_watched } else { Delivery::follows };
+        let all = settings.new_keys.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        all.filter(|(key, _)| follows(&copy.delivery, key)).collect()
+    }
+
+    /// Says that the scenario has a step for a new key, but no such key for this copy.
+    pub(super) fn describe_no_new_key(&self, copy: &CopyFacts) -> Option<&'static str> {
+        let is_wanted =
+            !self.programs[copy.program].0.new_keys.is_empty() && copy.delivery.follows_a_range();
+        (is_wanted && self.new_keys(copy).is_empty())
+            .then_some("no key with a new name was tested: give --put-new for one that it follows")
     }
 
     /// Returns a key that the lab may change, but has left as it is after an event.
@@ -103,7 +119,7 @@ impl ProgramFacts {
         }
     }
 
-    /// Returns the write that makes a change for these copies; `None` if the key to create exists. A new
+    /// Returns the writes that make a change for these copies. A key that exists is not created: a new
     /// value could undo the change before it.
     ///
     /// # Errors
@@ -112,7 +128,7 @@ impl ProgramFacts {
         &self,
         copies: &BTreeSet<MemberNo>,
         change: KeyChange,
-    ) -> Result<Option<Call>, String> {
+    ) -> Result<Vec<Call>, String> {
         if self.is_empty() {
             return Err("only the programs of a scenario have keys".into());
         }
@@ -125,15 +141,18 @@ impl ProgramFacts {
         };
         let key = (*key).to_owned();
         if change == KeyChange::Delete {
-            return Ok(Some(Call::Delete { key }));
-        }
-        if change == KeyChange::Create && self.store.value(&key).is_some() {
-            return Ok(None);
+            return Ok(vec![Call::Delete { key }]);
         }
         let puts = self.store.written_by_lab.get(&key).copied().unwrap_or_default();
         let mut next = values.iter().cycle().skip(puts).take(values.len());
         let value = next.find(|value| self.store.value(&key) != Some(&short_value(value)));
-        Ok(Some(Call::Put { key, value: (*value.unwrap_or(&values[0])).to_owned() }))
+        let mut pairs = BTreeSet::from([(key.as_str(), *value.unwrap_or(&values[0]))]);
+        if change == KeyChange::Create {
+            let copies = copies.iter().filter_map(|copy| self.copies.get(copy));
+            pairs.extend(copies.flat_map(|copy| self.new_keys(copy)));
+            pairs.retain(|(key, _)| self.store.value(key).is_none());
+        }
+        Ok(pairs.into_iter().map(put).collect())
     }
 
     /// Whether the lab has seen the result of a put or a deletion in an event after `seq`.
@@ -162,6 +181,9 @@ impl ProgramFacts {
         if keys.is_empty() || !self.programs[facts.program].0.rules.contains(&CallRule::Watches) {
             return vec![CheckVariables { leader, ..CheckVariables::default() }];
         }
+        let created =
+            self.new_keys(facts).into_iter().filter(|(key, _)| self.store.now(key).is_some());
+        keys.extend(created.map(|(key, value)| (key, vec![value])));
         let variables = |(key, values): Choice<'_>| {
             let whole =
                 |now| values.iter().copied().find(|it| short_value(it) == now).unwrap_or(now);
@@ -176,6 +198,10 @@ impl ProgramFacts {
         let (why, _) = self.copies.get(&copy).filter(|_| HAS_PROGRAMS)?.checks.failure.as_ref()?;
         Some(why)
     }
+}
+
+fn put((key, value): (&str, &str)) -> Call {
+    Call::Put { key: key.into(), value: value.into() }
 }
 
 fn given_keys(copy: &CopyFacts) -> impl Iterator<Item = Choice<'_>> {

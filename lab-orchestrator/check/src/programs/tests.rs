@@ -277,7 +277,7 @@ fn each_followed_key_of_the_user_can_be_changed() {
     let settings = facts.copies.get_mut(&copy).and_then(|it| it.settings.as_mut()).unwrap();
     settings.keys = given.map(|(key, values)| (key.to_owned(), values)).into();
     let change = facts.next_change(&[copy].into(), KeyChange::Change);
-    assert_eq!(change, Ok(Some(Call::Put { key: "polled".into(), value: "2".into() })));
+    assert_eq!(change, Ok(vec![Call::Put { key: "polled".into(), value: "2".into() }]));
     assert_eq!(facts.unchanged_key(copy, u64::MAX), Some("k/1"));
     assert_eq!(facts.unchanged_key(copy, 0), None);
 }
@@ -594,7 +594,18 @@ fn a_lock_that_a_step_has_overwritten_proves_nothing() {
 #[test]
 fn a_key_that_exists_is_not_created() {
     let facts = facts_of("1 watches, lab k/1 on, lab k/1 off", 1, true);
-    assert_eq!(facts.next_change(&[MemberNo(101)].into(), KeyChange::Create), Ok(None));
+    assert_eq!(facts.next_change(&[MemberNo(101)].into(), KeyChange::Create), Ok(Vec::new()));
+}
+
+#[test]
+fn a_new_key_is_created_only_if_the_copy_follows_it() {
+    let copy = MemberNo(101);
+    let mut facts = facts_of("1 watches, lab k/1 on", 1, true);
+    let settings = facts.copies.get_mut(&copy).and_then(|it| it.settings.as_mut()).unwrap();
+    settings.new_keys = ["k/2", "other"].map(|key| (key.to_owned(), "a".to_owned())).into();
+    let puts = facts.next_change(&[copy].into(), KeyChange::Create);
+    assert_eq!(puts, Ok(vec![Call::Put { key: "k/2".into(), value: "a".into() }]));
+    assert_eq!(facts.first_puts(), []);
 }
 
 #[test]

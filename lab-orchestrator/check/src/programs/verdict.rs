@@ -191,6 +191,7 @@ fn watches(
         .map(|keys| format!("{keys} was not tested: run again with --put for only such keys"));
     let with_limit = |evidence: String| {
         let limits = untested.as_deref().into_iter().chain(facts.describe_few_keys(no));
+        let limits = limits.chain(facts.describe_no_new_key(copy));
         limits.fold(evidence, |text, limit| text + "; " + limit)
     };
     match (contact.describe_unread().filter(|_| missed.is_some() || !is_tested), evidence, missed) {

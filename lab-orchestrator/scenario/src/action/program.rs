@@ -11,7 +11,7 @@ pub enum KeyChange {
     Change,
     /// Another key is deleted; the same one if there is no other.
     Delete,
-    /// The key of `Delete` is written again.
+    /// The key of `Delete` is written again, and the new keys of the program are written.
     Create,
 }
 

@@ -137,6 +137,17 @@ fn with_a_restore_that_keeps_the_cluster_id() {
 #[test]
 fn with_a_key_that_is_created_during_a_compaction() {
     judge("app-compacted-watch -- python3 watchers.py refreshes_known_keys", INVALID);
+    let keys = "--put config/a=1 --put config/a=2 --put config/b=3 --put-new config/c=4";
+    judge(
+        &format!("app-compacted-watch {keys} -- python3 watchers.py refreshes_known_names"),
+        INVALID,
+    );
+}
+
+#[test]
+fn with_a_replay_after_a_restore() {
+    judge("app-revision-goes-back -- python3 watchers.py replays_into_its_cache", INVALID);
+    judge("app-revision-goes-back -- python3 watchers.py replays_into_a_new_cache", VALID);
 }
 
 /// The run once ended before the old leader had called the cluster again.
