@@ -18,7 +18,7 @@ use lab_calls::{Connection, CopyLinks, Side};
 use lab_protocol::{Link, MemberNo, ProgramEvent};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -52,6 +52,8 @@ pub(super) struct CopyReader {
     pub(super) links: Arc<CopyLinks>,
     pub(super) tls: ProgramTls,
     pub(super) events: ProgramEvents,
+    /// Whether the lab has reset a new connection of the copy, or has ended its process.
+    pub(super) has_met_fault: watch::Sender<bool>,
     /// The settings with which the fabric has taken the place of a client, by its certificate.
     pub(super) clients: Mutex<Vec<(CertificateDer<'static>, Arc<ClientConfig>)>>,
 }

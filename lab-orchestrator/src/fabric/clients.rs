@@ -1,20 +1,26 @@
 //! Carries the connections of the lab's own clients, and of the copies of programs, to a member.
+//!
+//! A copy's port is closed while the member is down or the link is refused, because programs handle a
+//! refusal and a reset in different code. But the lab cannot see an attempt at a closed port, and must
+//! know that a copy has met a fault. So the first such connection of a copy is accepted, and reset.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lab_calls::Side;
-use lab_protocol::{Link, LossReason};
+use lab_protocol::{Link, LinkCondition, LossReason};
 use tokio::io::Interest;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::calls::{CallReader, CopyReader};
 use super::flow::Flow;
 use super::links::LinkTable;
-use super::socks::{FlowPair, dial, forward_both_ways};
+use super::port::Port;
+use super::socks::{DialError, FlowPair, dial, forward_both_ways};
 use super::stream::Stream;
 
 /// The way from one client to one member.
@@ -32,13 +38,13 @@ impl ClientWay {
     /// Accepts connections until the fabric ends.
     pub(super) async fn listen(
         self,
-        listener: TcpListener,
+        mut port: Port,
         connections: TaskTracker,
         ended: CancellationToken,
     ) {
-        while let Some(accepted) = ended.run_until_cancelled(listener.accept()).await {
+        while let Some(accepted) = ended.run_until_cancelled(self.accept(&mut port)).await {
             match accepted {
-                Ok((stream, _)) => {
+                Ok(stream) => {
                     let served = Box::pin(self.clone().serve(stream));
                     connections.spawn(ended.clone().run_until_cancelled_owned(served));
                 }
@@ -47,6 +53,34 @@ impl ClientWay {
                     // Most likely, no file descriptor is free. Give other connections time to end.
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
+            }
+        }
+    }
+
+    /// Waits for a connection, and keeps a copy's port closed while it must refuse. Cancel safe.
+    async fn accept(&self, port: &mut Port) -> io::Result<TcpStream> {
+        let Some(copy) = &self.reader else { return port.accept().await };
+        let Link { from, to } = self.link;
+        let mut outbound = self.table.links[&self.link].condition.subscribe();
+        let mut inbound = self.table.links[&Link { from: to, to: from }].condition.subscribe();
+        let mut down = self.table.down.subscribe();
+        let mut has_met_fault = copy.has_met_fault.subscribe();
+        loop {
+            let conditions = [&outbound, &inbound].map(|condition| *condition.borrow());
+            // A cut link would lose the refusal too.
+            let is_cut = conditions.iter().any(|condition| condition.blocks());
+            let refuses = conditions.contains(&LinkCondition::Refused)
+                || !is_cut && down.borrow().contains(&to);
+            let is_closed = refuses && *has_met_fault.borrow();
+            if is_closed {
+                port.close();
+            }
+            tokio::select! {
+                accepted = port.accept(), if !is_closed => return accepted,
+                _ = outbound.changed() => {}
+                _ = inbound.changed() => {}
+                _ = down.changed() => {}
+                _ = has_met_fault.changed() => {}
             }
         }
     }
@@ -75,7 +109,11 @@ impl ClientWay {
         let inbound = table.links[&Link { from: to, to: from }].clone();
         let must_wait = [&outbound, &inbound].iter().any(|link| link.condition.borrow().blocks());
         let receiver_ended = table.end_of_process(to);
-        let Ok(target) = dial(None, table, from, to, self.address).await else {
+        let dialled = dial(None, table, from, to, self.address).await;
+        if let (Err(DialError::Refused), Some(copy)) = (&dialled, &self.reader) {
+            copy.has_met_fault.send_replace(true);
+        }
+        let Ok(target) = dialled else {
             stream.set_zero_linger().ok(); // If this fails, it is closed normally instead of reset.
             return LossReason::Refused;
         };

@@ -1,6 +1,6 @@
 //! The table of links and virtual names, with the counters and reports of each link.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -55,6 +55,8 @@ pub(super) struct LinkTable {
     pub(super) encryption: Encryption,
     /// Time that all data between two members takes, besides the delay of its link's condition.
     pub(super) distance_micros: AtomicU64,
+    /// The members whose process has ended, and has not started again.
+    pub(super) down: watch::Sender<BTreeSet<MemberNo>>,
     targets: BTreeMap<MemberNo, SocketAddr>,
     /// For each member, a token that is cancelled when its process ends, and then replaced.
     processes: Mutex<BTreeMap<MemberNo, CancellationToken>>,
@@ -108,6 +110,7 @@ impl LinkTable {
             seed,
             encryption,
             distance_micros: AtomicU64::new(0),
+            down: watch::Sender::default(),
             targets: endpoints.iter().map(|e| (e.member, address(e.peer_port))).collect(),
             processes: Mutex::new(
                 endpoints.iter().map(|e| (e.member, CancellationToken::new())).collect(),

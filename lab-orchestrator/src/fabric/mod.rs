@@ -40,6 +40,7 @@ mod clients;
 mod fault;
 mod flow;
 mod links;
+mod port;
 mod socks;
 mod stream;
 mod tls;
@@ -59,7 +60,7 @@ use std::time::Duration;
 use lab_calls::CopyLinks;
 use lab_protocol::{CallFault, HeldOrder, Link, LinkCondition, MemberNo};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -67,6 +68,7 @@ use crate::clock::RunClock;
 use calls::CopyReader;
 use clients::ClientWay;
 use links::LinkTable;
+use port::Port;
 
 /// Capacity of the channel of [`LinkEvent`]s. When the channel is nearly full, messages are counted
 /// but no longer reported. Changes of a link's condition are always reported.
@@ -110,7 +112,7 @@ pub struct Fabric {
     client_ports: BTreeMap<MemberNo, u16>,
     client_listeners: BTreeMap<Link, SocketAddr>,
     /// The copies whose calls are read.
-    copies: BTreeMap<MemberNo, Arc<CopyLinks>>,
+    copies: BTreeMap<MemberNo, Arc<CopyReader>>,
     listeners: TaskTracker,
     connections: TaskTracker,
     ended: CancellationToken,
@@ -166,16 +168,17 @@ impl Fabric {
     ) -> io::Result<()> {
         let (mut listeners, mut ports) = (Vec::new(), Vec::new());
         for (&to, &port) in &self.client_ports {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-            self.client_listeners.insert(Link { from, to }, listener.local_addr()?);
-            ports.push((port, listener.local_addr()?.port()));
+            let listener = Port::open().await?;
+            self.client_listeners.insert(Link { from, to }, listener.address);
+            ports.push((port, listener.address.port()));
             listeners.push(listener);
         }
         let reader = calls.map(|(tls, events, given_keys)| {
             let links = Arc::new(CopyLinks::new(ports, given_keys));
-            self.copies.insert(from, links.clone());
-            Arc::new(CopyReader { links, tls, events, clients: Default::default() })
+            let has_met_fault = watch::Sender::new(false);
+            Arc::new(CopyReader { links, tls, events, has_met_fault, clients: Default::default() })
         });
+        self.copies.extend(reader.clone().map(|reader| (from, reader)));
         for (listener, (&to, &port)) in listeners.into_iter().zip(&self.client_ports) {
             let way = ClientWay {
                 link: Link { from, to },
@@ -195,8 +198,8 @@ impl Fabric {
     /// Sets the fault for the next call of a copy, and releases a held write. Returns false if the
     /// fabric does not read the calls of this copy.
     pub fn set_call_fault(&self, copy: MemberNo, fault: Option<CallFault>) -> bool {
-        let Some(links) = self.copies.get(&copy) else { return false };
-        links.set_fault(fault);
+        let Some(reader) = self.copies.get(&copy) else { return false };
+        reader.links.set_fault(fault);
         self.table.links.values().filter(|link| link.id.from == copy).for_each(|link| link.wake());
         true
     }
@@ -278,7 +281,21 @@ impl Fabric {
     /// Ends every connection from and to a member whose process has ended; messages in flight are
     /// lost.
     pub fn process_ended(&self, member: MemberNo) {
+        self.table.down.send_if_modified(|down| down.insert(member));
         self.table.close_connections(member);
+    }
+
+    /// Opens the ports at which the copies reach a member whose process runs.
+    pub fn process_started(&self, member: MemberNo) {
+        self.table.down.send_if_modified(|down| down.remove(&member));
+    }
+
+    /// Records that the lab has ended a copy. That is a fault, so its next process can be refused from
+    /// its first connection on.
+    pub fn copy_stopped(&self, copy: MemberNo) {
+        if let Some(reader) = self.copies.get(&copy) {
+            reader.has_met_fault.send_replace(true);
+        }
     }
 
     /// Ends every connection, and waits until all messages are reported and counted. Every process

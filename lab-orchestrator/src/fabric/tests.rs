@@ -3,6 +3,7 @@
 mod tls;
 
 use std::collections::VecDeque;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use lab_protocol::{Delivery, Link, LinkCondition, LossReason, MemberNo};
@@ -13,7 +14,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use super::{Encryption, Endpoint, Fabric, LINK_EVENTS_CAPACITY, LinkCounts, LinkEvent};
+use super::{
+    Encryption, Endpoint, Fabric, LINK_EVENTS_CAPACITY, LinkCounts, LinkEvent, ProgramTls,
+};
 use crate::clock::RunClock;
 
 const M1: MemberNo = MemberNo(1);
@@ -338,6 +341,39 @@ async fn dialling_a_member_that_is_down_is_refused() {
     let elsewhere = TcpListener::bind(("127.0.0.1", 0)).await.expect("another port");
     drop(std::mem::replace(&mut pair.m2, elsewhere));
     assert_eq!(pair.dial("m2.test", 2380).await.0, 5);
+}
+
+/// Connects until the port refuses, or until it accepts.
+async fn wait_for_port(address: &str, expected: Result<(), ErrorKind>) {
+    let attempts = async {
+        while TcpStream::connect(address).await.map(drop).map_err(|error| error.kind()) != expected
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), attempts).await.expect("the port changes");
+}
+
+#[tokio::test]
+async fn a_copy_is_refused_by_a_dead_member_and_by_a_refusing_link() {
+    let mut pair = Pair::new().await;
+    let fabric = &mut pair.fabric;
+    let link = Link { from: MemberNo(101), to: M2 };
+    let (events, mut calls) = mpsc::channel(16);
+    let reader = Some((ProgramTls::None, events, Vec::new()));
+    fabric.listen_to(link.from, reader).await.expect("it listens");
+    let address = fabric.link_url(link).expect("a URL").replace("http://", "");
+
+    fabric.set_condition(link, LinkCondition::Refused);
+    wait_for_port(&address, Err(ErrorKind::ConnectionRefused)).await;
+    assert!(calls.try_recv().is_ok(), "the lab has seen the first attempt");
+    fabric.set_condition(link, LinkCondition::Open);
+    wait_for_port(&address, Ok(())).await;
+
+    fabric.process_ended(M2);
+    wait_for_port(&address, Err(ErrorKind::ConnectionRefused)).await;
+    fabric.process_started(M2);
+    wait_for_port(&address, Ok(())).await;
 }
 
 #[tokio::test]

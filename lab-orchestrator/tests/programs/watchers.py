@@ -125,6 +125,26 @@ def starts_at_the_first_endpoint(client: Client, cache: Cache) -> None:
     cache.update(read(client)[0])
 
 
+def leaves_a_closed_port(client: Client, _: Cache) -> None:
+    """Right if a member is down. After any other error it tries the same member again."""
+    client.fail_over = False
+    try:
+        read(client)
+    except OSError as error:
+        if isinstance(error.__cause__, ConnectionRefusedError):
+            client.endpoints.append(client.endpoints.pop(0))
+            client.connection = client.connect()
+
+
+def ends_at_a_closed_port(client: Client, _: Cache) -> None:
+    """Handles each error of a connection, except a refusal."""
+    try:
+        read(client)
+    except OSError as error:
+        if isinstance(error.__cause__, ConnectionRefusedError):
+            sys.exit(1)
+
+
 def keeps_deleted_keys(client: Client, cache: Cache) -> None:
     cache.update(read(client)[0])
     show(cache)
@@ -267,6 +287,8 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         logs_in_only_to_connect,
         ignores_a_refused_watch,
         starts_at_the_first_endpoint,
+        leaves_a_closed_port,
+        ends_at_a_closed_port,
         keeps_deleted_keys,
         merges_after_a_break,
         ignores_changes,

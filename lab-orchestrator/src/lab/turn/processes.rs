@@ -130,6 +130,7 @@ impl Processes {
         let (member, process, note) = match event {
             ProcessEvent::Up { member, pid } | ProcessEvent::Resumed { member, pid } => {
                 observer.expect_reports(member, ExpectedReports::Regular);
+                parts.fabric.process_started(member);
                 (member, Process::Up { pid }, None)
             }
             ProcessEvent::Paused { member, pid } => {

@@ -181,6 +181,9 @@ impl Programs {
                     **call = CallEvent::TooMany;
                 }
             }
+            ProgramEvent::Process(Process::Down { asked: true, .. }) => {
+                lab.parts.fabric.copy_stopped(copy)
+            }
             ProgramEvent::Process(Process::Down {
                 ended: Ended::Exit { code },
                 asked: false,

@@ -197,6 +197,12 @@ fn with_a_start_while_an_endpoint_is_dead() {
     judge("app-dead-endpoint -- python3 watchers.py starts_at_the_first_endpoint", INVALID);
 }
 
+#[test]
+fn with_a_refused_connection() {
+    judge("app-dead-endpoint -- python3 watchers.py leaves_a_closed_port", VALID);
+    judge("app-dead-endpoint -- python3 watchers.py ends_at_a_closed_port", INVALID);
+}
+
 /// The deletion once reached the watch before it became silent.
 #[test]
 fn with_a_deletion_during_the_silence() {
