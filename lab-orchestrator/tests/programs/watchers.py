@@ -91,6 +91,20 @@ def trusts_the_cluster_id(client: Client, cache: Cache) -> None:
             cache["revision"] = event["kv"]["mod_revision"]
 
 
+def keeps_its_highest_revision(client: Client, cache: Cache) -> None:
+    """Reads every five seconds, and takes an answer with a lower revision for a stale one."""
+    present, revision = read(client)
+    if revision >= int(cache.get("revision", 0)):
+        cache.clear()
+        cache.update(present, revision=str(revision))
+    show(cache)
+    client.connection.sock.settimeout(5)
+    request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+    for answer in client.stream("watch", create_request=request):
+        apply(cache, answer)
+        show(cache)
+
+
 def logs_in_only_to_connect(client: Client, _: Cache) -> None:
     """Gets a new token after an error of the network, but not after a refusal."""
     client.renew_token = False
@@ -284,6 +298,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         trusts_a_probe,
         watches_from_now,
         trusts_the_cluster_id,
+        keeps_its_highest_revision,
         logs_in_only_to_connect,
         ignores_a_refused_watch,
         starts_at_the_first_endpoint,

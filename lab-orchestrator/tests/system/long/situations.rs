@@ -145,6 +145,11 @@ fn with_a_key_that_is_created_during_a_compaction() {
 }
 
 #[test]
+fn with_a_revision_that_is_read_by_a_timer() {
+    judge("app-revision-goes-back -- python3 watchers.py keeps_its_highest_revision", INVALID);
+}
+
+#[test]
 fn with_a_replay_after_a_restore() {
     judge("app-revision-goes-back -- python3 watchers.py replays_into_its_cache", INVALID);
     judge("app-revision-goes-back -- python3 watchers.py replays_into_a_new_cache", VALID);
