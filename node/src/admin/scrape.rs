@@ -47,10 +47,11 @@ fn add_versions(factory: &MetricFactory<'_>) {
 fn add_consensus(factory: &MetricFactory<'_>, api: &ApiState) {
     let (shared, status) = (api.shared(), api.handle.status());
     let leader = status.leader();
+    // No help begins with a number, because scripts search for `etcd_server_has_leader 1`.
     for (name, help, value) in [
-        ("etcd_server_has_leader", "1 if there is a leader.", leader.is_some()),
-        ("etcd_server_is_leader", "1 if this member leads.", leader == Some(shared.member)),
-        ("etcd_server_is_learner", "1 if this member is a learner.", status.is_learner()),
+        ("etcd_server_has_leader", "Whether there is a leader.", leader.is_some()),
+        ("etcd_server_is_leader", "Whether this member leads.", leader == Some(shared.member)),
+        ("etcd_server_is_learner", "Whether this member is a learner.", status.is_learner()),
     ] {
         gauge(factory, name, help, value);
     }

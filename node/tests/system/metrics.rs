@@ -182,7 +182,8 @@ async fn a_member_without_a_quorum_counts_failures_and_gives_no_stale_answer() {
     let before = Scrape::wait_for(url, "etcd_network_active_peers", |peers| peers == 2.0);
     assert!(!before.types.contains_key("grpc_server_handling_seconds"), "only with the flag");
     drop(others);
-    Scrape::wait_for(url, "etcd_server_has_leader", |has_leader| has_leader == 0.0);
+    let alone = Scrape::wait_for(url, "etcd_server_has_leader", |has_leader| has_leader == 0.0);
+    assert!(!alone.text.contains("etcd_server_has_leader 1"), "`grep` would find a leader");
 
     let address = url.to_owned();
     let readiness = std::thread::spawn(move || {
