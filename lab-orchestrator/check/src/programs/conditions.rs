@@ -172,13 +172,16 @@ impl ProgramFacts {
             false => copy.delivery.follows_any(),
         };
         let missing = self.oldest_missing(no, u64::MAX).map(|(why, _)| why);
+        let is_of_lab = |(key, _): (&str, Moment)| self.store.written_by_lab.contains_key(key);
+        let may_not_need =
+            || copy.checks.has_passed() || !copy.delivery.missing(&self.store).any(is_of_lab);
         match (copy.contact.describe_unread(), missing) {
             (Some(_), _) if self.uses_lines(copy) || copy.checks.has_passed() => {}
             (Some(unread), missing) if missing.is_some() || !copy.delivery.follows_any() => {
                 return Some(Unmet::Inconclusive(unread));
             }
             _ if !follows => return Some(Unmet::Inconclusive(self.describe_no_key(no))),
-            (_, Some(why)) if copy.checks.has_passed() => {
+            (_, Some(why)) if may_not_need() => {
                 let why = format!("{why}; if it does not need this key, give --unguarded");
                 return Some(Unmet::Violated(why));
             }

@@ -55,6 +55,9 @@ pub(super) struct Delivery {
     filtered_deletions: BTreeMap<String, Moment>,
     /// The keys whose present state it has not got, each with the first change that it lacks.
     missing: BTreeMap<String, Moment>,
+    /// The lab's changes of watched keys that the copy has replaced by a write without getting them,
+    /// each with the revision of that write. The copy knows these keys, but its watch can be dead.
+    overwritten: BTreeMap<String, (Moment, i64)>,
     /// The last time at which one of its links stopped blocking, microseconds.
     pub(super) healed_micros: u64,
     /// The first change that counts and has arrived, and the newest one.
@@ -129,6 +132,8 @@ impl Delivery {
         // After a gap, the lab does not know whether a restore has removed a key.
         let is_known = |key| !store.has_gap || store.now(key).is_some_and(|now| now.revision > 0);
         let all = self.missing.iter().map(|(key, since)| (key.as_str(), *since));
+        let all =
+            all.chain(self.overwritten.iter().map(|(key, (since, _))| (key.as_str(), *since)));
         all.filter(move |(key, since)| self.counts(key, *since, store) && is_known(key))
     }
 
@@ -289,7 +294,7 @@ impl Delivery {
         operations: &[TxnOp],
         (answer, coverage): (&TxnAnswer, &[Coverage]),
         store: &Store,
-        now: Moment,
+        [asked, now]: [Moment; 2],
     ) {
         for ((operation, result), &coverage) in operations.iter().zip(&answer.results).zip(coverage)
         {
@@ -302,10 +307,26 @@ impl Delivery {
                     }
                 }
                 (TxnOp::Put { key, value, .. }, _) if self.follows(key) => {
+                    self.overwrite(&KeyRange::one(key), answer.revision, store, asked);
                     self.receive(key, Some((value.clone(), answer.revision)), store, now);
                 }
-                (TxnOp::Delete { keys }, _) => self.receive_absence(keys, |_| false, store, now),
+                (TxnOp::Delete { keys }, _) => {
+                    self.overwrite(keys, answer.revision, store, asked);
+                    self.receive_absence(keys, |_| false, store, now);
+                }
                 (TxnOp::Range { .. } | TxnOp::Put { .. }, _) => {}
+            }
+        }
+    }
+
+    /// Keeps the lab's changes that a watch still owed when the copy asked to write these keys.
+    fn overwrite(&mut self, keys: &KeyRange, revision: i64, store: &Store, asked: Moment) {
+        for (key, since) in in_range(&self.missing, keys) {
+            if since.seq < asked.seq
+                && self.has_watched(key)
+                && store.written_by_lab.contains_key(key)
+            {
+                self.overwritten.insert(key.clone(), (*since, revision));
             }
         }
     }
@@ -329,6 +350,7 @@ impl Delivery {
         }
         // A list shows by its revisions which values a cache must read. A count shows only an empty range.
         if part != Coverage::Nothing {
+            self.overwritten.retain(|key, _| !keys.contains(key));
             self.compacted
                 .retain(|watched| !watched.contains(&keys.key) && !keys.contains(&watched.key));
         } else if store.keys_in(keys).all(|key| store.value(key).is_none()) {
@@ -369,12 +391,17 @@ impl Delivery {
                     let has_event = |key: &str| store.now(key).is_some_and(|it| it.revision > 0);
                     self.receive_absence(&asked.keys, has_event, store, now);
                 }
+                // A watch that begins after the copy's write owes nothing before it.
+                self.overwritten.retain(|key, (_, revision)| {
+                    !asked.keys.contains(key) || (1..=*revision).contains(&asked.start_revision)
+                });
                 self.last_watch_seq.insert(asked.keys.clone(), now.seq);
                 self.watched.insert(asked.keys, true);
             }
             (WatchContent::Events(events), _) => {
                 for event in events {
                     let Row { key, value, mod_revision, .. } = &event.row;
+                    self.overwritten.remove(key);
                     let is_put = event.kind == WatchEventKind::Put;
                     self.receive(key, is_put.then(|| (value.clone(), *mod_revision)), store, now);
                 }

@@ -220,11 +220,21 @@ impl ProgramFacts {
             && !copy.answers_in_doubt.contains_key(key)
     }
 
+    /// Whether a copy has put a key with a lease, and the key is gone. It can have given up that session
+    /// together with its watch.
+    fn is_ended_registration(&self, copy: MemberNo, key: &str) -> bool {
+        let own = self.writes.iter().filter(|write| write.copy == copy);
+        self.store.value(key).is_none()
+            && !self.store.written_by_lab.contains_key(key)
+            && own.flat_map(Write::puts).any(|(put, _, lease)| put == key && lease != 0)
+    }
+
     /// Describes the oldest change up to a time that a copy has not got.
     pub(super) fn oldest_missing(&self, copy: MemberNo, until_micros: u64) -> Option<Violation> {
         let missing = self.copies.get(&copy)?.delivery.missing(&self.store);
         let missing =
             missing.filter(|(key, _)| !self.locks.is_claimed(key) && !self.is_unguarded(copy, key));
+        let missing = missing.filter(|(key, _)| !self.is_ended_registration(copy, key));
         let (key, since) = missing.min_by_key(|(_, since)| since.seq)?;
         let state = match self.store.value(key) {
             Some(value) => format!("is `{value:.100}`"),
@@ -470,7 +480,7 @@ impl CopyFacts {
                 self.settle(key, now);
             }
         }
-        self.delivery.answered(operations, (answer, coverage), store, now);
+        self.delivery.answered(operations, (answer, coverage), store, [asked, now]);
         for ((operation, result), &coverage) in operations.iter().zip(&answer.results).zip(coverage)
         {
             let (TxnOp::Range { keys } | TxnOp::Delete { keys }) = operation else { continue };

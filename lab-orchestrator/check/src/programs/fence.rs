@@ -237,7 +237,11 @@ impl<'a> Fence<'a> {
         );
         let compares_lock = write.compare().iter().any(|compare| compare.key == tenure.key);
         let has_failed = matches!(write.outcome(), Some(Outcome::Txn(answer)) if !answer.succeeded);
-        let advice = if compares_lock && !has_failed { WEAK_COMPARISON } else { ADVICE };
+        let advice = match (compares_lock, has_failed) {
+            (true, true) => ELSE_BRANCH,
+            (true, false) => WEAK_COMPARISON,
+            (false, _) => ADVICE,
+        };
         Some((why, advice, vec![write.invoked.seq, end.at.seq]))
     }
 
@@ -355,6 +359,9 @@ pub(super) const NO_LOCK: &str =
 
 const ADVICE: &str = "Compare the lock's key in the same transaction; if the key needs no lock, \
                       name it with --unguarded";
+
+const ELSE_BRANCH: &str = "The else-branch also runs after the loss of the lock, so only read there; if \
+                           the key needs no lock, name it with --unguarded";
 
 const WEAK_COMPARISON: &str = "Its comparison also holds without its lock. Compare for equality: the \
                                create revision or the lease of the lock, or a value that is \

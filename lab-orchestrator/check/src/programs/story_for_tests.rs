@@ -85,7 +85,8 @@ impl Story {
         if how == "commits" {
             then.push(TxnOp::Put { key: "result".into(), value: String::new(), lease: 0 });
         }
-        let call = Call::Txn { compare: Vec::from_iter(compare), then, otherwise: vec![] };
+        let otherwise = if how == "upserts" { then.clone() } else { Vec::new() };
+        let call = Call::Txn { compare: Vec::from_iter(compare), then, otherwise };
         self.calls(
             copy,
             CallEvent::Invoked { op, member: MemberNo(1), method: "Txn".into(), call: Some(call) },
@@ -285,7 +286,7 @@ impl Story {
             ["deletes", key] => {
                 self.txn(copy, "", None, &TxnOp::Delete { keys: KeyRange::one(key) })
             }
-            [how @ ("fenced" | "refused" | "weak"), key] => {
+            [how @ ("fenced" | "refused" | "weak" | "upserts"), key] => {
                 self.txn(copy, how, Some("lock"), &put(key, "1", 0))
             }
             [how, key, value] => self.txn(copy, how, None, &put(key, value, 0)),

@@ -75,6 +75,14 @@ fn each_change_arrives_or_is_read_again() {
                 "lab k/1 a, 1 reaps, watch 2, 1 filters, lab k/2 b, 1 hears, lab k/1 -, watch 1, 1 hears",
                 Valid,
             ),
+            ("1 watches, lab k/1 a, 1 puts k/1 b", Invalid),
+            ("lab k/1 a, 1 watches, lab k/1 b, 1 deletes k/1", Invalid),
+            ("1 watches, lab k/1 a, 1 puts k/1 b, 1 hears", Valid),
+            ("1 watches, lab k/1 a, 1 puts k/1 b, 1 reads", Valid),
+            ("1 watches, lab k/1 a, 1 puts k/1 b, 1 watches", Valid),
+            ("1 watches, lab k/1 a, 1 hears, 1 puts k/1 b", Valid),
+            ("1 takes lock, 1 watches, 1 leases k/2, 1 loses k/2, lab k/1 a, 1 hears", Valid),
+            ("1 takes lock, 1 watches, 1 puts k/2 a, 1 loses k/2, lab k/1 a, 1 hears", Invalid),
             ("1 reads, lab k/1 a", Invalid),
             ("lab k/1 a, 1 reads, lab k/1 -, 1 probes k/1", Valid),
             ("lab k/1 a, 1 reads, lab k/1 -, 1 conflicts k/1", Valid),
@@ -583,6 +591,13 @@ fn a_refusal_by_the_lock_proves_no_other_comparison() {
 #[test]
 fn a_held_write_is_late_also_in_the_next_tenure_of_its_copy() {
     check("locks", 2, &[("1 takes lock, 1 held x a while loses lock; takes lock", Invalid)]);
+}
+
+#[test]
+fn a_comparison_does_not_guard_the_else_branch() {
+    let story =
+        |how: &str| format!("1 takes lock, 1 {how} y, lab lock -, 2 takes lock, 1 refused x");
+    check("locks", 2, &[(&story("fenced"), Valid), (&story("upserts"), Unknown)]);
 }
 
 #[test]

@@ -11,9 +11,9 @@ use lab_protocol::{
 };
 
 use super::standing::Standing;
-use super::{ADVICE, Fence, Guard, NO_LOCK};
+use super::{ADVICE, ELSE_BRANCH, Fence, Guard, NO_LOCK};
 use crate::programs::locks::{Mark, Tenure};
-use crate::programs::writes::{Applied, Write};
+use crate::programs::writes::{Applied, Write, branch};
 use crate::{Finding, seconds};
 
 /// Time after which a new holder is expected to have written, microseconds. The situations go on for
@@ -110,6 +110,12 @@ impl<'a> Fence<'a> {
             ));
         }
         let tokens = Vec::from_iter(refusal.iter().flat_map(|(write, _)| self.tokens_of(write)));
+        if let Some((write, key)) = self.change_after_failed_fence(&tokens) {
+            return Some(format!(
+                "a transaction of {} changes `{key:.100}` if its comparison fails. {ELSE_BRANCH}",
+                write.copy
+            ));
+        }
         let unfenced = self.unfenced_write(&tokens).map(|applied| (applied.write, applied.key));
         if let Some((write, key)) = unfenced.or_else(|| self.unfenced_attempt()) {
             return Some(format!(
@@ -238,6 +244,22 @@ impl<'a> Fence<'a> {
                         && token.result == compare.result
                         && discriminant(&token.target) == discriminant(&compare.target)
                 })
+        })
+    }
+
+    /// Returns a fenced write whose else-branch changes a key, with that key. A failed claim of a lock
+    /// may do that.
+    fn change_after_failed_fence(&self, tokens: &[&Compare]) -> Option<(&Write, &str)> {
+        self.writes.iter().find_map(|write| {
+            let mut keys =
+                branch(&write.call, false).iter().filter_map(|operation| match operation {
+                    TxnOp::Put { key, .. } => Some(key.as_str()),
+                    TxnOp::Delete { keys } => Some(keys.key.as_str()),
+                    TxnOp::Range { .. } => None,
+                });
+            let key = keys.find(|key| !self.is_exempt(write.copy, key))?;
+            let is_claim = write.puts().any(|(key, ..)| self.facts.locks.is_claimed(key));
+            (!is_claim && self.is_fenced(write, tokens)).then_some((*write, key))
         })
     }
 
