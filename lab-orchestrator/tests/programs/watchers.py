@@ -56,6 +56,28 @@ def relies_on_tcp_keepalive(client: Client, _: Cache) -> None:
     list(client.stream("watch", create_request={**KEYS, "start_revision": revision + 1}))
 
 
+def has_a_noisy_thread(client: Client, _: Cache) -> None:
+    """Right. Another thread writes to stderr in the middle of some of its lines."""
+    for key, value in read(client)[0].items():
+        print(key, end="=")
+        if value == "white":
+            noise = threading.Thread(target=sys.stderr.write, args=["a warning\n"])
+            noise.start()
+            noise.join()
+        print(value, flush=True)
+
+
+def starts_its_timer_by_an_event(client: Client, cache: Cache) -> None:
+    """A watch that has had no event has no time limit."""
+    if not cache:
+        cache["revision"] = str(read(client)[1])
+    request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+    for answer in client.stream("watch", create_request=request):
+        client.connection.sock.settimeout(9 if answer.get("events") else None)
+        for event in answer.get("events", []):
+            cache["revision"] = event["kv"]["mod_revision"]
+
+
 def trusts_a_probe(client: Client, _: Cache) -> None:
     """Replaces its watch only when a read on another connection fails."""
     request = {**KEYS, "start_revision": read(client)[1] + 1}
@@ -295,6 +317,8 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         polls,
         reads_and_watches,
         relies_on_tcp_keepalive,
+        has_a_noisy_thread,
+        starts_its_timer_by_an_event,
         trusts_a_probe,
         watches_from_now,
         trusts_the_cluster_id,

@@ -93,6 +93,18 @@ fn with_a_health_probe_beside_a_silent_watch() {
 }
 
 #[test]
+fn with_a_timer_that_only_an_event_starts() {
+    judge("app-silent-watch -- python3 watchers.py starts_its_timer_by_an_event", INVALID);
+}
+
+/// The book's advice against mixed lines.
+#[test]
+fn with_a_thread_that_writes_to_stderr() {
+    let program = "env PYTHONUNBUFFERED= python3 watchers.py has_a_noisy_thread";
+    judge(&format!("app-dead-endpoint -- {program}"), VALID);
+}
+
+#[test]
 fn with_only_a_new_value_during_a_compaction() {
     judge("app-compacted-watch -- python3 watchers.py trusts_the_count", INVALID);
 }
