@@ -99,6 +99,26 @@ impl<'a> Loss<'a> {
         }
     }
 
+    /// Whether a holder of this lock has put a key that looks like a second lock, in a way that would
+    /// also succeed after its loss.
+    pub(super) fn is_unfenced_result(&self, applied: &Applied<'_>) -> bool {
+        let Applied { write, key, revision, put: Some((_, lease)) } = *applied else {
+            return false;
+        };
+        let is_ignored = |own: &&Tenure| {
+            own.copy == write.copy
+                && own.lock == self.lost.lock
+                && own.held.is_some_and(|held| held.revision < revision)
+                && own.end.is_none_or(|end| revision < end.revision)
+                && own.lease != lease
+                && write.compare().iter().all(|compare| compare.key != own.key)
+        };
+        key != self.lost.lock
+            && self.facts.locks.is_shared(key)
+            && self.tenures.iter().any(is_ignored)
+            && self.is_claimed_only_by_holders(key)
+    }
+
     /// Whether the key is not of this lock, and no copy has claimed it before it had won this lock.
     fn is_claimed_only_by_holders(&self, key: &str) -> bool {
         let Some((lock, mut claims)) = self.facts.locks.claims_of(key) else { return false };

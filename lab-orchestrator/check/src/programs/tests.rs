@@ -600,6 +600,17 @@ fn a_comparison_does_not_guard_the_else_branch() {
     check("locks", 2, &[(&story("fenced"), Valid), (&story("upserts"), Unknown)]);
 }
 
+/// `takes` puts the key with the lease of the lock.
+#[test]
+fn a_result_with_its_own_lease_needs_the_lock() {
+    let story = |put: &str| {
+        format!(
+            "1 takes lock, 1 {put}, lab lock -, lab report -, 2 takes lock, 1 refused x, 2 {put}"
+        )
+    };
+    check("locks", 2, &[(&story("takes report"), Valid), (&story("records report a"), Unknown)]);
+}
+
 #[test]
 fn a_lock_that_a_step_has_overwritten_proves_nothing() {
     check("locks", 2, &[("1 takes lock, lab lock 1, 1 fenced x", Unknown)]);

@@ -12,6 +12,7 @@ use lab_protocol::{
 
 use super::standing::Standing;
 use super::{ADVICE, ELSE_BRANCH, Fence, Guard, NO_LOCK};
+use crate::programs::late_claims::Loss;
 use crate::programs::locks::{Mark, Tenure};
 use crate::programs::writes::{Applied, Write, branch};
 use crate::{Finding, seconds};
@@ -116,7 +117,8 @@ impl<'a> Fence<'a> {
                 write.copy
             ));
         }
-        let unfenced = self.unfenced_write(&tokens).map(|applied| (applied.write, applied.key));
+        let unfenced = self.unfenced_write(&tokens).or_else(|| self.unfenced_result());
+        let unfenced = unfenced.map(|applied| (applied.write, applied.key));
         if let Some((write, key)) = unfenced.or_else(|| self.unfenced_attempt()) {
             return Some(format!(
                 "{} wrote `{key:.100}` as the holder, without comparing the lock, but no fault has \
@@ -279,6 +281,19 @@ impl<'a> Fence<'a> {
                     .put
                     .is_none_or(|(_, lease)| !lock_leases.contains(&(applied.write.copy, lease)))
                 && self.guard(applied) != Guard::Free
+        })
+    }
+
+    /// Returns a holder's unfenced put of a key with its own lease, which only holders create.
+    fn unfenced_result(&self) -> Option<&Applied<'a>> {
+        let mut locks = BTreeSet::new();
+        let mut first_losses = self.lost.iter().filter(|(tenure, _)| locks.insert(&tenure.lock));
+        first_losses.find_map(|&lost| {
+            let loss = Loss::new(self.facts, &self.tenures, lost);
+            let mut changes = self.applied.iter().map(|(applied, _)| applied);
+            changes.find(|change| {
+                self.facts.locks.is_claimed(change.key) && loss.is_unfenced_result(change)
+            })
         })
     }
 
