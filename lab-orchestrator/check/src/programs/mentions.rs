@@ -293,11 +293,35 @@ fn look_alike(one: &str, other: &str) -> bool {
     start(one) == start(other)
 }
 
+/// Returns the texts before and after a value, which can be cut, or JSON in another form.
+fn around<'a>(rest: &'a str, value: &str) -> Option<(&'a str, &'a str)> {
+    if let Some(at) = places_of(rest, value).next() {
+        return Some((&rest[..at], &rest[at + value.len()..]));
+    }
+    let start = beginning_of_cut_value(value).unwrap_or(value);
+    if !value.starts_with(['{', '[']) {
+        let (before, after) = rest.split_once(start)?;
+        return Some((before, after.trim_start_matches(|letter: char| !letter.is_whitespace())));
+    }
+    // The cut can be inside a word.
+    let start = as_compact_json(start.trim_end_matches(char::is_alphanumeric));
+    let mut brackets = rest.match_indices(['{', '[']).map(|(at, _)| rest.split_at(at));
+    let (before, json) = brackets.find(|(_, json)| as_compact_json(json).starts_with(&start))?;
+    let mut depth = 0;
+    let closes = |letter: char| {
+        depth += i32::from("{[".contains(letter)) - i32::from("}]".contains(letter));
+        depth == 0
+    };
+    Some((before, json.split_once(closes).map_or("", |(_, after)| after)))
+}
+
 /// Whether the first word after a value, or a field such as `status`, reports a failure. Another word
 /// can be about an earlier try.
 fn fails_after(rest: &str, value: &str) -> bool {
-    let after = rest.split_once(value).map_or(rest, |(_, after)| after).to_lowercase();
-    let fields = RESULT_FIELDS.iter().filter_map(|name| Some(after.split_once(name)?.1));
+    let (before, after) = around(rest, value).unwrap_or(("", rest));
+    let after = after.to_lowercase();
+    let others = format!("{} {after}", before.to_lowercase());
+    let fields = RESULT_FIELDS.iter().flat_map(|name| others.split(name).skip(1));
     let is_sign = |letter: char| !letter.is_alphanumeric();
     let first_words = after.trim_start_matches(is_sign);
     fields
@@ -323,7 +347,8 @@ impl Mentions {
         }
         let has_deletion = || !is_ending && reports_deletion(&text, prefix, store);
         let mut is_deletion = None;
-        let announces_retry = reports(&text, &NEXT_TRY) && !reports(&text, &["not retrying"]);
+        let announces_retry =
+            reports(&text, &NEXT_TRY) && !reports(&text, &["not retrying", "after retrying"]);
         for (at, _) in text.match_indices(prefix) {
             let before = &text[text.floor_char_boundary(at.saturating_sub(200))..at];
             let mention = Mention {

@@ -389,3 +389,23 @@ fn a_registration_does_not_excuse_a_leader_without_the_lock() {
         &[(&format!("{start}, wait, wait, 1 says follows, 2 says leads"), Invalid)],
     );
 }
+
+#[test]
+fn a_failure_counts_beside_each_form_of_a_value() {
+    let long = "a-".repeat(200);
+    let long_json = format!(r#"{{"text":"{long}"}}"#);
+    let dictionary = (r#"{"id":[1],"status":"failed"}"#, "{'id': [1],'status': 'failed'}");
+    for (stored, printed) in [("a", "a"), dictionary, (&long, &long), (&long_json, &long_json)] {
+        let start = format!("1 unanswered k/1 {stored}, 1 reads, 1 says k/1");
+        check(
+            "sees",
+            1,
+            &[
+                (&format!("{start} {printed} stored"), Valid),
+                (&format!("{start} {printed} failed"), Invalid),
+                (&format!("{start} {printed} failed after retrying"), Invalid),
+                (&format!("{start} status=failed value={printed}"), Invalid),
+            ],
+        );
+    }
+}
