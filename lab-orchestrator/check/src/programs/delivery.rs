@@ -306,6 +306,8 @@ impl Delivery {
                         self.receive_deletions(keys, answer.revision, store, now);
                     }
                 }
+                // An event can come before the answer. With `ignore_value`, only the event has the value.
+                (TxnOp::Put { key, .. }, _) if self.has_revision(key, answer.revision) => {}
                 (TxnOp::Put { key, value, .. }, _) if self.follows(key) => {
                     self.overwrite(&KeyRange::one(key), answer.revision, store, asked);
                     self.receive(key, Some((value.clone(), answer.revision)), store, now);
@@ -317,6 +319,12 @@ impl Delivery {
                 (TxnOp::Range { .. } | TxnOp::Put { .. }, _) => {}
             }
         }
+    }
+
+    /// Whether the last value that the copy has got of a key is of this revision.
+    fn has_revision(&self, key: &str, revision: i64) -> bool {
+        let content = self.received.get(key).and_then(|last| last.content.as_ref());
+        content.is_some_and(|(_, known)| *known == revision)
     }
 
     /// Keeps the lab's changes that a watch still owed when the copy asked to write these keys.

@@ -101,6 +101,8 @@ impl Story {
         let result = match operation {
             TxnOp::Range { .. } if how == "counts" => TxnResult::Range(Vec::new()),
             TxnOp::Range { .. } => TxnResult::Range(self.rows.clone()),
+            // The lab sees this change only in the next part of the story.
+            TxnOp::Put { .. } if how == "touches" => TxnResult::Put,
             TxnOp::Put { key, value, lease } if succeeded => {
                 let kept = (how == "proclaims").then(|| self.lease_of(key));
                 self.change(key, value, kept.unwrap_or(*lease));
@@ -118,7 +120,7 @@ impl Story {
             "expired" => Outcome::Fail { error: "etcdserver: invalid auth token".into() },
             "lost" | "unanswered" | "drops" => Outcome::Info { error: String::new() },
             _ => Outcome::Txn(Box::new(TxnAnswer {
-                revision: self.revision - i64::from(how == "lags"),
+                revision: self.revision - i64::from(how == "lags") + i64::from(how == "touches"),
                 term: 2,
                 succeeded,
                 results,

@@ -83,6 +83,7 @@ fn each_change_arrives_or_is_read_again() {
             ("1 watches, lab k/1 a, 1 hears, 1 puts k/1 b", Valid),
             ("1 takes lock, 1 watches, 1 leases k/2, 1 loses k/2, lab k/1 a, 1 hears", Valid),
             ("1 takes lock, 1 watches, 1 puts k/2 a, 1 loses k/2, lab k/1 a, 1 hears", Invalid),
+            ("lab k/1 a, 1 watches, 1 gets a 3, 1 touches k/1 ignored, lab k/1 a", Valid),
             ("1 reads, lab k/1 a", Invalid),
             ("lab k/1 a, 1 reads, lab k/1 -, 1 probes k/1", Valid),
             ("lab k/1 a, 1 reads, lab k/1 -, 1 conflicts k/1", Valid),
