@@ -53,7 +53,6 @@ pub struct CopySettings {
     /// Keys that the lab may change, each with its values.
     pub keys: BTreeMap<String, Vec<String>>,
     /// Keys that do not exist at the start, and that the lab may create, each with its value.
-    #[serde(default)]
     pub new_keys: BTreeMap<String, String>,
     /// Prefixes of the keys that it may write without its lock.
     pub unguarded: Vec<String>,

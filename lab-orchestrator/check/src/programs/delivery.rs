@@ -78,6 +78,7 @@ impl Delivery {
         !self.keys.is_empty() || !self.ranges.is_empty()
     }
 
+    /// Whether it follows a range, in which keys with new names can appear.
     pub(super) fn follows_a_range(&self) -> bool {
         !self.ranges.is_empty()
     }
