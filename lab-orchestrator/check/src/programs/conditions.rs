@@ -275,6 +275,7 @@ impl ProgramFacts {
             ),
             prints_all: !program.lines_optional,
             is_left_out: &is_left_out,
+            is_unclear: &|key, value| self.is_unclear(no, copy, key, value),
         });
         Some(compared.map_err(|(why, evidence)| match program.lines_optional {
             true => (format!("{why}. If its lines mean something else, give --check"), evidence),

@@ -73,8 +73,11 @@ impl ProgramFacts {
         all.filter(|(key, _)| follows(&copy.delivery, key)).collect()
     }
 
-    /// Says that the scenario has a step for a new key, but no such key for this copy.
+    /// Says that the scenario has a step for a new key, but no such key for this copy, or the reverse.
     pub(super) fn describe_no_new_key(&self, copy: &CopyFacts) -> Option<&'static str> {
+        if self.new_keys(copy).iter().any(|(key, _)| self.store.now(key).is_none()) {
+            return Some("no step has created a key of --put-new");
+        }
         let is_wanted =
             !self.programs[copy.program].0.new_keys.is_empty() && copy.delivery.follows_a_range();
         (is_wanted && self.new_keys(copy).is_empty())

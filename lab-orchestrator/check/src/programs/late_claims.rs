@@ -3,7 +3,7 @@
 //! A copy that has lost a lock may claim it again, so `fence` leaves these keys out. But it must not
 //! change the next holder's key. And a result with a lease looks like the claim of a second lock.
 
-use lab_protocol::Call;
+use lab_protocol::{Call, Compare};
 
 use super::facts::ProgramFacts;
 use super::locks::{Mark, Tenure};
@@ -101,7 +101,11 @@ impl<'a> Loss<'a> {
 
     /// Whether a holder of this lock has put a key that looks like a second lock, in a way that would
     /// also succeed after its loss.
-    pub(super) fn is_unfenced_result(&self, applied: &Applied<'_>) -> bool {
+    pub(super) fn is_unfenced_result(
+        &self,
+        applied: &Applied<'_>,
+        is_fence: impl Fn(&Compare) -> bool,
+    ) -> bool {
         let Applied { write, key, revision, put: Some((_, lease)) } = *applied else {
             return false;
         };
@@ -111,7 +115,10 @@ impl<'a> Loss<'a> {
                 && own.held.is_some_and(|held| held.revision < revision)
                 && own.end.is_none_or(|end| revision < end.revision)
                 && own.lease != lease
-                && write.compare().iter().all(|compare| compare.key != own.key)
+                && write
+                    .compare()
+                    .iter()
+                    .all(|compare| compare.key != own.key || !is_fence(compare))
         };
         key != self.lost.lock
             && self.facts.locks.is_shared(key)

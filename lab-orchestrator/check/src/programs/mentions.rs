@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use lab_protocol::{MemberNo, beginning_of_cut_value};
 use lab_scenario::{places_of, without_escapes};
@@ -12,6 +13,7 @@ use lab_scenario::{places_of, without_escapes};
 use super::delivery::Delivery;
 use super::exits::Line;
 use super::store::Store;
+use super::wording::Wording;
 use crate::Violation;
 
 /// Length of the text after a key that is kept, in characters.
@@ -39,7 +41,7 @@ const OPERATIONS: [&str; 5] = ["write", "put", "store", "save", "commit"];
 
 /// Beginnings of words that report a deletion, and a failure.
 const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
-const FAILURE: [&str; 8] =
+pub(super) const FAILURE: [&str; 8] =
     ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
 /// Names of libraries and other words that begin like these, and report nothing.
@@ -71,6 +73,8 @@ const NOTHING: [&str; 5] = ["null", "nil", "none", "false", "0"];
 #[derive(Clone, Debug)]
 struct Mention {
     newest: Line,
+    /// The whole text of that line.
+    text: Arc<str>,
     /// The event of the line before the newest one; 0 if there is none.
     earlier_seq: u64,
     /// The time of that line, microseconds.
@@ -115,6 +119,8 @@ pub(super) struct Known<'a> {
     pub(super) prints_all: bool,
     /// Whether a key may have another value in its lines.
     pub(super) is_left_out: &'a dyn Fn(&str) -> bool,
+    /// Whether its last line about a key and value need not report a success.
+    pub(super) is_unclear: &'a dyn Fn(&str, &str) -> bool,
 }
 
 fn is_of_key(letter: char) -> bool {
@@ -340,7 +346,7 @@ impl Mentions {
         is_ending: bool,
         store: &Store,
     ) {
-        let text = without_escapes(text);
+        let text: Arc<str> = without_escapes(text).into();
         if let Some((start, mut mention)) = self.bare.take() {
             mention.newest.quoted += &format!(", and then `{text:.100}`");
             self.insert(format!("{start} {text}"), mention);
@@ -353,6 +359,7 @@ impl Mentions {
             let before = &text[text.floor_char_boundary(at.saturating_sub(200))..at];
             let mention = Mention {
                 newest: line.clone(),
+                text: Arc::clone(&text),
                 earlier_seq: 0,
                 earlier_micros: 0,
                 is_failure: reports(before, &FAILURE),
@@ -426,6 +433,14 @@ impl Mentions {
         self.of_key(key, store).first().map(|(_, mention)| &mention.newest)
     }
 
+    /// The words of the last line that names a key, besides that key and this value.
+    pub(super) fn wording(&self, key: &str, value: &str, store: &Store) -> Option<Wording> {
+        let (_, last) = *self.of_key(key, store).first()?;
+        let text = last.text.replace(key, " ");
+        let (before, after) = around(&text, value).unwrap_or((&text, ""));
+        Some(Wording::of(&format!("{before} {after}")))
+    }
+
     /// The last line that names a key, if it says that the key was not stored and announces no retry.
     pub(super) fn final_failure(&self, key: &str, store: &Store) -> Option<&Line> {
         let (rest, last) = *self.of_key(key, store).first()?;
@@ -436,13 +451,21 @@ impl Mentions {
     }
 
     /// The last line that names a key, unless it reports a failure or has the key's present value.
-    pub(super) fn possible_success(&self, key: &str, prefix: &str, store: &Store) -> Option<&Line> {
+    pub(super) fn possible_success(
+        &self,
+        key: &str,
+        tried: &str,
+        prefix: &str,
+        store: &Store,
+    ) -> Option<&Line> {
         let (rest, last) = *self.of_key(key, store).first()?;
+        let has_failed = fails_after(rest, tried)
+            || reports(rest, &FAILURE) && !self.wording(key, tried, store)?.has_word_of_success();
         let present = BTreeSet::from_iter(store.value(key));
         let is_true = last.is_failure
             || last.announces_retry
             || denies_storing(&last.newest)
-            || !last.is_bare && reports(rest, &FAILURE)
+            || !last.is_bare && has_failed
             || stated(rest, prefix, &present).is_some();
         (!is_true).then_some(&last.newest)
     }
@@ -630,7 +653,12 @@ impl Mentions {
         let tried = BTreeSet::from_iter(known.written.get(key).copied());
         let value = [any_values, &tried].into_iter().find_map(|it| stated(rest, known.prefix, it));
         let is_denied = denies_storing(newest);
-        if *is_failure || is_denied || value.is_none_or(|value| fails_after(rest, value)) {
+        // An unclear line about a lost put makes the rule unknown.
+        let may_be_true = |value: &str| {
+            fails_after(rest, value)
+                || known.unanswered.contains_key(key) && (known.is_unclear)(key, value)
+        };
+        if *is_failure || is_denied || value.is_none_or(may_be_true) {
             return Ok(());
         }
         Err((format!("`{key}` was never stored, but {}", newest.quoted), vec![newest.at.seq]))

@@ -5,7 +5,7 @@
 //!                                          ├─► locks ────► fence: rule `locks`
 //!  the program's calls ─────────► writes ──┴─────────────► retries: rule `retries`
 //!  connections, faults ─► contact: rule `hit`
-//!  lines ─► roles: rule `one_leader`;  mentions, reported_results: rule `sees`
+//!  lines ─► roles: rule `one_leader`;  mentions, reported_results, wording: rule `sees`
 //!  process ─► exits: rules `exit_code` and `check`;  restarts: doubts about a new process
 //! ```
 //!
@@ -37,6 +37,7 @@ mod story_for_tests;
 #[cfg(test)]
 mod tests;
 mod verdict;
+mod wording;
 mod writes;
 
 pub use conditions::Unmet;

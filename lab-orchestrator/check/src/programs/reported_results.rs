@@ -14,6 +14,9 @@ use crate::Finding;
 /// Number of the lines about writes without an answer that a verdict quotes.
 const MAX_QUOTED_LINES: usize = 5;
 
+/// Number of the answered puts whose lines show how a copy reports a success.
+const MAX_USUAL_LINES: usize = 50;
+
 /// Time by which a line from before a call can reach the journal after it, microseconds.
 const LINE_DELAY_MICROS: u64 = 200_000;
 
@@ -27,8 +30,39 @@ impl ProgramFacts {
             .filter(|finding| finding.judgement == Judgement::Unknown)
     }
 
-    /// Quotes the last line for each key that was stored without an answer. It can report a failure in
-    /// words that the lab does not know.
+    /// Whether the last optional line about a put has other words than those of a success.
+    pub(super) fn is_unclear(
+        &self,
+        no: MemberNo,
+        copy: &CopyFacts,
+        key: &str,
+        value: &str,
+    ) -> bool {
+        let (program, _) = &self.programs[copy.program];
+        let puts = || self.writes.iter().filter(|write| write.copy == no).flat_map(Write::puts);
+        // A line with an earlier value says by itself that the put has failed.
+        let last_put = puts().filter(|(other, ..)| *other == key).last();
+        if !program.lines_optional || last_put.is_none_or(|(_, tried, _)| tried != value) {
+            return false;
+        }
+        let in_doubt = self.keys_in_doubt(no);
+        let answered = puts().filter(|(other, value, _)| {
+            !in_doubt.contains(other) && self.store.value(other) == Some(value)
+        });
+        let usual = answered
+            .filter_map(|(other, value, _)| copy.mentions.wording(other, value, &self.store));
+        let usual = Vec::from_iter(usual.take(MAX_USUAL_LINES));
+        copy.mentions.wording(key, value, &self.store).is_some_and(|line| !line.is_success(&usual))
+    }
+
+    /// The keys of a copy's puts that got no answer, or were held.
+    fn keys_in_doubt(&self, no: MemberNo) -> BTreeSet<&str> {
+        let held = self.writes.iter().filter(|write| write.copy == no && write.was_held());
+        let unanswered = retries::unanswered(self, &[no]).into_iter().map(|put| put.key);
+        held.flat_map(Write::puts).map(|(key, ..)| key).chain(unanswered).collect()
+    }
+
+    /// Quotes the last line for each key that was stored without an answer, or doubts one of them.
     pub(super) fn lines_after_lost_answers(
         &self,
         no: MemberNo,
@@ -37,13 +71,17 @@ impl ProgramFacts {
         let (program, _) = &self.programs[copy.program];
         let prefix =
             program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
-        let mut keys =
-            BTreeSet::from_iter(retries::unanswered(self, &[no]).iter().map(|put| put.key));
-        keys.retain(|key| self.store.value(key).is_some_and(|value| !value.is_empty()));
         let mut quotes = Vec::new();
-        for key in keys {
+        for key in self.keys_in_doubt(no) {
+            let Some(value) = self.store.value(key).filter(|value| !value.is_empty()) else {
+                continue;
+            };
             let Some(line) = copy.mentions.last_line(key, &self.store) else { continue };
-            if denies_storing(line) || !copy.mentions.states_value(key, prefix, &self.store) {
+            let is_final = copy.mentions.announced_retry(key, &self.store).is_none();
+            if denies_storing(line)
+                || is_final && self.is_unclear(no, copy, key, value)
+                || !copy.mentions.states_value(key, prefix, &self.store)
+            {
                 return Some(Finding::unknown(format!(
                     "`{key:.100}` is stored, and {}. The lab cannot tell whether \
                      this reports a success: give --check",
@@ -116,7 +154,8 @@ impl ProgramFacts {
         retries::unanswered(self, &[no]).into_iter().find_map(|put| {
             let key = put.key;
             let sent = put.write.invoked;
-            let line = copy.mentions.possible_success(key, prefix, &self.store)?;
+            let (_, tried, _) = put.write.puts().find(|(other, ..)| *other == key)?;
+let line = copy.mentions.possible_success(key, tried, prefix, &self.store)?;
             let is_unchanged = self.store.now(key).is_none_or(|last| last.at.seq < sent.seq);
             let is_stored = put.write.puts().any(|(_, value, _)| self.store.value(key) == Some(value));
             let is_result = line.at.at_micros > sent.at_micros + LINE_DELAY_MICROS;

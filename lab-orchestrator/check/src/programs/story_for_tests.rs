@@ -73,6 +73,7 @@ impl Story {
         let op = OpId(self.script.events.len() as u64);
         let target = match how {
             "weak" | "releases" | "swaps" | "drops" => CompareTarget::Version(1),
+            "renews" => CompareTarget::CreateRevision(2),
             _ => CompareTarget::CreateRevision(0),
         };
         let result = if how == "below" { CompareResult::Less } else { CompareResult::Equal };
@@ -82,10 +83,15 @@ impl Story {
             target: target.clone(),
         });
         let mut then = vec![operation.clone()];
-        if how == "commits" {
-            then.push(TxnOp::Put { key: "result".into(), value: String::new(), lease: 0 });
+        let put = |key: &str, lease| TxnOp::Put { key: key.into(), value: String::new(), lease };
+        let mut otherwise = Vec::new();
+        match how {
+            "commits" => then.push(put("result", 0)),
+            "ties" => then.push(put("alive", i64::from(copy.0))),
+            "upserts" => otherwise.clone_from(&then),
+            "renews" | "claims" => otherwise.push(put("result", 0)),
+            _ => {}
         }
-        let otherwise = if how == "upserts" { then.clone() } else { Vec::new() };
         let call = Call::Txn { compare: Vec::from_iter(compare), then, otherwise };
         self.calls(
             copy,
@@ -234,6 +240,12 @@ impl Story {
                 self.heard(copy, WatchContent::Events(Vec::from_iter(self.last_change.clone())))
             }
             ["takes", key] => self.txn(copy, "", Some(key), &put(key, "", lease)),
+            [how @ ("renews" | "claims"), key] => {
+                self.txn(copy, how, Some(key), &put(key, "", lease))
+            }
+            ["files", how, key] => {
+                self.txn(copy, how, Some(&format!("lock+{key}")), &put(key, "a", 999))
+            }
             ["records", key, value] => self.txn(copy, "", Some(key), &put(key, value, 999)),
             ["retried", key, value] => {
                 self.txn(copy, "unanswered", Some(key), &put(key, value, 999))

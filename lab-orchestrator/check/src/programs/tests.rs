@@ -459,6 +459,9 @@ fn a_write_that_arrives_after_its_retry_is_judged_too() {
         ],
     );
     check(".sees", 1, &[(&later("reads; says could not store k/4=d"), Invalid)]);
+    let facts = facts_of(&later("reads; puts k/5 d"), 1, true);
+    let verdict = retries::judge(&facts, &[MemberNo(101)], None).because;
+    assert!(verdict.contains("as `k/5` in revision 6; the first put arrived late"), "{verdict}");
 }
 
 #[test]
@@ -601,6 +604,23 @@ fn a_comparison_does_not_guard_the_else_branch() {
     check("locks", 2, &[(&story("fenced"), Valid), (&story("upserts"), Unknown)]);
 }
 
+#[test]
+fn only_the_claim_of_a_lock_may_write_in_its_else_branch() {
+    let story = |start: &str| format!("{start}, lab lock -, 2 takes lock, 1 refused x");
+    check(
+        "locks",
+        2,
+        &[(&story("1 claims lock"), Valid), (&story("1 takes lock, 1 renews lock"), Unknown)],
+    );
+}
+
+#[test]
+fn a_put_with_the_lease_of_the_lock_guards_its_whole_branch() {
+    let story =
+        |how: &str| format!("1 takes lock, 1 {how} y a, lab lock -, 2 takes lock, 1 refused x");
+    check("locks", 2, &[(&story("ties"), Valid), (&story("puts"), Unknown)]);
+}
+
 /// `takes` puts the key with the lease of the lock.
 #[test]
 fn a_result_with_its_own_lease_needs_the_lock() {
@@ -610,6 +630,11 @@ fn a_result_with_its_own_lease_needs_the_lock() {
         )
     };
     check("locks", 2, &[(&story("takes report"), Valid), (&story("records report a"), Unknown)]);
+    check(
+        "locks",
+        2,
+        &[(&story("files fenced report"), Valid), (&story("files below report"), Unknown)],
+    );
 }
 
 #[test]
@@ -633,6 +658,8 @@ fn a_new_key_is_created_only_if_the_copy_follows_it() {
     let puts = facts.next_change(&[copy].into(), KeyChange::Create);
     assert_eq!(puts, Ok(vec![Call::Put { key: "k/2".into(), value: "a".into() }]));
     assert_eq!(facts.first_puts(), []);
+    let limit = facts.describe_no_new_key(&facts.copies[&copy]);
+    assert_eq!(limit, Some("no step has created a key of --put-new"));
 }
 
 #[test]

@@ -84,7 +84,7 @@ impl<'a> Fence<'a> {
         let evidence = match ended.count() > self.lost.len() {
             true => evidence,
             false => {
-                format!("{evidence}; no copy has released a lock, so that call was not judged")
+                format!("{evidence}; no holder has released its lock, so that call was not judged")
             }
         };
         Finding::valid(format!(
@@ -260,7 +260,11 @@ impl<'a> Fence<'a> {
                     TxnOp::Range { .. } => None,
                 });
             let key = keys.find(|key| !self.is_exempt(write.copy, key))?;
-            let is_claim = write.puts().any(|(key, ..)| self.facts.locks.is_claimed(key));
+            let is_claim = write.compare().iter().any(|compare| {
+                self.facts.locks.is_claimed(&compare.key)
+                    && expects_no_key(compare)
+                    && write.puts().any(|(key, ..)| key == compare.key)
+            });
             (!is_claim && self.is_fenced(write, tokens)).then_some((*write, key))
         })
     }
@@ -277,9 +281,7 @@ impl<'a> Fence<'a> {
         let lock_leases = self.lock_leases();
         of_holders.map(|(applied, _)| applied).find(|applied| {
             !self.is_fenced(applied.write, tokens)
-                && applied
-                    .put
-                    .is_none_or(|(_, lease)| !lock_leases.contains(&(applied.write.copy, lease)))
+                && !needs_lease(applied.write, &lock_leases)
                 && self.guard(applied) != Guard::Free
         })
     }
@@ -292,7 +294,8 @@ impl<'a> Fence<'a> {
             let loss = Loss::new(self.facts, &self.tenures, lost);
             let mut changes = self.applied.iter().map(|(applied, _)| applied);
             changes.find(|change| {
-                self.facts.locks.is_claimed(change.key) && loss.is_unfenced_result(change)
+                let is_fence = |compare: &Compare| self.names_holder(change.write.copy, compare);
+                self.facts.locks.is_claimed(change.key) && loss.is_unfenced_result(change, is_fence)
             })
         })
     }
@@ -309,9 +312,10 @@ impl<'a> Fence<'a> {
                     && tenure.end.is_none_or(|end| sent < end.at.seq)
             })
         };
-        self.writes.iter().filter(|write| !self.is_fenced(write, tokens)).find_map(|write| {
+        let is_unfenced =
+            |write: &&&Write| !self.is_fenced(write, tokens) && !needs_lease(write, &lock_leases);
+        self.writes.iter().filter(is_unfenced).find_map(|write| {
             let mut keys = write.operations().filter_map(|operation| match operation {
-                TxnOp::Put { lease, .. } if lock_leases.contains(&(write.copy, *lease)) => None,
                 TxnOp::Put { key, .. } => Some(key.as_str()),
                 TxnOp::Delete { keys } => Some(keys.key.as_str()),
                 TxnOp::Range { .. } => None,
@@ -498,4 +502,22 @@ impl<'a> Fence<'a> {
         let has_ended = ends.iter().any(|at| (began.seq..end.at.seq).contains(&at.seq));
         has_ended.then(|| format!("{copy} had ended before its lease did"))
     }
+}
+
+/// Whether a comparison asks that its key does not exist.
+fn expects_no_key(Compare { result, target, .. }: &Compare) -> bool {
+    use CompareTarget::{CreateRevision, Lease, ModRevision, Version};
+    *result == CompareResult::Equal
+        && matches!(target, Version(0) | CreateRevision(0) | ModRevision(0) | Lease(0))
+}
+
+/// Whether a write changes nothing once these leases have ended. One put with such a lease fails its
+/// whole branch.
+fn needs_lease(write: &Write, leases: &BTreeSet<(MemberNo, i64)>) -> bool {
+    let has_lease = |operation: &TxnOp| matches!(operation, TxnOp::Put { lease, .. } if leases.contains(&(write.copy, *lease)));
+    let is_read = |operation: &TxnOp| matches!(operation, TxnOp::Range { .. });
+    let branches = [true, false].map(|succeeded| branch(&write.call, succeeded));
+    branches
+        .iter()
+        .all(|operations| operations.iter().any(has_lease) || operations.iter().all(is_read))
 }

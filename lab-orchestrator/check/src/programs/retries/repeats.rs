@@ -71,11 +71,18 @@ pub(super) fn applied_twice(facts: &ProgramFacts, applied: &[Applied<'_>]) -> Op
             true => return None,
             false => format!("as `{:.100}`", second.key),
         };
-        let why = format!(
-            "{copy} got no answer for `{:.100}` = `{value:.100}`, which was applied in revision {}; \
-             it stored the value again {harm} in revision {}",
-            first.key, first.revision, second.revision
-        );
+        let why = match is_late {
+            true => format!(
+                "{copy} got no answer for `{:.100}` = `{value:.100}`, and stored the value {harm} in \
+                 revision {}; the first put arrived late, and was applied in revision {}",
+                first.key, second.revision, first.revision
+            ),
+            false => format!(
+                "{copy} got no answer for `{:.100}` = `{value:.100}`, which was applied in revision {}; \
+                 it stored the value again {harm} in revision {}",
+                first.key, first.revision, second.revision
+            ),
+        };
         if with_late_repeats.contains(&field_family(first.key)) {
             return Some(Finding::unknown(format!(
                 "{why}. It has also repeated answered puts, as the retry of a whole \

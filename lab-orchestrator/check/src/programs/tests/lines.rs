@@ -409,3 +409,36 @@ fn a_failure_counts_beside_each_form_of_a_value() {
         );
     }
 }
+
+#[test]
+fn a_success_has_the_usual_words_or_a_known_one() {
+    for (usual, other, is_success) in [
+        ("gebucht", "gebucht", true),
+        ("gebucht", "gebucht after 2 tries", true),
+        ("gebucht", "was already stored", true),
+        ("new=false ok=true", "new=false ok=true slow=true", true),
+        ("gebucht", "storniert", false),
+        ("stored", "rolled back", false),
+        ("stored", "wasn't stored", false),
+        ("accepted", "accepted upstream; the write failed", false),
+        (r#""success": true"#, r#""success": false"#, false),
+        ("new=false ok=true", "new=false ok=false", false),
+        ("ok=1", "ok=0", false),
+        ("status=201", "status=503", false),
+    ] {
+        let story = |how: &str| {
+            format!(
+                "1 puts k/1 x, 1 says k/1=x {usual}, 1 {how} k/2 y, wait, 1 reads, 1 says k/2=y {other}"
+            )
+        };
+        let [if_stored, if_lost] = if is_success { [Valid, Invalid] } else { [Unknown; 2] };
+        let late = format!(
+            "1 puts k/1 x, 1 says k/1=x {usual}, 1 held k/2 y while reads, 1 says k/2=y {other}"
+        );
+        check(
+            ".sees",
+            1,
+            &[(&story("unanswered"), if_stored), (&late, if_stored), (&story("lost"), if_lost)],
+        );
+    }
+}

@@ -1,0 +1,74 @@
+//! Decides whether a line about a put reports a success.
+//!
+//! No list has all words for a failure. But the calls show which puts were answered, so the lines about
+//! these show how the program reports a success. Any other line needs a known word for it.
+
+use std::collections::BTreeSet;
+
+use super::mentions::FAILURE;
+
+const SUCCESS: &str = "ok success successful successfully succeeded stored saved written wrote \
+                       created committed confirmed verified applied accepted recorded placed \
+                       persisted recovered";
+
+/// `t` is the end of `wasn't`.
+const NEGATIONS: &str = "not never nothing t whether if";
+
+/// Words that only say how many tries a put took.
+const TRIES: &str = "after on retry retries retried attempt attempts try tries";
+
+/// Names of fields that can have a status code of HTTP.
+const CODE_FIELDS: &str = "status code http";
+
+fn is_in(list: &str, word: &str) -> bool {
+    list.split(' ').any(|known| known == word)
+}
+
+/// The words of a line besides its key and value, without numbers and ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Wording {
+    words: BTreeSet<String>,
+    /// The fields whose value means "no", as in `ok=false` and `status=503`.
+    denied: BTreeSet<String>,
+}
+
+impl Wording {
+    pub(super) fn of(text: &str) -> Self {
+        let text = text.to_lowercase();
+        let parts = text.split(|letter: char| !letter.is_alphanumeric());
+        let mut parts = parts.filter(|part| !part.is_empty()).peekable();
+        let mut wording = Self::default();
+        while let Some(word) = parts.next() {
+            let denies = |value: &&str| match *value {
+                "false" => true,
+                "0" | "no" => is_in(SUCCESS, word),
+                code => is_in(CODE_FIELDS, word) && matches!(code.parse(), Ok(400..600_u16)),
+            };
+            if parts.next_if(denies).is_some() {
+                wording.denied.insert(word.to_owned());
+            } else if word.chars().all(char::is_alphabetic) && !is_in(TRIES, word) {
+                wording.words.insert(word.to_owned());
+            }
+        }
+        wording
+    }
+
+    pub(super) fn has_word_of_success(&self) -> bool {
+        self.words.iter().any(|word| is_in(SUCCESS, word))
+    }
+
+    /// Whether it reports a success. `usual` are the same copy's lines about answered puts.
+    pub(super) fn is_success(&self, usual: &[Self]) -> bool {
+        if usual.contains(self) || usual.is_empty() && *self == Self::default() {
+            return true;
+        }
+        let is_new_denial = |name: &String| usual.iter().all(|line| !line.denied.contains(name));
+        let is_new_doubt = |word: &String| {
+            (is_in(NEGATIONS, word) || FAILURE.iter().any(|start| word.starts_with(start)))
+                && usual.iter().all(|line| !line.words.contains(word))
+        };
+        self.has_word_of_success()
+            && !self.denied.iter().any(is_new_denial)
+            && !self.words.iter().any(is_new_doubt)
+    }
+}
