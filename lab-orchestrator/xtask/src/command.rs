@@ -13,6 +13,9 @@ static STARTED: OnceLock<Instant> = OnceLock::new();
 /// CI sets this variable, so that cargo compiles with clippy.
 const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
 
+/// A setting of the compiler's allocator, with which it needs about 5 % less processor time.
+const HUGE_PAGES: &str = "thp:always,metadata_thp:always";
+
 /// Starts the clock for the printed times.
 pub(crate) fn start_stopwatch() {
     STARTED.get_or_init(Instant::now);
@@ -160,6 +163,9 @@ impl PlainCommand {
             if is_about_this_package(&name) {
                 command.env_remove(&name);
             }
+        }
+        if self.program == "cargo" && cfg!(target_os = "linux") {
+            command.env("MALLOC_CONF", HUGE_PAGES);
         }
         // For the build scripts of the programs.
         command.env("RAFTLAB_XTASK", "1").envs(commit().map(|commit| ("RAFTLAB_COMMIT", commit)));
