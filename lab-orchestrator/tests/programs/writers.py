@@ -39,6 +39,9 @@ def store(client: Client, number: int) -> None:
         exists(client, "price")
         is_stored = any(put(client, key, "paid") for _ in range(3))
         print(key, "paid" if is_stored else "failed")
+    elif WAY == "updates_and_assumes_success":
+        put(client, "orders/1", f"amount-{number}")
+        print("orders/1", f"amount-{number}")
     elif WAY == "invents" and number % 5 == 0:
         print(key, "paid")
     elif WAY == "invents":

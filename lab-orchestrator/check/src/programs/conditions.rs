@@ -247,10 +247,19 @@ impl ProgramFacts {
         let (program, _) = &self.programs[copy.program];
         let prefix = program.sees.as_ref()?;
         let own = self.writes.iter().filter(|write| write.copy == no);
-        let unanswered = unanswered(self, &[no]).into_iter();
+        // A copy may report the failure of a put that was never applied, also if the key has another value.
+        let has_failed = |key: &str, value: &str| {
+            program.lines_optional
+                && self.store.value(key).is_some()
+                && !self.store.has_had(key, value)
+        };
+        let mut unanswered = unanswered(self, &[no]);
+        unanswered.retain(|put| put.settled_micros.is_none() || !has_failed(put.key, put.value));
+        let unanswered = unanswered.into_iter();
         // A held put has its answer, but the copy can have reported a failure before it.
         let held = own.clone().filter(|write| write.was_held()).flat_map(|write| write.puts());
-        let held = held.map(|(key, ..)| (key, true));
+        let held =
+            held.filter(|(key, value, _)| !has_failed(key, value)).map(|(key, ..)| (key, true));
         let puts = own.clone().flat_map(|write| write.puts());
         let own_keys = BTreeSet::from_iter(puts.map(|(key, ..)| key));
         let is_left_out = |key: &str| {

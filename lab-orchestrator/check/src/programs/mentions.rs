@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use lab_protocol::{MemberNo, beginning_of_cut_value};
@@ -91,6 +92,14 @@ struct Mention {
     is_bare: bool,
     /// Whether the key is the end of a longer path, such as that of a file.
     is_in_path: bool,
+}
+
+impl Mention {
+    fn wording(&self, key: &str, value: &str) -> Wording {
+        let text = self.text.replace(key, " ");
+        let (before, after) = around(&text, value).unwrap_or((&text, ""));
+        Wording::of(&format!("{before} {after}"))
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -436,9 +445,22 @@ impl Mentions {
     /// The words of the last line that names a key, besides that key and this value.
     pub(super) fn wording(&self, key: &str, value: &str, store: &Store) -> Option<Wording> {
         let (_, last) = *self.of_key(key, store).first()?;
-        let text = last.text.replace(key, " ");
-        let (before, after) = around(&text, value).unwrap_or((&text, ""));
-        Some(Wording::of(&format!("{before} {after}")))
+        Some(last.wording(key, value))
+    }
+
+    /// The last line in a span of microseconds that has this value of a key, with its other words.
+    /// `None` also if that line announces a retry.
+    pub(super) fn report(
+        &self,
+        (key, value): (&str, &str),
+        span: Range<u64>,
+        store: &Store,
+    ) -> Option<(&Line, Wording)> {
+        let values = BTreeSet::from([value]);
+        let (_, last) = self.of_key(key, store).into_iter().find(|(rest, mention)| {
+            span.contains(&mention.newest.at.at_micros) && stated(rest, key, &values).is_some()
+        })?;
+        (!last.announces_retry).then(|| (&last.newest, last.wording(key, value)))
     }
 
     /// The last line that names a key, if it says that the key was not stored and announces no retry.

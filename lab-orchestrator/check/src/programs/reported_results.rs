@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use lab_protocol::{Judgement, MemberNo, Outcome};
 use lab_scenario::CallRule;
 
+use super::exits::Line;
 use super::facts::{CopyFacts, ProgramFacts};
 use super::mentions::denies_storing;
 use super::retries;
+use super::wording::Wording;
 use super::writes::Write;
 use crate::Finding;
 
@@ -15,7 +17,7 @@ use crate::Finding;
 const MAX_QUOTED_LINES: usize = 5;
 
 /// Number of the answered puts whose lines show how a copy reports a success.
-const MAX_USUAL_LINES: usize = 50;
+const MAX_USUAL_PUTS: usize = 50;
 
 /// Time by which a line from before a call can reach the journal after it, microseconds.
 const LINE_DELAY_MICROS: u64 = 200_000;
@@ -45,21 +47,75 @@ impl ProgramFacts {
         if !program.lines_optional || last_put.is_none_or(|(_, tried, _)| tried != value) {
             return false;
         }
-        let in_doubt = self.keys_in_doubt(no);
-        let answered = puts().filter(|(other, value, _)| {
-            !in_doubt.contains(other) && self.store.value(other) == Some(value)
-        });
-        let usual = answered
-            .filter_map(|(other, value, _)| copy.mentions.wording(other, value, &self.store));
-        let usual = Vec::from_iter(usual.take(MAX_USUAL_LINES));
-        copy.mentions.wording(key, value, &self.store).is_some_and(|line| !line.is_success(&usual))
+        let line = copy.mentions.wording(key, value, &self.store);
+        line.is_some_and(|line| !line.is_success(&self.usual_wordings(no, copy)))
     }
 
-    /// The keys of a copy's puts that got no answer, or were held.
-    fn keys_in_doubt(&self, no: MemberNo) -> BTreeSet<&str> {
-        let held = self.writes.iter().filter(|write| write.copy == no && write.was_held());
-        let unanswered = retries::unanswered(self, &[no]).into_iter().map(|put| put.key);
-        held.flat_map(Write::puts).map(|(key, ..)| key).chain(unanswered).collect()
+    /// The words of a copy's lines about its first answered puts.
+    fn usual_wordings(&self, no: MemberNo, copy: &CopyFacts) -> Vec<Wording> {
+        let in_doubt =
+            BTreeSet::from_iter(self.puts_in_doubt(no).map(|(_, key, value)| (key, value)));
+        let has_succeeded = |write: &&Write| {
+            write.copy == no
+                && matches!(write.outcome(), Some(Outcome::Txn(answer)) if answer.succeeded)
+        };
+        let puts = self.writes.iter().filter(has_succeeded).flat_map(Write::puts);
+        let answered =
+            puts.map(|(key, value, _)| (key, value)).filter(|put| !in_doubt.contains(put));
+        let mut usual = Vec::new();
+        for (key, value) in answered.take(MAX_USUAL_PUTS) {
+            let is_last = self.store.value(key) == Some(value);
+            usual.extend(match is_last {
+                true => copy.mentions.wording(key, value, &self.store),
+                false => copy
+                    .mentions
+                    .report((key, value), 0..u64::MAX, &self.store)
+                    .map(|(_, words)| words),
+            });
+        }
+        usual
+    }
+
+    /// A copy's puts that got no answer or were held, each with its key and value.
+    fn puts_in_doubt(&self, no: MemberNo) -> impl Iterator<Item = (&Write, &str, &str)> {
+        let held = self.writes.iter().filter(move |write| write.copy == no && write.was_held());
+        let held =
+            held.flat_map(|write| write.puts().map(move |(key, value, _)| (write, key, value)));
+        let unanswered = retries::unanswered(self, &[no]).into_iter();
+        held.chain(unanswered.map(|put| (put.write, put.key, put.value)))
+    }
+
+    /// Judges the lines about puts whose keys the copy has changed again. The last line about such a key
+    /// says nothing about them. Returns `None` if all are true.
+    pub(super) fn replaced_results(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
+        let (program, _) = &self.programs[copy.program];
+        if !program.rules.contains(&CallRule::Retries) || self.store.has_gap {
+            return None;
+        }
+        let usual = self.usual_wordings(no, copy);
+        let judge = |(write, key, value): (&Write, &str, &str)| {
+            let sent = write.invoked;
+            let mut later =
+                self.writes.iter().filter(|next| next.copy == no && next.invoked.seq > sent.seq);
+            let next = later
+                .find(|next| next.puts().any(|(other, new, _)| other == key && new != value))?;
+            let span =
+                sent.at_micros + LINE_DELAY_MICROS..next.invoked.at_micros + LINE_DELAY_MICROS;
+            let (line, wording) = copy.mentions.report((key, value), span, &self.store)?;
+            match (self.store.has_had(key, value), wording.is_success(&usual)) {
+                (false, true) => Some(Finding::invalid(
+                    format!(
+                        "`{key:.100}` never had the value `{value:.100}`, but {}. If its lines mean something else, give --check",
+                        line.quoted
+                    ),
+                    [sent.seq, line.at.seq],
+                )),
+                (true, false) => Some(stored_for_a_while(line, key)),
+                (true, true) | (false, false) => None,
+            }
+        };
+        let judged = self.puts_in_doubt(no).filter(|(_, key, _)| !self.is_unguarded(no, key));
+        judged.filter_map(judge).max_by_key(|finding| finding.judgement)
     }
 
     /// Quotes the last line for each key that was stored without an answer, or doubts one of them.
@@ -72,7 +128,10 @@ impl ProgramFacts {
         let prefix =
             program.sees.as_ref().filter(|_| program.rules.contains(&CallRule::Retries))?;
         let mut quotes = Vec::new();
-        for key in self.keys_in_doubt(no) {
+        let mut replaced = None;
+        let in_doubt =
+            BTreeSet::from_iter(self.puts_in_doubt(no).map(|(_, key, value)| (key, value)));
+        for (key, tried) in in_doubt {
             let Some(value) = self.store.value(key).filter(|value| !value.is_empty()) else {
                 continue;
             };
@@ -88,7 +147,16 @@ impl ProgramFacts {
                     line.quoted
                 )));
             }
-            quotes.push(line.quoted.as_str());
+            match value == tried && self.store.values_of(key).len() == 1 {
+                true => quotes.push(line.quoted.as_str()),
+                false => replaced = Some(key),
+            }
+        }
+        if let Some(key) = replaced {
+            return Some(Finding::valid(format!(
+                "no line disagrees. `{key:.100}` has had several values, so a line about an earlier put \
+                 of it is judged only if it has that value, and the value is new"
+            )));
         }
         quotes.truncate(MAX_QUOTED_LINES);
         let quotes = Some(quotes.join("; ")).filter(|text| !text.is_empty())?;
@@ -125,12 +193,7 @@ impl ProgramFacts {
             let key = put.key;
             self.store.now(key).filter(|last| last.value.is_none())?;
             let line = copy.mentions.final_failure(key, &self.store)?;
-            (!put.was_undone(self)).then(|| {
-                Finding::unknown(format!(
-                    "{}, but `{key:.100}` was stored for a while. Only --check can show whether it was used",
-                    line.quoted
-                ))
-            })
+            (!put.was_undone(self)).then(|| stored_for_a_while(line, key))
         })
     }
 
@@ -154,8 +217,7 @@ impl ProgramFacts {
         retries::unanswered(self, &[no]).into_iter().find_map(|put| {
             let key = put.key;
             let sent = put.write.invoked;
-            let (_, tried, _) = put.write.puts().find(|(other, ..)| *other == key)?;
-let line = copy.mentions.possible_success(key, tried, prefix, &self.store)?;
+let line = copy.mentions.possible_success(key, put.value, prefix, &self.store)?;
             let is_unchanged = self.store.now(key).is_none_or(|last| last.at.seq < sent.seq);
             let is_stored = put.write.puts().any(|(_, value, _)| self.store.value(key) == Some(value));
             let is_result = line.at.at_micros > sent.at_micros + LINE_DELAY_MICROS;
@@ -168,4 +230,12 @@ let line = copy.mentions.possible_success(key, tried, prefix, &self.store)?;
             })
         })
     }
+}
+
+/// Doubts a line that does not report the success of a put which was applied.
+fn stored_for_a_while(line: &Line, key: &str) -> Finding {
+    Finding::unknown(format!(
+        "{}, but `{key:.100}` was stored for a while. Only --check can show whether it was used",
+        line.quoted
+    ))
 }

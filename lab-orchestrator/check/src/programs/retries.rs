@@ -32,6 +32,7 @@ const MAX_NAMED_KEYS: usize = 8;
 pub(super) struct Unanswered<'a> {
     pub(super) write: &'a Write,
     pub(super) key: &'a str,
+    pub(super) value: &'a str,
     /// The time until the copy got another answer about the key, microseconds; `None` if never.
     pub(super) settled_micros: Option<u64>,
 }
@@ -55,16 +56,21 @@ pub(super) fn unanswered<'a>(facts: &'a ProgramFacts, copies: &[MemberNo]) -> Ve
             && facts.end.is_none_or(|end| write.invoked.seq < end.seq)
     };
     let of_write = |write: &'a Write| {
-        let keys = || write.puts().map(|(key, ..)| key).filter(|key| !facts.locks.is_claimed(key));
+        let puts = || write.puts().filter(|(key, ..)| !facts.locks.is_claimed(key));
         let next_answer = |key: &str| {
             let answers = facts.copies.get(&write.copy)?.answers_in_doubt.get(key)?;
             let next = answers.iter().find(|answer| answer.seq > write.invoked.seq);
             Some(next.map(|answer| answer.at_micros - write.invoked.at_micros))
         };
         // A transaction is applied as a whole, so an answer about any of its keys counts.
-        let settled_micros = keys().filter_map(next_answer).flatten().min();
-        let in_doubt = keys().filter(|key| next_answer(key).is_some());
-        Vec::from_iter(in_doubt.map(|key| Unanswered { write, key, settled_micros }))
+        let settled_micros = puts().filter_map(|(key, ..)| next_answer(key)).flatten().min();
+        let in_doubt = puts().filter(|(key, ..)| next_answer(key).is_some());
+        Vec::from_iter(in_doubt.map(|(key, value, _)| Unanswered {
+            write,
+            key,
+            value,
+            settled_micros,
+        }))
     };
     facts.writes.iter().filter(is_wanted).flat_map(of_write).collect()
 }

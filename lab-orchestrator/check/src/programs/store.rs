@@ -155,6 +155,11 @@ impl Store {
         self.now(key)?.value.as_deref()
     }
 
+    /// Whether a key has ever had this value.
+    pub(super) fn has_had(&self, key: &str, value: &str) -> bool {
+        self.versions(key).iter().any(|version| version.value.as_deref() == Some(value))
+    }
+
     /// All keys that have ever existed.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
         self.history.keys().map(String::as_str)

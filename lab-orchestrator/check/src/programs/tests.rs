@@ -754,3 +754,12 @@ fn lines_about_own_writes_count_only_with_the_rule_retries() {
     facts.programs[0].0.rules.clear();
     assert!(matches!(facts.compare_lines(copy, &facts.copies[&copy]), Some(Ok(1))));
 }
+
+#[test]
+fn a_holder_without_a_result_in_etcd_is_sent_to_another_scenario() {
+    for (work, is_sent) in [("says leads", true), ("fenced result", false)] {
+        let story = format!("1 takes lock, 1 {work}, 1 ends 1, lab lock -, 2 takes lock");
+        let results = facts_of(&story, 2, true).results();
+        assert_eq!(results.iter().any(|result| result.because.contains("paused-at-work")), is_sent);
+    }
+}

@@ -142,6 +142,7 @@ impl ProgramFacts {
                 ))
             }
             Some(Err((why, evidence))) => Finding::invalid(why, evidence),
+            Some(Ok(_)) if let Some(finding) = self.replaced_results(no, copy) => finding,
             Some(Ok(_)) if let Some((key, line)) = stale => Finding::unknown(format!(
                 "{}, after the deletion of `{key:.100}` had arrived. Only --check can show whether it \
                  still has this key",

@@ -41,6 +41,7 @@ const WRITERS: &[Case] = &[
     ("-- python3 writers.py reads_and_tries_thrice", INVALID),
     ("-- python3 writers.py invents", INVALID),
     ("-- python3 writers.py assumes_success", INVALID),
+    ("-- python3 writers.py updates_and_assumes_success", INVALID),
     ("-- python3 writers.py says_failed", INVALID),
 ];
 
@@ -207,6 +208,14 @@ fn with_a_revoked_lease() {
     let file = "../../../book/examples/revoked-lease.toml --allow-programs";
     judge(&format!("{file} -- python3 leaders.py resigns"), VALID);
     judge(&format!("{file} -- python3 leaders.py never_resigns"), INVALID);
+}
+
+#[test]
+fn with_a_pause_before_a_write_outside_etcd() {
+    let file = "../../../book/examples/paused-at-work.toml --allow-programs";
+    let start = format!("{file} --check ./ledger-is-sorted.sh -- python3 ledger.py");
+    judge(&format!("{start} fences"), VALID);
+    judge(&format!("{start} trusts_its_lock"), INVALID);
 }
 
 #[test]

@@ -80,6 +80,13 @@ impl<'a> Fence<'a> {
             true => evidence,
             false => format!("{evidence}; the lab has delayed no write"),
         };
+        let evidence = match self.writes.iter().any(|write| self.is_work(write)) {
+            true => evidence,
+            false => format!(
+                "{evidence}; it stores no result in etcd, so no fault was aimed between its check of \
+                 the lock and its work: run book/examples/paused-at-work.toml for that"
+            ),
+        };
         let ended = self.tenures.iter().filter(|tenure| tenure.end.is_some());
         let evidence = match ended.count() > self.lost.len() {
             true => evidence,
@@ -221,19 +228,23 @@ impl<'a> Fence<'a> {
         own.any(|tenure| tenure.held.is_some_and(|held| held.at.seq < answer_seq))
     }
 
+    /// Whether a write changes other keys than those of locks.
+    fn is_work(&self, write: &Write) -> bool {
+        write.operations().any(|operation| match operation {
+            TxnOp::Put { key, .. } => !self.facts.locks.is_claimed(key),
+            TxnOp::Delete { keys } => !self.is_exempt(write.copy, &keys.key),
+            TxnOp::Range { .. } => false,
+        })
+    }
+
     /// Returns a write that only asks whether any copy holds the lock, with the key of that lock.
     fn weakly_fenced_write(&self) -> Option<(&Write, &str)> {
         let locks = &self.facts.locks;
         self.writes.iter().find_map(|write| {
             let weak = write.compare().iter().find(|compare| locks.is_claimed(&compare.key))?;
-            let is_work = write.operations().any(|operation| match operation {
-                TxnOp::Put { key, .. } => !locks.is_claimed(key),
-                TxnOp::Delete { keys } => !self.is_exempt(write.copy, &keys.key),
-                TxnOp::Range { .. } => false,
-            });
             let is_fenced =
                 write.compare().iter().any(|compare| self.names_holder(write.copy, compare));
-            (is_work && !is_fenced).then_some((*write, weak.key.as_str()))
+            (self.is_work(write) && !is_fenced).then_some((*write, weak.key.as_str()))
         })
     }
 

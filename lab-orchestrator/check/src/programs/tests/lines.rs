@@ -442,3 +442,28 @@ fn a_success_has_the_usual_words_or_a_known_one() {
         );
     }
 }
+
+#[test]
+fn a_later_update_hides_no_wrong_result() {
+    let story = |how: &str, result: &str| {
+        format!(
+            "1 puts k/1 x, 1 says set k/1=x, 1 {how} k/1 y, wait, 1 says {result} k/1=y, 1 puts k/1 z, 1 says set k/1=z"
+        )
+    };
+    check(
+        ".sees",
+        1,
+        &[
+            (&story("lost", "set"), Invalid),
+            (&story("lost", "could not set"), Valid),
+            (&story("unanswered", "set"), Valid),
+            (&story("unanswered", "could not set"), Unknown),
+        ],
+    );
+}
+
+#[test]
+fn a_failure_can_be_true_for_a_key_with_another_value() {
+    let story = "1 puts k/1 x, 1 says k/1=x, 1 lost k/2 y, 1 puts k/2 void, 1 says failed: k/2";
+    check(".sees", 1, &[(story, Unknown)]);
+}
