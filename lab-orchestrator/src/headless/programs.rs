@@ -38,7 +38,7 @@ pub(crate) struct ProgramArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     put: Vec<(String, String)>,
     /// A key that does not exist at the start, below a prefix that your program follows. The lab
-    /// creates it in app-compacted-watch and app-revision-goes-back.
+    /// creates it in app-compacted-watch, app-dead-endpoint and app-revision-goes-back.
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     put_new: Vec<(String, String)>,
     /// A line for `sh` that tests what a copy really serves, and ends with 0. It gets the copy's

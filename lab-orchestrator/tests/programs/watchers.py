@@ -1,12 +1,14 @@
 """Right and wrong programs that follow the keys below config/. Usage: watchers.py WAY"""
 
 import contextlib
+import os
 import re
 import socket
 import sys
 import threading
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 from gateway import Client, Json, decode, encode
 
@@ -159,6 +161,20 @@ def starts_at_the_first_endpoint(client: Client, cache: Cache) -> None:
     """Tries other endpoints only after its first read."""
     client.fail_over = bool(cache)
     cache.update(read(client)[0])
+
+
+def goes_on_without_its_first_read(client: Client, cache: Cache) -> None:
+    """Serves its keys in a file. If its first read fails, it only has those that change later."""
+    if not cache:
+        cache["revision"] = ""
+        cache.update(read(client)[0])
+    cache["revision"] = cache["revision"] or client.call("maintenance/status")["header"]["revision"]
+    request = {**KEYS, "start_revision": int(cache["revision"]) + 1}
+    for answer in client.stream("watch", create_request=request):
+        apply(cache, answer)
+        lines = [f"{key}={value}\n" for key, value in cache.items()]
+        if len(cache) > 1:
+            Path(os.environ["COPY_DIR"], "served").write_text("".join(lines))
 
 
 def leaves_a_closed_port(client: Client, _: Cache) -> None:
@@ -326,6 +342,7 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         logs_in_only_to_connect,
         ignores_a_refused_watch,
         starts_at_the_first_endpoint,
+        goes_on_without_its_first_read,
         leaves_a_closed_port,
         ends_at_a_closed_port,
         keeps_deleted_keys,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Judgement, MemberNo, Outcome};
+use lab_protocol::{Judgement, MemberNo, Outcome, key_family};
 use lab_scenario::CallRule;
 
 use super::exits::Line;
@@ -26,6 +26,7 @@ impl ProgramFacts {
     /// Returns *unknown* if a line can report a wrong result.
     pub(super) fn doubt_about_results(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
         self.failure_of_a_removed_key(no, copy)
+            .or_else(|| self.success_of_a_removed_key(no, copy))
             .or_else(|| self.success_of_a_lost_put(no, copy))
             .or_else(|| self.pending_retry(no, copy))
             .or_else(|| self.lines_after_lost_answers(no, copy))
@@ -194,6 +195,28 @@ impl ProgramFacts {
             self.store.now(key).filter(|last| last.value.is_none())?;
             let line = copy.mentions.final_failure(key, &self.store)?;
             (!put.was_undone(self)).then(|| stored_for_a_while(line, key))
+        })
+    }
+
+    /// Finds a reported success for a key that is gone, although an older key like it has stayed. So
+    /// neither a worker nor the usual end of a lease has removed it.
+    fn success_of_a_removed_key(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
+        let (program, _) = &self.programs[copy.program];
+        let puts = self.puts_in_doubt(no).filter(|_| program.rules.contains(&CallRule::Retries));
+        puts.filter(|(_, key, _)| !self.is_unguarded(no, key)).find_map(|(write, key, value)| {
+            self.store.now(key).filter(|last| last.value.is_none())?;
+            let line = copy.mentions.last_line(key, &self.store)?;
+            let family = key_family(key);
+            let mut older = self.store.existing().filter(|(_, now)| now.at.seq < write.invoked.seq);
+            let is_doubt = older.any(|(other, _)| key_family(other) == family)
+                && copy.mentions.wording(key, value, &self.store)?.is_success(&self.usual_wordings(no, copy));
+            is_doubt.then(|| {
+                Finding::unknown(format!(
+                    "{}, but `{key:.100}` is gone, unlike the keys before it. It may have removed its \
+                     own write after a lost answer: give --check",
+                    line.quoted
+                ))
+            })
         })
     }
 

@@ -162,7 +162,6 @@ fn no_write_is_applied_after_the_loss_of_a_lock() {
             (&after_loss("1 lost result a, 2 says leads"), Unknown),
             (&after_loss("2 updates plan, 1 conflicts plan"), Unknown),
             (&after_loss("2 reading config plan, 1 outdated config plan"), Unknown),
-            (&after_loss("2 fenced epoch, 2 reading epoch plan, 1 outdated epoch plan"), Valid),
             (&after_loss("1 records jobs/a 1, 2 says leads"), Unknown),
             (
                 "1 takes lock, 1 swaps table, lab lock -, 2 takes lock, 2 swaps table, 1 swaps table",
@@ -762,4 +761,22 @@ fn a_holder_without_a_result_in_etcd_is_sent_to_another_scenario() {
         let results = facts_of(&story, 2, true).results();
         assert_eq!(results.iter().any(|result| result.because.contains("paused-at-work")), is_sent);
     }
+}
+
+#[test]
+fn a_fencing_token_is_a_key_that_each_holder_stores() {
+    let story = |first: &str, rest: &str| {
+        format!("1 takes lock, {first}, lab lock -, 2 takes lock, {rest}")
+    };
+    let by_version = "2 fenced epoch, 2 reading epoch plan, 1 outdated epoch plan";
+    check(
+        "locks",
+        2,
+        &[
+            (&story("1 fenced epoch", by_version), Valid),
+            (&story("1 reads", by_version), Unknown),
+            (&story("1 fenced job", "2 fenced job, 2 under job plan, 1 denied job plan"), Unknown),
+            (&story("1 reads", "2 creates result, 1 denied result result"), Unknown),
+        ],
+    );
 }

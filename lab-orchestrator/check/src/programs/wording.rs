@@ -20,6 +20,9 @@ const TRIES: &str = "after on retry retries retried attempt attempts try tries";
 /// Names of fields that can have a status code of HTTP.
 const CODE_FIELDS: &str = "status code http";
 
+/// The usual codes of HTTP for a failed write. They count also without a field.
+const FAILURE_CODES: &str = "408 409 412 500 502 503 504";
+
 fn is_in(list: &str, word: &str) -> bool {
     list.split(' ').any(|known| known == word)
 }
@@ -28,7 +31,7 @@ fn is_in(list: &str, word: &str) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Wording {
     words: BTreeSet<String>,
-    /// The fields whose value means "no", as in `ok=false` and `status=503`.
+    /// The fields whose value means "no", as in `ok=false` and `status=503`, and such codes alone.
     denied: BTreeSet<String>,
 }
 
@@ -38,6 +41,8 @@ impl Wording {
         let parts = text.split(|letter: char| !letter.is_alphanumeric());
         let mut parts = parts.filter(|part| !part.is_empty()).peekable();
         let mut wording = Self::default();
+        let codes = text.split_whitespace().filter(|word| is_in(FAILURE_CODES, word));
+        wording.denied.extend(codes.map(str::to_owned));
         while let Some(word) = parts.next() {
             let denies = |value: &&str| match *value {
                 "false" => true,

@@ -221,6 +221,8 @@ fn with_a_pause_before_a_write_outside_etcd() {
 #[test]
 fn with_a_start_while_an_endpoint_is_dead() {
     judge("app-dead-endpoint -- python3 watchers.py starts_at_the_first_endpoint", INVALID);
+    let program = "python3 watchers.py goes_on_without_its_first_read";
+    judge(&format!("app-dead-endpoint --check ./serves-the-value.sh -- {program}"), INVALID);
 }
 
 #[test]

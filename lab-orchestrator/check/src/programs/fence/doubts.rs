@@ -273,7 +273,8 @@ impl<'a> Fence<'a> {
             let key = keys.find(|key| !self.is_exempt(write.copy, key))?;
             let is_claim = write.compare().iter().any(|compare| {
                 self.facts.locks.is_claimed(&compare.key)
-                    && expects_no_key(compare)
+                    && compare.result == CompareResult::Equal
+                    && is_zero(&compare.target)
                     && write.puts().any(|(key, ..)| key == compare.key)
             });
             (!is_claim && self.is_fenced(write, tokens)).then_some((*write, key))
@@ -351,10 +352,19 @@ impl<'a> Fence<'a> {
             if has_lock || has_one_value && matches!(target, CompareTarget::Value(_)) {
                 return false;
             }
-            let is_swap = match target {
-                CompareTarget::ModRevision(_) | CompareTarget::Version(_) => true,
-                CompareTarget::Value(_) => *result == CompareResult::Equal,
-                CompareTarget::CreateRevision(_) | CompareTarget::Lease(_) => false,
+            let changes_key = refused.operations().any(|operation| match operation {
+                TxnOp::Put { key: written, .. } => written == key,
+                TxnOp::Delete { keys } => keys.contains(key),
+                TxnOp::Range { .. } => false,
+            });
+            let writers = self.writers.get(key.as_str());
+            // A holder stores its token before its work, or raises the highest token with each write.
+            let is_own = match changes_key {
+                false => !is_zero(target) && writers.is_some_and(|all| all.contains(&copy)),
+                true => matches!(
+                    (target, result),
+                    (CompareTarget::Value(_), CompareResult::Less | CompareResult::Greater)
+                ),
             };
             let earlier = self
                 .writes
@@ -365,10 +375,9 @@ impl<'a> Fence<'a> {
                 .filter(|it| it.outcome().is_some_and(Outcome::is_ok))
                 .flat_map(|it| it.compare())
                 .find(|other| other.key == *key);
-            let writers = self.writers.get(key.as_str());
             writers.is_some_and(|writers| writers.iter().any(|writer| *writer != copy))
                 && previous.is_none_or(|previous| previous == *compare)
-                && !(is_swap && refused.puts().any(|(written, ..)| written == key))
+                && is_own
         })
     }
 
@@ -515,11 +524,10 @@ impl<'a> Fence<'a> {
     }
 }
 
-/// Whether a comparison asks that its key does not exist.
-fn expects_no_key(Compare { result, target, .. }: &Compare) -> bool {
+/// Whether a comparison with this operand only asks whether its key exists.
+fn is_zero(target: &CompareTarget) -> bool {
     use CompareTarget::{CreateRevision, Lease, ModRevision, Version};
-    *result == CompareResult::Equal
-        && matches!(target, Version(0) | CreateRevision(0) | ModRevision(0) | Lease(0))
+    matches!(target, Version(0) | CreateRevision(0) | ModRevision(0) | Lease(0))
 }
 
 /// Whether a write changes nothing once these leases have ended. One put with such a lease fails its

@@ -423,6 +423,7 @@ fn a_success_has_the_usual_words_or_a_known_one() {
         ("accepted", "accepted upstream; the write failed", false),
         (r#""success": true"#, r#""success": false"#, false),
         ("new=false ok=true", "new=false ok=false", false),
+        ("201", "409", false),
         ("ok=1", "ok=0", false),
         ("status=201", "status=503", false),
     ] {
@@ -466,4 +467,20 @@ fn a_later_update_hides_no_wrong_result() {
 fn a_failure_can_be_true_for_a_key_with_another_value() {
     let story = "1 puts k/1 x, 1 says k/1=x, 1 lost k/2 y, 1 puts k/2 void, 1 says failed: k/2";
     check(".sees", 1, &[(story, Unknown)]);
+}
+
+#[test]
+fn a_success_is_a_doubt_if_only_its_key_is_gone() {
+    let story = |rest: &str| {
+        format!("1 puts k/1 x, 1 says k/1=x, 1 unanswered k/2 y, 1 deletes k/2, {rest}")
+    };
+    check(
+        ".sees",
+        1,
+        &[
+            (&story("1 says k/2=y"), Unknown),
+            (&story("1 says failed: k/2=y"), Valid),
+            (&story("1 says k/2=y, 1 deletes k/1"), Valid),
+        ],
+    );
 }
