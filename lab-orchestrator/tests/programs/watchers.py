@@ -177,6 +177,29 @@ def goes_on_without_its_first_read(client: Client, cache: Cache) -> None:
             Path(os.environ["COPY_DIR"], "served").write_text("".join(lines))
 
 
+def uses_up_its_endpoints(client: Client, _: Cache) -> None:
+    """Takes them from the end of its list, and never uses one again."""
+    client.fail_over = False
+    for endpoint in reversed(client.endpoints):
+        client.endpoints = [endpoint]
+        client.connection = client.connect()
+        with contextlib.suppress(OSError):
+            while True:
+                read(client)
+                time.sleep(0.3)
+    time.sleep(600)
+
+
+def watches_one_key_later(client: Client, cache: Cache) -> None:
+    """Right. It needs the other keys only for its start."""
+    if not cache:
+        cache.update(read(client)[0])
+        time.sleep(0.5)
+    key = encode("config/colour")
+    revision = int(client.call("kv/range", key=key)["header"]["revision"])
+    list(client.stream("watch", create_request={"key": key, "start_revision": revision + 1}))
+
+
 def leaves_a_closed_port(client: Client, _: Cache) -> None:
     """Right if a member is down. After any other error it tries the same member again."""
     client.fail_over = False
@@ -343,6 +366,8 @@ WAYS: dict[str, Callable[[Client, Cache], None]] = {
         ignores_a_refused_watch,
         starts_at_the_first_endpoint,
         goes_on_without_its_first_read,
+        uses_up_its_endpoints,
+        watches_one_key_later,
         leaves_a_closed_port,
         ends_at_a_closed_port,
         keeps_deleted_keys,

@@ -172,9 +172,13 @@ impl ProgramFacts {
             false => copy.delivery.follows_any(),
         };
         let missing = self.oldest_missing(no, u64::MAX).map(|(why, _)| why);
-        let is_of_lab = |(key, _): (&str, Moment)| self.store.written_by_lab.contains_key(key);
+        // A copy that watches other keys can have read this one only for its start.
+        let is_needed = |(key, _): (&str, Moment)| {
+            self.store.written_by_lab.contains_key(key)
+                && (copy.delivery.has_watched(key) || !copy.delivery.has_watched_any())
+        };
         let may_not_need =
-            || copy.checks.has_passed() || !copy.delivery.missing(&self.store).any(is_of_lab);
+            || copy.checks.has_passed() || !copy.delivery.missing(&self.store).any(is_needed);
         match (copy.contact.describe_unread(), missing) {
             (Some(_), _) if self.uses_lines(copy) || copy.checks.has_passed() => {}
             (Some(unread), missing) if missing.is_some() || !copy.delivery.follows_any() => {

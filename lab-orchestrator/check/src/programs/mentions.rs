@@ -70,6 +70,9 @@ const RESULT_FIELDS: [&str; 3] = ["status", "result", "outcome"];
 /// Values of a field such as `error` or `deleted` that mean "no".
 const NOTHING: [&str; 5] = ["null", "nil", "none", "false", "0"];
 
+/// Empty texts and collections, as JSON, Python, Go and JavaScript print them in lower case.
+const EMPTY: [&str; 9] = ["\"\"", "''", "[]", "{}", "()", "set()", "map[]", "set(0)", "map(0)"];
+
 /// The lines that have the same text from a key on.
 #[derive(Clone, Debug)]
 struct Mention {
@@ -240,7 +243,7 @@ fn begins_with(text: &str, words: &[&str]) -> bool {
         let word = field.trim_start_matches(is_sign).split(is_sign).next().unwrap_or_default();
         NOTHING.contains(&word)
             || name.ends_with('s') && word.parse::<u64>().is_ok()
-            || ["\"\"", "''", "[]"].iter().any(|it| field.trim_start().starts_with(it))
+            || EMPTY.iter().any(|empty| field.trim_start().starts_with(empty))
     };
     words.iter().any(|word| text.starts_with(word))
         && !SIMILAR_WORDS.iter().any(|word| name.starts_with(word))
@@ -272,7 +275,10 @@ fn reports_deletion(line: &str, prefix: &str, store: &Store) -> bool {
     let data = keys.flat_map(|key| [key].into_iter().chain(store.values_of(key)));
     let misleading = data.filter(|text| reports(text, &DELETION));
     let rest = misleading.fold(line.to_owned(), |rest, text| rest.replacen(text, " ", 1));
-    let mut rest = format!(" {}", rest.to_lowercase().replace(['(', '[', ','], " "));
+    let mut rest = format!(" {}", rest.to_lowercase());
+    for sign in ['(', '[', ','] {
+        rest = rest.replace(&format!("{sign}0 "), " 0 ");
+    }
     for word in DELETION {
         rest = rest.replace(&format!(" 0 {word}"), " ");
     }

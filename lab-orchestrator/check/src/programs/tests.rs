@@ -780,3 +780,16 @@ fn a_fencing_token_is_a_key_that_each_holder_stores() {
         ],
     );
 }
+
+#[test]
+fn a_key_that_is_only_read_beside_a_watch_may_not_be_needed() {
+    let in_sync = "p1 in sync".parse().unwrap();
+    for (key, has_advice) in [("start", true), ("k/1", false)] {
+        let facts =
+            facts_of(&format!("1 connects, 1 polls start, 1 watches, lab {key} a"), 1, true);
+        let unmet = facts.explain(&in_sync, &[MemberNo(101)].into());
+        assert!(
+            matches!(unmet, Some(Unmet::Violated(why)) if why.contains("--unguarded") == has_advice)
+        );
+    }
+}

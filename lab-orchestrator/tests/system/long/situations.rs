@@ -226,6 +226,17 @@ fn with_a_start_while_an_endpoint_is_dead() {
 }
 
 #[test]
+fn with_a_reversed_list_of_endpoints() {
+    let program = "env ENDPOINTS=$M3,$M2,$M1 python3 watchers.py uses_up_its_endpoints";
+    judge(&format!("app-dead-endpoint -- {program}"), INVALID);
+}
+
+#[test]
+fn with_a_watch_that_opens_after_the_first_read() {
+    judge("app-compacted-watch -- python3 watchers.py watches_one_key_later", VALID);
+}
+
+#[test]
 fn with_a_refused_connection() {
     judge("app-dead-endpoint -- python3 watchers.py leaves_a_closed_port", VALID);
     judge("app-dead-endpoint -- python3 watchers.py ends_at_a_closed_port", INVALID);

@@ -484,3 +484,12 @@ fn a_success_is_a_doubt_if_only_its_key_is_gone() {
         ],
     );
 }
+
+#[test]
+fn an_empty_collection_reports_no_deletion() {
+    for empty in ["[]", "{}", "()", "set()", "map[]", "Set(0) {}", "Map(0) {}"] {
+        let line = format!("1 says k/1=a (0 dropped) removed: {empty}");
+        let story = format!("lab k/1 a, 1 watches, lab k/1 -, 1 hears, {line}, {line}");
+        check(".sees", 1, &[(&story, Invalid)]);
+    }
+}
