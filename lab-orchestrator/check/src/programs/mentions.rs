@@ -14,7 +14,7 @@ use lab_scenario::{places_of, without_escapes};
 use super::delivery::Delivery;
 use super::exits::Line;
 use super::store::Store;
-use super::wording::Wording;
+use super::wording::{FAILURE, Wording};
 use crate::Violation;
 
 /// Length of the text after a key that is kept, in characters.
@@ -40,12 +40,10 @@ const BEFORE_NUMBER: [&str; 3] = ["version", "revision", "rev"];
 /// Words that can stand between a value and the report of its failure, as in `write failed`.
 const OPERATIONS: [&str; 5] = ["write", "put", "store", "save", "commit"];
 
-/// Beginnings of words that report a deletion, and a failure.
+/// Beginnings of words that report a deletion.
 const DELETION: [&str; 4] = ["delet", "remov", "drop", "gone"];
-pub(super) const FAILURE: [&str; 8] =
-    ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
-/// Names of libraries and other words that begin like these, and report nothing.
+/// Names of libraries and other words that begin like those of a deletion or a failure, and report nothing.
 const SIMILAR_WORDS: [&str; 6] =
     ["failover", "failsafe", "dropwizard", "dropbox", "droplet", "dropin"];
 

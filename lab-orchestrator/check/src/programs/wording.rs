@@ -5,8 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use super::mentions::FAILURE;
+/// Beginnings of words that report a failure.
+pub(super) const FAILURE: [&str; 8] =
+    ["error", "fail", "could not", "cannot", "unable", "reject", "refus", "abort"];
 
+/// Words that report a success. In this list and the next ones, spaces separate the words.
 const SUCCESS: &str = "ok success successful successfully succeeded stored saved written wrote \
                        created committed confirmed verified applied accepted recorded placed \
                        persisted recovered";
