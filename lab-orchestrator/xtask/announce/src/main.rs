@@ -14,8 +14,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// Duration of the first build, measured by `cargo lab-test long clean-clone`.
-const FIRST_BUILD: &str = "about 6 minutes on two idle cores";
+/// Duration of the first build. `book/src/installing.md` has the method.
+const FIRST_BUILD: &str = "about 8 minutes on two idle cores";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
