@@ -87,7 +87,7 @@ impl ProgramFacts {
     }
 
     /// Judges the lines about puts whose keys the copy has changed again. The last line about such a key
-    /// says nothing about them. Returns `None` if all are true.
+    /// says nothing about them. Returns `None` if it finds no wrong or doubtful line.
     pub(super) fn replaced_results(&self, no: MemberNo, copy: &CopyFacts) -> Option<Finding> {
         let (program, _) = &self.programs[copy.program];
         if !program.rules.contains(&CallRule::Retries) || self.store.has_gap {
@@ -106,7 +106,8 @@ impl ProgramFacts {
             match (self.store.has_had(key, value), wording.is_success(&usual)) {
                 (false, true) => Some(Finding::invalid(
                     format!(
-                        "`{key:.100}` never had the value `{value:.100}`, but {}. If its lines mean something else, give --check",
+                        "`{key:.100}` never had the value `{value:.100}`, but {}. If its lines mean \
+                         something else, give --check",
                         line.quoted
                     ),
                     [sent.seq, line.at.seq],
@@ -240,7 +241,7 @@ impl ProgramFacts {
         retries::unanswered(self, &[no]).into_iter().find_map(|put| {
             let key = put.key;
             let sent = put.write.invoked;
-let line = copy.mentions.possible_success(key, put.value, prefix, &self.store)?;
+            let line = copy.mentions.possible_success(key, put.value, prefix, &self.store)?;
             let is_unchanged = self.store.now(key).is_none_or(|last| last.at.seq < sent.seq);
             let is_stored = put.write.puts().any(|(_, value, _)| self.store.value(key) == Some(value));
             let is_result = line.at.at_micros > sent.at_micros + LINE_DELAY_MICROS;

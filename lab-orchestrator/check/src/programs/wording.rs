@@ -39,6 +39,7 @@ pub(super) struct Wording {
 }
 
 impl Wording {
+    /// Reads a line from which key and value were removed.
     pub(super) fn of(text: &str) -> Self {
         let text = text.to_lowercase();
         let parts = text.split(|letter: char| !letter.is_alphanumeric());
@@ -61,6 +62,7 @@ impl Wording {
         wording
     }
 
+    /// Whether it has a known word for a success, even beside a negation.
     pub(super) fn has_word_of_success(&self) -> bool {
         self.words.iter().any(|word| is_in(SUCCESS, word))
     }
