@@ -379,6 +379,7 @@ impl Loop {
         let (member, process, note) = lab.processes.observe(&lab.parts, &lab.journal, event);
         if let Process::Down { .. } = process {
             self.changes.process_ended(member);
+            self.faults.process_ended(member);
         }
         let is_up = matches!(process, Process::Up { .. });
         lab.journal.append(Event::Process { member, process });
@@ -388,6 +389,7 @@ impl Loop {
         if let Some(text) = note {
             lab.journal.note(text);
         }
+        self.start_after_faults().await;
         self.continue_starting_over().await;
     }
 

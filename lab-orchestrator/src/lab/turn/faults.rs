@@ -1,5 +1,6 @@
 //! Lasting and intermittent faults: the loop begins, repeats and ends them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lab_protocol::{
@@ -46,7 +47,9 @@ pub(super) struct Faults {
     /// Orders at members' control sockets that have no reply yet.
     controls: JoinSet<ControlReply>,
     /// Members that must start, because an intermittent fault no longer keeps them down.
-    due_starts: Vec<MemberNo>,
+    due_starts: BTreeSet<MemberNo>,
+    /// Members that an intermittent fault has crashed, and whose process has not ended yet.
+    crashing: BTreeSet<MemberNo>,
 }
 
 /// The reply to an order at a control socket, or the result of injecting a fault by strace.
@@ -89,9 +92,16 @@ impl Faults {
         self.controls.join_next().await?.ok()
     }
 
-    /// Returns the members that an intermittent fault has crashed, and that must start now.
-    pub(super) fn take_due_starts(&mut self) -> Vec<MemberNo> {
-        std::mem::take(&mut self.due_starts)
+    /// Returns the members that an intermittent fault has crashed, and that must start now. A
+    /// member whose old process has not ended yet stays due.
+    pub(super) fn take_due_starts(&mut self, lab: &Context) -> Vec<MemberNo> {
+        let ended = self.due_starts.extract_if(.., |member| !self.crashing.contains(member));
+        ended.filter(|member| !lab.is_running(*member)).collect()
+    }
+
+    /// Records that a member's process has ended.
+    pub(super) fn process_ended(&mut self, member: MemberNo) {
+        self.crashing.remove(&member);
     }
 
     /// Injects a fault. Returns the event that completes the command; `None` if it is already
@@ -215,8 +225,8 @@ impl Faults {
             Fault::Flapping { link, .. } if removed.acts_now => {
                 lab.parts.fabric.set_condition(link, LinkCondition::Open);
             }
-            Fault::Restarting { member, .. } if removed.acts_now && !lab.is_running(member) => {
-                self.due_starts.push(member);
+            Fault::Restarting { member, .. } if removed.acts_now => {
+                self.due_starts.insert(member);
             }
             _ => {}
         }
@@ -326,13 +336,15 @@ impl Faults {
                 let condition = if acts_now { LinkCondition::Cut } else { LinkCondition::Open };
                 lab.parts.fabric.set_condition(link, condition);
             }
-            Fault::Restarting { member, .. } => {
-                let runs = lab.is_running(member);
-                match (acts_now, runs) {
-                    (true, true) => lab.parts.supervisor.order(Order::Crash(member)).await,
-                    (false, false) => self.due_starts.push(member),
-                    (true, false) | (false, true) => {}
+            Fault::Restarting { member, .. } if acts_now => {
+                self.due_starts.remove(&member);
+                if lab.is_running(member) {
+                    self.crashing.insert(member);
+                    lab.parts.supervisor.order(Order::Crash(member)).await;
                 }
+            }
+            Fault::Restarting { member, .. } => {
+                self.due_starts.insert(member);
             }
             _ => {}
         }
@@ -376,6 +388,7 @@ impl Faults {
     /// Ends all faults, at the end of the lab or of a cluster.
     pub(super) async fn end(&mut self, lab: &mut Context) {
         self.scheduled.clear();
+        self.due_starts.clear();
         // Detaches strace from every process.
         self.tracers = None;
         while let Some(ActiveFault { fault, .. }) = self.active.pop() {

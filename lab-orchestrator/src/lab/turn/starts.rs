@@ -48,7 +48,7 @@ impl Loop {
 
     /// Starts the members that intermittent faults no longer keep down.
     pub(super) async fn start_after_faults(&mut self) {
-        let members = self.faults.take_due_starts();
+        let members = self.faults.take_due_starts(&self.lab);
         self.start_each(members).await;
     }
 

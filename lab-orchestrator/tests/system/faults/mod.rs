@@ -414,6 +414,20 @@ async fn a_member_that_can_open_no_more_files_loses_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarting_member_returns_although_its_old_process_ends_late() {
+    let mut cluster = TestCluster::steady().await;
+    let (_, member, _) = cluster.wait_until_healthy().await;
+    let fault = Fault::Restarting { member, up_millis: 60_000, down_millis: 60_000 };
+    cluster.skip_to_now();
+    // A killed process needs longer than this to end.
+    cluster.run(Command::For { millis: 1, command: Box::new(Command::Inject { fault }) }).await;
+    let is_up = |event: &Event| matches!(event, Event::Process { process: Process::Up { .. }, .. });
+    cluster.wait_for_event("a new process", is_up).await;
+    cluster.wait_until_healthy().await;
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_process_can_be_starved_restarted_and_paused_for_a_time() {
     let mut cluster = TestCluster::steady().await;
     let (_, follower, _) = cluster.wait_until_healthy().await;

@@ -8,18 +8,27 @@ use crate::checks::recovery::check_appearance;
 use crate::environment::Environment;
 use crate::lab_page::{LabPage, TIMEOUT};
 
+/// What a member's process does under a fault.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Process {
+    GoesOn,
+    Ends,
+    /// It ends only if a file has to grow meanwhile. So the test crashes it before the fault.
+    MayEnd,
+}
+
 /// Faults of a member that last until the user ends them (*Lift*): the name in the form, the word
-/// beside the member, and whether the fault ends the member's process.
-const MEMBER_FAULTS: [(&str, &str, bool); 9] = [
-    ("Slow fsync", "slow fsync", false),
-    ("Stuck fsync", "stuck fsync", false),
-    ("Starved process", "starved", false),
-    ("Restarting", "restarting", false),
-    ("Drifting clock", "drifting clock", false),
-    ("Frozen clock", "frozen clock", false),
-    ("Failing fsync", "failing fsync", true),
-    ("Full disk", "full disk", false),
-    ("Read-only disk", "read-only disk", true),
+/// beside the member, and what the member's process does.
+const MEMBER_FAULTS: [(&str, &str, Process); 9] = [
+    ("Slow fsync", "slow fsync", Process::GoesOn),
+    ("Stuck fsync", "stuck fsync", Process::GoesOn),
+    ("Starved process", "starved", Process::GoesOn),
+    ("Restarting", "restarting", Process::GoesOn),
+    ("Drifting clock", "drifting clock", Process::GoesOn),
+    ("Frozen clock", "frozen clock", Process::GoesOn),
+    ("Failing fsync", "failing fsync", Process::Ends),
+    ("Full disk", "full disk", Process::MayEnd),
+    ("Read-only disk", "read-only disk", Process::Ends),
 ];
 
 /// Faults of a link, and the word for each in the table of links.
@@ -64,7 +73,11 @@ pub(super) async fn injected(environment: &Environment) -> Result<()> {
     let member = if leader == "m1" { "m2" } else { "m1" };
     lab_page.select_member(member).await?;
     lab_page.tab.click(".more-faults summary").await?;
-    for (name, word, ends) in MEMBER_FAULTS {
+    for (name, word, process) in MEMBER_FAULTS {
+        if process == Process::MayEnd {
+            lab_page.act_on_member(member, "Crash").await?;
+        }
+        let ends = process != Process::GoesOn;
         inject(&lab_page, name).await?;
         let acts = "document.querySelectorAll('.active-faults li').length === 1";
         lab_page.tab.wait(&format!("{name} acts"), acts, ACTIVE_FAULTS, TIMEOUT).await?;
