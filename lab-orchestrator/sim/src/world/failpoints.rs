@@ -4,10 +4,14 @@
 //! `node_core` has one set of failpoints for the whole program. So a failpoint is armed only during
 //! the steps of its member, and only one simulation at a time can use failpoints.
 
+use std::cell::Cell;
+
 use super::World;
 
-/// Text of the panic that ends a process at a failpoint.
-const CRASHED: &str = "crashed at a failpoint";
+thread_local! {
+    /// Whether the present step of a member has reached its failpoint.
+    static IS_REACHED: Cell<bool> = const { Cell::new(false) };
+}
 
 /// The failpoint at which a member will crash.
 #[cfg(feature = "training")]
@@ -20,7 +24,11 @@ pub(super) type ArmedFailpoint = Option<std::convert::Infallible>;
 #[cfg(feature = "training")]
 pub(super) fn arm(failpoint: ArmedFailpoint) -> Option<Disarm> {
     use node_core::failpoint::armed::{End, arm, end_with};
-    end_with(|_, _| panic!("{CRASHED}"));
+    end_with(|_, _| {
+        IS_REACHED.set(true);
+        panic!("crashed at a failpoint")
+    });
+    IS_REACHED.set(false);
     arm(failpoint?, std::num::NonZeroU64::MIN, End::Crash);
     Some(Disarm)
 }
@@ -56,9 +64,8 @@ impl World {
         Ok(())
     }
 
-    /// Whether a process ended at its failpoint, for the reason `why`. The failpoint then has no
-    /// effect any more.
-    pub(super) fn ended_at_failpoint(&mut self, member_index: usize, why: &str) -> bool {
-        why.contains(CRASHED) && self.members[member_index].crash_at.take().is_some()
+    /// Whether a process ended at its failpoint. The failpoint then has no effect any more.
+    pub(super) fn ended_at_failpoint(&mut self, member_index: usize) -> bool {
+        IS_REACHED.take() && self.members[member_index].crash_at.take().is_some()
     }
 }

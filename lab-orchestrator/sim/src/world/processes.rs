@@ -23,7 +23,7 @@ impl World {
         member_index: usize,
         why: &str,
     ) -> Result<(), Violation> {
-        if self.ended_at_failpoint(member_index, why) {
+        if self.ended_at_failpoint(member_index) {
             return self.stop(member_index, false);
         }
         if self.is_lab {
