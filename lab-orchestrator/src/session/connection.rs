@@ -11,16 +11,21 @@ use tokio::time::{Instant, timeout_at};
 use crate::handle::LabHandle;
 use crate::journal::{FollowError, Follower};
 
-/// Returns a connection that reads the lab's journal from the first event on.
+/// Returns a scenario's connection, which reads the lab's journal from the first event on.
 pub fn connect(lab: LabHandle) -> Box<dyn LabConnection> {
-    connect_after(lab, 0)
+    open(lab, 0, CommandSource::Drill)
 }
 
-/// Returns a connection that reads the events after number `seq`.
+/// Returns the connection of a call from outside, which reads the events after number `seq`.
 pub(crate) fn connect_after(lab: LabHandle, seq: u64) -> Box<dyn LabConnection> {
+    open(lab, seq, CommandSource::Call)
+}
+
+fn open(lab: LabHandle, seq: u64, source: CommandSource) -> Box<dyn LabConnection> {
     Box::new(RealConnection {
         follower: lab.journal().follow(seq),
         lab,
+        source,
         began: Instant::now(),
         background: JoinSet::new(),
         results: VecDeque::new(),
@@ -29,6 +34,7 @@ pub(crate) fn connect_after(lab: LabHandle, seq: u64) -> Box<dyn LabConnection> 
 
 struct RealConnection {
     lab: LabHandle,
+    source: CommandSource,
     follower: Follower,
     began: Instant,
     background: JoinSet<CommandResult>,
@@ -42,12 +48,13 @@ impl LabConnection for RealConnection {
     }
 
     fn submit(&self, command: Command) -> BoxFuture<'_, CommandResult> {
-        Box::pin(self.lab.submit(CommandSource::Drill, command))
+        Box::pin(self.lab.submit(self.source, command))
     }
 
     fn submit_in_background(&mut self, command: Command) {
         let lab = self.lab.clone();
-        self.background.spawn(async move { lab.submit(CommandSource::Drill, command).await });
+        let source = self.source;
+        self.background.spawn(async move { lab.submit(source, command).await });
     }
 
     fn take_background_result(&mut self) -> Option<CommandResult> {

@@ -33,6 +33,20 @@ fn clients_write_and_read_from_the_start() {
     }
 }
 
+/// A scenario's first delay is its round-trip time, which the page does not show as a fault.
+#[test]
+fn a_delay_from_the_shell_is_not_that_of_a_scenario() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let dir = folder.path().join("lab").display().to_string();
+    let lab = Up::start(&["--dir", &dir, "--no-workload"]);
+    let mut delay = Command::new(testkit::program("raft-lab"));
+    assert!(delay.args(["do", "--dir", &dir, "delay m1<>m2 3s"]).status().expect("runs").success());
+    let events = lab.get("/api/events");
+    let asked = events.lines().find(|line| line.contains("SetLink")).expect("a command");
+    assert!(asked.contains(r#""by":"Call""#), "{asked}");
+    lab.end();
+}
+
 /// `cargo lab` gives a rate before the arguments of its user.
 #[test]
 fn the_clients_start_with_the_last_given_rate() {
