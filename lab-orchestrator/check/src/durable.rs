@@ -31,11 +31,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    Call, CheckResult, Command, Event, KeyRange, MemberNo, Numbered, Outcome, Process, ReadBack,
-    TelemetryState, TxnOp, TxnResult,
+    Call, CheckResult, Command, Event, MemberNo, Numbered, Outcome, Process, ReadBack,
+    TelemetryState, TxnResult,
 };
 use lab_state::LabState;
 
+use crate::absent_puts::{Absence, absent_puts};
 use crate::cluster::Cluster;
 use crate::history::{History, Operation};
 use crate::lineage::Lineage;
@@ -62,6 +63,8 @@ pub struct AckedNotLost {
     /// The description of a missing key that another client may have deleted, and a revision that
     /// the lab's watch did not receive.
     doubtful: Option<(String, i64)>,
+    /// Number of keys that the last read-back lacks because other clients have deleted them.
+    deleted_by_others: usize,
 }
 
 impl AckedNotLost {
@@ -77,138 +80,58 @@ impl AckedNotLost {
             other_clients: OtherClients::default(),
             violation: None,
             doubtful: None,
+            deleted_by_others: 0,
         }
     }
 
-    /// Compares a read-back with the newest acknowledged put of each key.
-    fn compare(&mut self, seq: u64, read: &ReadBack) -> Option<Violation> {
-        let rows: BTreeMap<_, _> = read
-            .rows
-            .iter()
-            .map(|(key, value, revision)| (key.as_str(), (value.as_str(), *revision)))
-            .collect();
-        let (mut newest, mut deleted) = (BTreeMap::new(), Vec::new());
-        let cluster = self.lineage.of_member(read.member);
-        let revision_limits = cluster.map(|cluster| self.lineage.revision_limits(cluster));
-        let revision_limits = revision_limits.unwrap_or_default();
-        let other_changes = match self.lineage.is_single_cluster() {
-            true => self.other_clients.all_changes(),
-            false => self.other_clients.within(&revision_limits),
-        };
-        let mut doubtful = None;
-        for operation in
-            self.history.iter().filter(|one| self.lineage.contains(&revision_limits, one))
-        {
-            record_writes(operation, &mut newest, &mut deleted);
-        }
-        let may_be_deleted = |key: &str, since: i64| {
-            deleted
-                .iter()
-                .any(|(range, until): &(KeyRange, i64)| *until > since && range.contains(key))
-        };
-        for (key, Written { revision, operation, value, leased }) in newest {
-            let member = read.member;
-            let why = match rows.get(key) {
-                Some((found, at)) if *at == revision && *found != value => {
-                    format!("{member} holds another value of the same revision {revision}")
+    /// Records the first put that a read-back lacks without a good reason.
+    fn compare(&mut self, seq: u64, read: &ReadBack) {
+        self.deleted_by_others = 0;
+        for (put, absence) in absent_puts(read, &self.history, &self.lineage, &self.other_clients) {
+            match absence {
+                Absence::Lost(why) => {
+                    let mut evidence = put.evidence();
+                    evidence.push(seq);
+                    let why = format!("{} was acknowledged, but {why}", put.describe());
+                    self.violation = Some((why, evidence));
+                    return;
                 }
-                Some((_, at)) if *at >= revision => continue,
-                Some((_, at)) => {
-                    format!("{member} holds {key} of revision {at}, older than {revision}")
-                }
-                None if leased || may_be_deleted(key, revision) => continue,
-                None if other_changes.deleted_after(revision, key) => continue,
-                None if let Some(hidden) =
-                    other_changes.first_hidden(&self.history, revision + 1, read.revision) =>
-                {
-                    let why = format!("{member} does not hold {key}, written at {revision}");
-                    doubtful = Some((why, hidden));
-                    continue;
-                }
-                None => format!("{member} does not hold {key}, written at revision {revision}"),
-            };
-            let mut evidence = operation.evidence();
-            evidence.push(seq);
-            return Some((
-                format!("{} was acknowledged, but {why}", operation.describe()),
-                evidence,
-            ));
-        }
-        self.doubtful = self.doubtful.take().or(doubtful);
-        None
-    }
-
-    fn acknowledged_puts(&self) -> usize {
-        let puts = |operation: &&Operation| match &operation.call {
-            Call::Put { .. } => operation.happened(),
-            _ => operation
-                .txn_answer()
-                .is_some_and(|answer| answer.results.contains(&TxnResult::Put)),
-        };
-        self.history.iter().filter(puts).count()
-    }
-}
-
-/// The acknowledged put with the highest revision of its key.
-struct Written<'a> {
-    revision: i64,
-    operation: &'a Operation,
-    value: &'a str,
-    /// The key has a lease, so it can disappear at any time.
-    leased: bool,
-}
-
-/// Records an operation's acknowledged puts in `newest`. Records in `deleted` the keys that the
-/// operation may have deleted, each with the revision of the deletion. A delete that found no key
-/// deleted nothing.
-fn record_writes<'a>(
-    operation: &'a Operation,
-    newest: &mut BTreeMap<&'a str, Written<'a>>,
-    deleted: &mut Vec<(KeyRange, i64)>,
-) {
-    if !operation.may_have_happened() {
-        return;
-    }
-    let made = operation.revision();
-    // An operation of unknown outcome can take effect after all others.
-    let at = made.unwrap_or(i64::MAX);
-    let mut write = |key: &'a str, value, leased| {
-        let Some(revision) = made else { return };
-        if newest.get(key).is_none_or(|other| other.revision < revision) {
-            newest.insert(key, Written { revision, operation, value, leased });
-        }
-    };
-    match (&operation.call, operation.txn_answer()) {
-        (Call::Put { key, value }, _) => write(key, value.as_str(), false),
-        (Call::Delete { key }, _)
-            if operation.acknowledged().is_none_or(|(_, answer)| answer.number > 0) =>
-        {
-            deleted.push((KeyRange::one(key), at));
-        }
-        (Call::Txn { then, otherwise, .. }, answer) => {
-            // `chain(&[])` gives all three iterators the same type.
-            let ops = match answer {
-                Some(answer) if answer.succeeded => then.iter().chain(&[]),
-                Some(_) => otherwise.iter().chain(&[]),
-                None => then.iter().chain(otherwise),
-            };
-            for (position, op) in ops.enumerate() {
-                let result = answer.and_then(|answer| answer.results.get(position));
-                match op {
-                    TxnOp::Put { key, value, lease } => {
-                        write(key, value, *lease != 0);
-                        // If this put took effect, the key can disappear with the lease.
-                        if made.is_none() && *lease != 0 {
-                            deleted.push((KeyRange::one(key), at));
-                        }
-                    }
-                    TxnOp::Delete { .. } if result == Some(&TxnResult::Deleted(0)) => {}
-                    TxnOp::Delete { keys } => deleted.push((keys.clone(), at)),
-                    TxnOp::Range { .. } => {}
-                }
+                Absence::Doubtful { why, hidden } => _ = self.doubtful.get_or_insert((why, hidden)),
+                Absence::Deleted { .. } => self.deleted_by_others += 1,
             }
         }
-        _ => {}
+    }
+
+    /// Describes a run without a violation, and the puts that were not required.
+    fn describe_valid(&self, acknowledged: usize) -> String {
+        let members = self.read.len();
+        let lost = self
+            .lineage
+            .current()
+            .into_iter()
+            .flat_map(|cluster| self.lineage.lost(cluster, &self.history));
+        let lost = lost.filter(|operation| is_acknowledged_put(operation)).count();
+        let found = match lost {
+            0 => format!(
+                "{acknowledged} acknowledged puts, all found or overwritten at {members} members"
+            ),
+            _ => format!(
+                "a restore or a new cluster has lost {lost} of {acknowledged} acknowledged puts, which \
+                 only the check lost_writes judges; the others are found or overwritten at {members} \
+                 members"
+            ),
+        };
+        match self.deleted_by_others {
+            0 => found,
+            deleted => format!("{found}, except {deleted} that other clients have deleted"),
+        }
+    }
+}
+
+fn is_acknowledged_put(operation: &Operation) -> bool {
+    match &operation.call {
+        Call::Put { .. } => operation.happened(),
+        _ => operation.txn_answer().is_some_and(|answer| answer.results.contains(&TxnResult::Put)),
     }
 }
 
@@ -236,7 +159,7 @@ impl Check for AckedNotLost {
                 self.read.insert(read.member);
                 self.unreadable.remove(&read.member);
                 if self.violation.is_none() {
-                    self.violation = self.compare(numbered.seq, read);
+                    self.compare(numbered.seq, read);
                 }
             }
             Event::ReadBack(read) => {
@@ -248,7 +171,7 @@ impl Check for AckedNotLost {
     }
 
     fn verdict(&self) -> CheckResult {
-        let acknowledged = self.acknowledged_puts();
+        let acknowledged = self.history.iter().filter(|one| is_acknowledged_put(one)).count();
         let missing = self.cluster.members().find(|member| !self.read.contains(member));
         let finding = if let Some((why, evidence)) = &self.violation {
             Finding::invalid(why.clone(), evidence.as_slice())
@@ -260,10 +183,7 @@ impl Check for AckedNotLost {
             let why = self.unreadable.get(&member).map_or("it was not asked", String::as_str);
             Finding::unknown(format!("{member} was not read back at the end: {why}"))
         } else {
-            let members = self.read.len();
-            Finding::valid(format!(
-                "{acknowledged} acknowledged puts, all found or overwritten at {members} members"
-            ))
+            Finding::valid(self.describe_valid(acknowledged))
         };
         finding.into_result(self.name(), "an acknowledged write is never lost")
     }
@@ -508,6 +428,7 @@ mod tests {
     use super::*;
     use crate::script::{Script, check, follow_m1};
     use lab_protocol::Judgement::{Invalid, Unknown, Valid};
+    use lab_protocol::{KeyRange, TxnOp};
 
     fn two_puts() -> Script {
         Script::new(2).put(1, 1, "k", "one").ok(1, 2, None).put(2, 2, "k", "two").ok(2, 3, None)

@@ -54,6 +54,7 @@
 //! revision, so the order is known. `linear` searches only for the operations that made the
 //! revisions which no answer names.
 
+mod absent_puts;
 mod backups;
 mod bootstrap;
 mod clients;

@@ -259,7 +259,7 @@ impl Measurements {
                     Judgement::Unknown => return not_measured(&acked_not_lost.because),
                 };
                 let mut lost_writes = counted(
-                    self.lost_writes.count() + missing,
+                    self.lost_writes.count().max(missing),
                     "acknowledged writes lost",
                     acked_not_lost.evidence,
                 );

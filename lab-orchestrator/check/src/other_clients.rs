@@ -205,13 +205,13 @@ impl ClusterChanges {
         })
     }
 
-    /// Returns whether the watch received a deletion of the key after a revision.
-    pub(crate) fn deleted_after(&self, revision: i64, key: &str) -> bool {
-        let mut later = self.changes.range(revision.saturating_add(1)..);
-        later.any(|(_, (_, changes))| {
-            let mut changes = changes.iter();
-            changes.any(|one| one.kind == WatchEventKind::Delete && one.row.key == key)
-        })
+    /// Returns the changes of the first revision after this one that has deleted the key.
+    pub(crate) fn deletion_after(&self, revision: i64, key: &str) -> Option<&[WatchEvent]> {
+        let deletes = |one: &WatchEvent| one.kind == WatchEventKind::Delete && one.row.key == key;
+        let later = self.changes.range(revision.saturating_add(1)..);
+        later
+            .map(|(_, (_, changes))| changes.as_slice())
+            .find(|changes| changes.iter().any(deletes))
     }
 
     /// Returns whether another client may have compacted this revision before an event. This is

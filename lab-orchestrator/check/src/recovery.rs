@@ -1,10 +1,5 @@
 //! The result of a recovery: lost writes, the identity of the cluster, and whether it serves again.
 //!
-//! `lost_writes` says:
-//! - *invalid* if more acknowledged writes than allowed are newer than the snapshot of a restore,
-//!   or belong to a cluster that was given up.
-//! - *unknown* if no write was acknowledged.
-//!
 //! `identity_changed` says:
 //! - *invalid* if:
 //!   - a running member belongs to the run's first cluster; or
@@ -36,111 +31,20 @@
 //!   enough to keys that had been watched before it.
 //! - *unknown* if nothing was restored, or too little was written.
 
+mod lost_writes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use lab_protocol::{
-    Call, CheckResult, Command, CommandId, Ended, Event, KeyRange, MemberNo, Numbered, OpId,
-    Process, ReportKind, TxnResult, WatchContent, WatchId,
+    CheckResult, Command, CommandId, Ended, Event, KeyRange, MemberNo, Numbered, OpId, Process,
+    ReportKind, WatchContent, WatchId,
 };
 
 use crate::cluster::{Cluster, LATE_MICROS, REMOVAL_MICROS};
-use crate::history::{History, Moment, Operation};
-use crate::lineage::Lineage;
+use crate::history::{History, Moment};
 use crate::{Check, Finding, Violation};
-
-/// The maximum number of lost writes named in a verdict.
-const MAX_NAMED: usize = 3;
-
-/// A recovery lost at most the given number of acknowledged writes.
-///
-/// A restore starts a new cluster from a snapshot, and the writes that were acknowledged after the
-/// snapshot are lost. Writes that are lost without a restore or a new bootstrap are found by
-/// [`AckedNotLost`](crate::AckedNotLost), not by this check.
-#[derive(Clone, Debug)]
-pub struct LostWrites {
-    at_most: u32,
-    history: History,
-    lineage: Lineage,
-}
-
-impl LostWrites {
-    /// Invalid with more than `at_most` lost writes.
-    pub fn new(at_most: u32) -> Self {
-        Self { at_most, history: History::default(), lineage: Lineage::default() }
-    }
-
-    /// The number of acknowledged writes lost so far.
-    pub fn count(&self) -> usize {
-        self.lost().len()
-    }
-
-    /// The lost writes, ordered by revision.
-    fn lost(&self) -> Vec<&Operation> {
-        let Some(cluster) = self.lineage.current() else { return Vec::new() };
-        let mut lost: Vec<_> =
-            self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)).collect();
-        lost.sort_by_key(|operation| operation.revision());
-        lost
-    }
-}
-
-/// Returns whether the operation was acknowledged and changed a key.
-fn wrote(operation: &Operation) -> bool {
-    match &operation.call {
-        Call::Put { .. } => operation.happened(),
-        Call::Delete { .. } => {
-            operation.acknowledged().is_some_and(|(_, answer)| answer.number > 0)
-        }
-        _ => operation.txn_answer().is_some_and(|answer| {
-            answer.results.iter().any(|result| !matches!(result, TxnResult::Range(_)))
-        }),
-    }
-}
-
-impl Check for LostWrites {
-    fn name(&self) -> &'static str {
-        "lost_writes"
-    }
-
-    fn observe(&mut self, numbered: &Numbered) {
-        self.history.observe(numbered);
-        self.lineage.observe(numbered, &self.history);
-    }
-
-    fn verdict(&self) -> CheckResult {
-        let acknowledged = self.history.iter().filter(|operation| wrote(operation)).count();
-        let lost = self.lost();
-        let finding = if acknowledged == 0 {
-            Finding::unknown("no write was acknowledged in this run")
-        } else if lost.is_empty() {
-            Finding::valid(format!("none of {acknowledged} acknowledged writes was lost"))
-        } else {
-            let named: Vec<_> = lost
-                .iter()
-                .take(MAX_NAMED)
-                .map(|one| {
-                    format!("{} at revision {}", one.describe(), one.revision().unwrap_or(0))
-                })
-                .collect();
-            let more = lost.len().saturating_sub(MAX_NAMED);
-            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-            let description = format!(
-                "{} of {acknowledged} acknowledged writes are lost: {}{more}",
-                lost.len(),
-                named.join(", ")
-            );
-            if lost.len() <= self.at_most as usize {
-                Finding::valid(description)
-            } else {
-                let evidence: Vec<_> =
-                    lost.iter().take(MAX_NAMED).flat_map(|one| one.evidence()).collect();
-                Finding::invalid(description, evidence)
-            }
-        };
-        finding.into_result(self.name(), "a recovery loses no more than it must")
-    }
-}
+pub use lost_writes::LostWrites;
 
 /// The current identity of each member, and which members run.
 #[derive(Clone, Debug, Default)]

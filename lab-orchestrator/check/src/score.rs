@@ -133,6 +133,12 @@ impl Scorer {
         if broken.is_empty() {
             broken.extend(names.filter(|name| *name == THE_END));
         }
+        // The explanations of this check are about restores, so these must have caused most losses.
+        if broken.contains(self.lost.name())
+            && self.lost.count() > 2 * self.lost.count_by_restores()
+        {
+            return None;
+        }
         let fits = |wrong: &&WrongSolution| {
             wrong.breaks.iter().map(String::as_str).collect::<BTreeSet<_>>() == broken
         };

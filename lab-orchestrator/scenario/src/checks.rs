@@ -154,7 +154,7 @@ macro_rules! checks {
 checks! {
     /// There is at most one leader in each term.
     election_safety: NoParameters = "{}",
-    /// At the end every acknowledged write is present, or overwritten by a later one.
+    /// Every acknowledged write is present or overwritten. For a restore, add `lost_writes`.
     acked_not_lost: AtLeast = "{ at_least = 40 }",
     /// Writes and reads happened in one order that agrees with real time.
     linearizable: AtLeast = "{ at_least = 40 }",

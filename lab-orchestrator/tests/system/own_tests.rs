@@ -63,13 +63,17 @@ async fn a_shell_injects_faults_and_waits_for_their_effect() {
 }
 
 #[test]
-fn the_runbook_of_the_book_wins_and_one_with_an_old_snapshot_loses() {
+fn the_runbook_of_the_book_wins_and_loses_with_an_old_snapshot_or_a_deletion() {
     let folder = tempfile::tempdir().expect("a folder");
     let (code, text) = solve(folder.path(), "two-disks", block(3));
     assert!(code == 0 && text.contains("--solution") && !text.contains("--play"), "{text}");
     let old = block(3).replace("restore survivor.db", "restore nightly.db");
     let (code, text) = solve(folder.path(), "two-disks", &old);
     assert!(code == 1 && text.contains("The nightly snapshot lost all later writes"), "{text}");
+    let deletes = format!("{}\nraft-ctl --endpoints \"$M3\" del '' --prefix", block(3));
+    let (code, text) = solve(folder.path(), "two-disks", &deletes);
+    assert!(code == 1 && text.contains("writes are lost"), "{text}");
+    assert!(!text.contains("The nightly snapshot lost"), "{text}");
 }
 
 #[tokio::test]

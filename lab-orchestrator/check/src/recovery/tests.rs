@@ -6,8 +6,8 @@ use crate::{AckedNotLost, ElectionSafety, Linearizable, MembersEqual};
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 use lab_protocol::node_protocol::Status;
 use lab_protocol::{
-    ClientNo, CommandSource, Integrity, Row, SnapshotFile, WatchEvent, WatchEventKind, WatchId,
-    WatchRequest, WatchResponse,
+    ChangesSeen, ClientNo, CommandSource, DrillEvent, Integrity, Row, SnapshotFile, WatchEvent,
+    WatchEventKind, WatchId, WatchRequest, WatchResponse,
 };
 
 /// Cluster 1 with two members. Clients write k at revision 2, j at 3 and i at 4.
@@ -37,6 +37,42 @@ fn writes_lost_by_a_restore_are_counted_and_named() {
     lost(0, script.clone(), Invalid, "1 of 3 acknowledged writes are lost: operation 3 (put i");
     lost(1, script, Valid, "1 of 3");
     lost(0, Script::new(2), Unknown, "no write");
+}
+
+#[test]
+fn empty_disks_lose_all_writes_although_the_cluster_keeps_its_id() {
+    let emptied = two_members().down(1).down(2).up(&[1, 2]);
+    lost(0, emptied.clone().read_back(1, 1, &[]), Invalid, "3 of 3");
+    let written = emptied.put(4, 1, "x", "new").ok(4, 2, None);
+    lost(0, written.clone(), Invalid, "3 of 4");
+    lost(0, written.clone().read_back(1, 2, &[("x", "new", 2)]), Invalid, "3 of 4");
+    let old_disk = written.read_back(1, 4, &[("i", "three", 4), SNAPSHOT[0], SNAPSHOT[1]]);
+    lost(0, old_disk, Invalid, "1 of 4 acknowledged writes are lost: operation 4");
+}
+
+#[test]
+fn concurrent_writes_may_get_their_revisions_in_any_order() {
+    let script = two_members().put(4, 1, "x", "a").put(5, 2, "y", "b");
+    lost(0, script.ok(4, 6, None).ok(5, 5, None), Valid, "none of 5");
+}
+
+#[test]
+fn a_large_deletion_loses_writes_only_in_a_drill() {
+    let deleted = |script: Script, keys: &str| {
+        let unexplained = Vec::from_iter(keys.chars().map(|key| {
+            let row = Row { key: key.into(), mod_revision: 5, ..Row::default() };
+            WatchEvent { kind: WatchEventKind::Delete, row, prev: None }
+        }));
+        let seen =
+            ChangesSeen { cluster: ClusterId(1), first: 2, last: 5, unexplained, compacted: None };
+        script.then(Event::ChangesSeen(seen.into())).read_back(1, 5, &[]).read_back(2, 5, &[])
+    };
+    let drill = two_members().then(Event::Drill(DrillEvent::Opened));
+    lost(0, deleted(drill.clone(), "abcdefghijk"), Invalid, "3 of 3");
+    lost(0, deleted(drill, "bcdefghijk"), Valid, "none of 3");
+    let scenario = deleted(two_members(), "abcdefghijk");
+    lost(0, scenario.clone(), Valid, "none of 3");
+    check(&mut AckedNotLost::new(1), scenario, Valid, "except 3 that other clients have deleted");
 }
 
 #[test]
@@ -84,7 +120,7 @@ fn a_snapshot_whose_newest_rows_are_overwritten_belongs_to_the_cluster_that_save
 #[test]
 fn writes_before_the_snapshot_must_exist_after_the_restore() {
     let whole = restored().read_back(1, 3, &SNAPSHOT).read_back(2, 3, &SNAPSHOT);
-    check(&mut AckedNotLost::new(1), whole, Valid, "2 members");
+    check(&mut AckedNotLost::new(1), whole, Valid, "has lost 1 of 3 acknowledged puts");
     let gone = restored().read_back(1, 3, &SNAPSHOT[..1]);
     check(&mut AckedNotLost::new(1), gone, Invalid, "put k through m1");
 }

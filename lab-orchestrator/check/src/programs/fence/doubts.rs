@@ -84,7 +84,7 @@ impl<'a> Fence<'a> {
             true => evidence,
             false => format!(
                 "{evidence}; it stores no result in etcd, so no fault was aimed between its check of \
-                 the lock and its work: run book/examples/paused-at-work.toml for that"
+                 the lock and its work: for that, run paused-at-work.toml from the book's page Example files"
             ),
         };
         let ended = self.tenures.iter().filter(|tenure| tenure.end.is_some());

@@ -1,0 +1,200 @@
+//! Counts the acknowledged writes that the cluster no longer has.
+//!
+//! A write is lost if:
+//! - it is newer than the snapshot of a restore, or belongs to a cluster that was given up;
+//! - the cluster's revision went back below it, as after a start with empty disks; or
+//! - the last read-back of every member lacks it.
+//!
+//! `lost_writes` is *invalid* if these are more than allowed, and *unknown* if no write was
+//! acknowledged.
+
+use std::collections::BTreeMap;
+
+use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::{
+    Call, CheckResult, Event, MemberNo, Numbered, OpId, Process, ReadBack, TxnResult,
+};
+
+use crate::absent_puts::{Absence, absent_puts};
+use crate::history::{History, Operation};
+use crate::lineage::Lineage;
+use crate::other_clients::OtherClients;
+use crate::{Check, Finding};
+
+/// In a drill, a deletion of more keys than this at once loses them. The lab cannot tell the player
+/// from other clients, and `--second-client` deletes up to ten.
+const MAX_ORDINARY_DELETION: usize = 10;
+
+/// The maximum number of lost writes named in a verdict.
+const MAX_NAMED: usize = 3;
+
+/// A recovery lost at most the given number of acknowledged writes.
+#[derive(Clone, Debug)]
+pub struct LostWrites {
+    at_most: u32,
+    history: History,
+    lineage: Lineage,
+    other_clients: OtherClients,
+    is_drill: bool,
+    /// The writes that each member has lacked in the last read-back since its start.
+    missing: BTreeMap<MemberNo, Vec<OpId>>,
+}
+
+impl LostWrites {
+    /// Invalid with more than `at_most` lost writes.
+    pub fn new(at_most: u32) -> Self {
+        Self {
+            at_most,
+            history: History::default(),
+            lineage: Lineage::default(),
+            other_clients: OtherClients::default(),
+            is_drill: false,
+            missing: BTreeMap::new(),
+        }
+    }
+
+    /// The number of acknowledged writes lost so far.
+    pub fn count(&self) -> usize {
+        self.lost().len()
+    }
+
+    /// The part of [`Self::count`] that restores and new clusters have lost.
+    pub(crate) fn count_by_restores(&self) -> usize {
+        let Some(cluster) = self.lineage.current() else { return 0 };
+        self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)).count()
+    }
+
+    /// The lost writes, ordered by revision.
+    fn lost(&self) -> Vec<&Operation> {
+        let Some(cluster) = self.lineage.current() else { return Vec::new() };
+        let is_of_cluster = |member: MemberNo| self.lineage.of_member(member) == Some(cluster);
+        let reads = self.missing.iter().filter(|(member, _)| is_of_cluster(**member));
+        let mut lost = match reads.map(|(_, missing)| missing).min_by_key(|missing| missing.len()) {
+            Some(missing) => missing.iter().filter_map(|op| self.history.get(*op)).collect(),
+            None => self.taken_back(cluster, i64::MAX),
+        };
+        lost.extend(self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)));
+        lost.sort_by_key(|operation| (operation.revision(), operation.op));
+        lost.dedup_by_key(|operation| operation.op);
+        lost
+    }
+
+    /// Returns the writes of a cluster that are above its `last_revision`, or after whose answer a
+    /// write began that got no higher revision. The newest come first. Writes before a restore are
+    /// left out, because its snapshot decides about them.
+    fn taken_back(&self, cluster: ClusterId, last_revision: i64) -> Vec<&Operation> {
+        let restored_at = self.lineage.restore_point(cluster).map_or(0, |restore| restore.seq);
+        let is_own = |one: &&Operation| {
+            one.invoked.seq > restored_at && self.lineage.cluster(one) == Some(cluster)
+        };
+        let writes = Vec::from_iter(self.history.iter().filter(is_own));
+        // For each position, the highest revision that all writes from there on have left in place.
+        let mut kept = vec![last_revision; writes.len() + 1];
+        let mut taken_back = Vec::new();
+        for (position, write) in writes.iter().enumerate().rev() {
+            kept[position] = kept[position + 1];
+            if let (Some(revision), Some((answered, _))) = (write.made_revision(), &write.returned)
+            {
+                let later = writes.partition_point(|other| other.invoked.seq < answered.seq);
+                taken_back.extend((revision > kept[later]).then_some(*write));
+                kept[position] = kept[position].min(revision - 1);
+            }
+        }
+        taken_back
+    }
+
+    /// Returns the writes that a read-back lacks.
+    fn missing_in(&self, read: &ReadBack) -> Vec<OpId> {
+        let Some(cluster) = self.lineage.of_member(read.member) else { return Vec::new() };
+        let is_found = |write: &Operation| {
+            let Call::Put { key, value } = &write.call else { return false };
+            let mut rows = read.rows.iter();
+            rows.any(|row| Some(row.2) == write.revision() && (&row.0, &row.1) == (key, value))
+        };
+        // A disk with the old data can have returned. It also has the writes before a found one.
+        let taken_back = self.taken_back(cluster, read.revision).into_iter();
+        let mut missing =
+            Vec::from_iter(taken_back.take_while(|one| !is_found(one)).map(|one| one.op));
+        for (put, absence) in absent_puts(read, &self.history, &self.lineage, &self.other_clients) {
+            let is_lost = match absence {
+                Absence::Lost(_) => true,
+                Absence::Deleted { changes } => self.is_drill && changes > MAX_ORDINARY_DELETION,
+                Absence::Doubtful { .. } => false,
+            };
+            missing.extend(is_lost.then_some(put.op));
+        }
+        missing
+    }
+}
+
+/// Returns whether the operation was acknowledged and changed a key.
+fn wrote(operation: &Operation) -> bool {
+    match &operation.call {
+        Call::Put { .. } => operation.happened(),
+        Call::Delete { .. } => {
+            operation.acknowledged().is_some_and(|(_, answer)| answer.number > 0)
+        }
+        _ => operation.txn_answer().is_some_and(|answer| {
+            answer.results.iter().any(|result| !matches!(result, TxnResult::Range(_)))
+        }),
+    }
+}
+
+impl Check for LostWrites {
+    fn name(&self) -> &'static str {
+        "lost_writes"
+    }
+
+    fn observe(&mut self, numbered: &Numbered) {
+        self.history.observe(numbered);
+        self.lineage.observe(numbered, &self.history);
+        self.other_clients.observe(numbered);
+        match &numbered.event {
+            Event::RunStarted { .. } => self.missing.clear(),
+            Event::Drill(_) => self.is_drill = true,
+            Event::Process {
+                member,
+                process: Process::Up { .. } | Process::Down { wiped: true, .. },
+            } => {
+                self.missing.remove(member);
+            }
+            Event::ReadBack(read) if read.failed.is_empty() => {
+                self.missing.insert(read.member, self.missing_in(read));
+            }
+            _ => {}
+        }
+    }
+
+    fn verdict(&self) -> CheckResult {
+        let acknowledged = self.history.iter().filter(|operation| wrote(operation)).count();
+        let lost = self.lost();
+        let finding = if acknowledged == 0 {
+            Finding::unknown("no write was acknowledged in this run")
+        } else if lost.is_empty() {
+            Finding::valid(format!("none of {acknowledged} acknowledged writes was lost"))
+        } else {
+            let named: Vec<_> = lost
+                .iter()
+                .take(MAX_NAMED)
+                .map(|one| {
+                    format!("{} at revision {}", one.describe(), one.revision().unwrap_or(0))
+                })
+                .collect();
+            let more = lost.len().saturating_sub(MAX_NAMED);
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let description = format!(
+                "{} of {acknowledged} acknowledged writes are lost: {}{more}",
+                lost.len(),
+                named.join(", ")
+            );
+            if lost.len() <= self.at_most as usize {
+                Finding::valid(description)
+            } else {
+                let evidence: Vec<_> =
+                    lost.iter().take(MAX_NAMED).flat_map(|one| one.evidence()).collect();
+                Finding::invalid(description, evidence)
+            }
+        };
+        finding.into_result(self.name(), "a recovery loses no more than it must")
+    }
+}
