@@ -8,6 +8,7 @@
 //! other fields, as these were before the event.
 
 pub mod backups;
+pub(crate) mod disk_origin;
 pub(crate) mod drill;
 pub(crate) mod lesson;
 pub(crate) mod programs;
@@ -25,6 +26,7 @@ use node_protocol::{ClusterId, MemberId, Role, Status, TraceEvent, telemetry::En
 use serde::{Deserialize, Serialize};
 
 use backups::Backups;
+use disk_origin::DiskOrigin;
 use drill::DrillState;
 use lab_protocol::{
     Authentication, Command, CommandSource, Delivery, Event, Fault, LessonDetail, LessonEvent,
@@ -166,6 +168,8 @@ pub struct MemberState {
     /// Its disk was wiped after it had run, and it has not reported since. Unlike the mark in
     /// `process`, this stays set when the member refuses to start.
     pub has_lost_disk: bool,
+    /// Whether its disk belongs to the same start of the cluster as those of the others.
+    pub disk_origin: DiskOrigin,
     /// The condition of its telemetry.
     #[serde(rename = "feed")]
     pub telemetry: TelemetryState,
@@ -220,6 +224,7 @@ impl LabState {
         }
         let gap = tape.observe(self, numbered.at_micros, &numbered.event);
         story.observe(self, numbered.at_micros, &numbered.event, gap);
+        disk_origin::observe(self, &numbered.event);
         self.update(numbered.at_micros, &numbered.event);
         (self.story, self.tape) = (story, tape);
         Applied::Yes
@@ -533,6 +538,7 @@ impl LabState {
                     process_since_micros: self.at_micros,
                     removed_micros: None,
                     has_lost_disk: false,
+                    disk_origin: DiskOrigin::Common,
                     telemetry: TelemetryState::Lost,
                     status: None,
                     status_at_micros: 0,

@@ -22,6 +22,7 @@ mod step;
 pub use class::{ClassRequest, ClassSummary, LessonPlace, QuestionVotes};
 pub use lab_state::{
     ActiveFault, Applied, Configuration, LabState, LinkState, MemberState, Standing, backups,
+    disk_origin::DiskOrigin,
     drill::DrillState,
     lesson::LessonState,
     programs::{NewestCalls, ProgramState},

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use lab_protocol::{Fault, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Process, gather};
-use lab_state::LabState;
+use lab_state::{DiskOrigin, LabState};
 
 /// One voter in the quorum meter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cell {
     /// Runs, in the largest connected group.
     Together,
-    /// Runs, but is not connected to that group, or its disk is stuck.
+    /// Runs, but is not connected to that group, or its disk is stuck or has other data.
     Apart,
     /// Down or paused.
     Gone,
@@ -95,9 +95,11 @@ pub(super) fn is_up(state: &LabState, no: MemberNo) -> bool {
     member.is_some_and(|it| matches!(it.process, Process::Up { .. }) && !it.has_lost_disk)
 }
 
-/// Returns whether a member runs and can store entries.
+/// Returns whether a member runs and can store the leader's entries.
 pub(super) fn works(state: &LabState, member: MemberNo) -> bool {
-    is_up(state, member) && state.faults.iter().all(|it| it.fault != Fault::StuckSync { member })
+    is_up(state, member)
+        && state.members[&member].disk_origin != DiskOrigin::Earlier
+        && state.faults.iter().all(|it| it.fault != Fault::StuckSync { member })
 }
 
 /// Returns whether neither link between two members loses all its messages.

@@ -237,7 +237,7 @@ fn file_card(
     let at = saved.map_or_else(|| "n/a".to_owned(), |saved| run_time(saved.at_micros));
     let rows = vec![
         ("Revision", if_known(grouped(file.revision))),
-        ("Keys", if_known(grouped(i64::try_from(file.keys).unwrap_or(i64::MAX)))),
+        ("Rows", if_known(grouped(i64::try_from(file.keys).unwrap_or(i64::MAX)))),
         ("Size", wording::bytes(file.bytes)),
         ("Taken from", taken),
         ("At", at),

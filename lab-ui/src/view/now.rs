@@ -66,7 +66,7 @@ fn render_offer(offer: Option<Offer>, on_action: &Callback<Action>) -> Html {
     };
     html! {
         <button type="button" class="button" {onclick} aria-disabled={disabled}>
-            {label.unwrap_or_else(|| "Nothing to do now".to_owned())}
+            {label.unwrap_or_else(|| "No suggestion now".to_owned())}
         </button>
     }
 }

@@ -5,7 +5,7 @@ use lab_state::story::join_names;
 use node_protocol::{Role, Term};
 
 use super::{Availability, Offer, OfferedAction, cluster::Cluster, writes::Writes};
-use crate::model::{quorum, step, typing};
+use crate::model::{quorum, step};
 
 /// A reason why no write can commit.
 pub(super) struct Obstacle {
@@ -78,13 +78,9 @@ fn lost_disks(cluster: &Cluster<'_>) -> Option<(String, Vec<Offer>)> {
             "A snapshot can start a new cluster.".to_owned(),
             Offer { label: "Show the snapshots".to_owned(), action: OfferedAction::ShowRecovery },
         ),
-        Some(no) => (
-            format!("A snapshot of {no} can start a new cluster."),
-            Offer::bring_back(cluster, no).unwrap_or_else(|| Offer {
-                label: format!("Take a snapshot of {no}"),
-                action: OfferedAction::Type(typing::save_line(state, no)),
-            }),
-        ),
+        Some(no) => {
+            (format!("A snapshot of {no} can start a new cluster."), Offer::save_data(cluster, no))
+        }
         None => (
             "The lab has no snapshot to restore.".to_owned(),
             Offer::command("Begin a new cluster", Command::StartOver),
@@ -131,7 +127,10 @@ fn lost_majority(cluster: &Cluster<'_>) -> Option<(String, Vec<Offer>)> {
         }
         _ => (
             format!("No member reaches a majority of {needed} working voters."),
-            vec![Offer::heal(cluster)],
+            match cluster.broken_links().is_empty() {
+                true => Offer::repair(cluster),
+                false => vec![Offer::heal(cluster)],
+            },
         ),
     };
     let leader = match cluster.leader {

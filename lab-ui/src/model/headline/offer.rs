@@ -60,6 +60,14 @@ impl Offer {
         Self::command(&label, Command::Lift { fault })
     }
 
+    /// Takes a snapshot of a member, or first brings it back.
+    pub(super) fn save_data(cluster: &Cluster<'_>, no: MemberNo) -> Self {
+        Self::bring_back(cluster, no).unwrap_or_else(|| Self {
+            label: format!("Take a snapshot of {no}"),
+            action: OfferedAction::Type(crate::model::typing::save_line(cluster.state, no)),
+        })
+    }
+
     /// Heals all links, also those of the clients.
     pub(super) fn heal(cluster: &Cluster<'_>) -> Self {
         let (broken, open) = (cluster.broken_links(), LinkCondition::Open);

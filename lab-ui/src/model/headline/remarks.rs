@@ -1,7 +1,7 @@
 //! Describes the most important fault or change of a cluster whose leader reaches a majority.
 
 use lab_protocol::{Command, Ended, Fault, LinkCondition, MemberNo, Process};
-use lab_state::{Standing, recovery::MemberRecord, story::join_names};
+use lab_state::{DiskOrigin, Standing, recovery::MemberRecord, story::join_names};
 
 use super::{Availability, Offer, OfferedAction, cluster::Cluster, writes::Writes};
 
@@ -25,8 +25,8 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
     // While writes suffer, a fault of a link is a more likely reason than a missing member.
     let [first, second] = if is_well { [process, links] } else { [links, process] };
     let waiting_at = writes.waiting_at.filter(|_| !is_well);
-    waiting_at
-        .and_then(|no| unreachable_endpoint(cluster, no))
+    left_behind(cluster)
+        .or_else(|| unreachable_endpoint(cluster, waiting_at?))
         .or_else(|| old_leader(cluster))
         .or_else(|| stray(cluster))
         .or_else(|| injected(cluster, succeed))
@@ -39,6 +39,15 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
                 Some(Remark { text: writes.as_clients_see_them(), offers: Vec::new() })
             }
         })
+}
+
+/// Describes a member whose peers have started the cluster again with wiped disks.
+fn left_behind(cluster: &Cluster<'_>) -> Option<Remark> {
+    let &no = cluster.members(&|_, member| member.disk_origin == DiskOrigin::Earlier).first()?;
+    let text = format!(
+        "Wiped disks have started the cluster again. {no} has the old data, and cannot follow them."
+    );
+    Some(Remark { text, offers: vec![Offer::save_data(cluster, no)] })
 }
 
 /// Explains that writes wait at a member which cannot pass them on to the leader.

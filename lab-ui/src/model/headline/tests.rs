@@ -420,6 +420,21 @@ fn a_short_time_of_slow_writes_does_not_change_the_title() {
 }
 
 #[test]
+fn a_member_does_not_count_after_wiped_disks_have_begun_without_it() {
+    let words = |lab: &Lab| crate::model::quorum::Quorum::of(&lab.state).words;
+    let mut lab = Lab::healthy();
+    lab.crash(3).wipe(1).wipe(2).join(1).join(2).elect(2, 2);
+    lab.join(3).report(3, Role::PreCandidate, 2, None).succeed(1_000);
+    assert_eq!(words(&lab), "3 of 3 up, 2 working, 2 needed: no more may fail");
+    assert_eq!(
+        line(&Headline::of(&lab.state, false)),
+        "Clients can write | m2 leads in term 2. Wiped disks have started the cluster again. m3 has \
+         the old data, and cannot follow them. | Take a snapshot of m3"
+    );
+    assert_eq!(words(lab.elect(2, 2)), "3 of 3 up, 2 needed: one may fail");
+}
+
+#[test]
 fn the_quorum_does_not_count_on_a_stuck_disk() {
     let mut lab = Lab::healthy();
     let quorum =

@@ -40,9 +40,16 @@ pub(super) fn Questions(props: &LessonProps) -> Html {
             guesses.set(all);
         })
     };
+    let is_teacher = class.is_some() && !is_viewer;
     let go_to = |index: usize| {
-        let position = position.clone();
-        Callback::from(move |_: MouseEvent| position.set(index))
+        let (position, on_action) = (position.clone(), on_action.clone());
+        Callback::from(move |_: MouseEvent| {
+            // Each question begins with hidden votes.
+            if is_teacher {
+                on_action.emit(Action::Class(ClassRequest::ShowVotes(false)));
+            }
+            position.set(index);
+        })
     };
     let run = disabled_reason.is_none().then(|| {
         let command = Command::Predict { guesses: (*guesses).clone() };
