@@ -98,7 +98,7 @@ const TOPICS: [Topic; 5] = [
                 VERDICT_CODES,
                 &[
                     "raft-lab run leader-failure",
-                    "raft-lab run scenarios --jobs 2 --junit report.xml",
+                    "raft-lab run ./scenarios --jobs 2 --junit report.xml",
                     "raft-lab run homework.toml --seed 1 --grade gradescope",
                     "raft-lab run --simulated leader-failure --seeds 100",
                     "raft-lab run app-lost-lease -- ./my-service",

@@ -10,6 +10,7 @@ use super::grade::Grader;
 use super::performance::{Performance, variants};
 use super::programs::ProgramArgs;
 use crate::cli::{NodeChoice, draw_seed};
+use crate::engine::EngineName;
 use crate::scenario::{BuiltIn, Play, read_scenario};
 use crate::security::SecurityArgs;
 
@@ -131,6 +132,17 @@ impl RunArgs {
         .filter(|(_, seeds)| seeds.len() > 0)
     }
 
+    /// Names an option that only real processes can obey.
+    fn option_for_processes(&self) -> Option<&'static str> {
+        let options = [
+            (self.node.engine == EngineName::Etcd, "--engine etcd"),
+            (self.node.node.is_some(), "--node"),
+            (!self.node.node_args.is_empty(), "--node-arg"),
+            (self.programs.has_own_command(), "your program or its --check"),
+        ];
+        options.into_iter().find_map(|(is_given, name)| is_given.then_some(name))
+    }
+
     /// Whether each way to play a drill must end as its file says.
     pub(super) fn tests_drills(&self) -> bool {
         self.every_way || self.both_ways
@@ -151,6 +163,13 @@ pub(super) fn files(args: &RunArgs) -> Result<Vec<PathBuf>> {
         let is_name = || !args.is_matrix && matches!(BuiltIn::meant_by(path, None), Some(Ok(_)));
         if !path.is_dir() || is_name() {
             let built_in = BuiltIn::paths_in(path);
+            if !built_in.is_empty() {
+                eprintln!(
+                    "There is no folder {0} here, so the built-in scenarios of that name run. For \
+                     your own files, write ./{0}",
+                    path.display()
+                );
+            }
             files.extend(if built_in.is_empty() { vec![path.clone()] } else { built_in });
             continue;
         }
@@ -181,6 +200,8 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
     );
     if !args.simulated {
         args.programs.plans(file, &scenario)?;
+    } else if let Some(option) = args.option_for_processes() {
+        anyhow::bail!("use {option} in a simulation: leave out --simulated to run real processes");
     }
     args.security.add_to(&mut scenario.cluster);
     scenario.cluster.passwords |= args.programs.passwords;

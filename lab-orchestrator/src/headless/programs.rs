@@ -85,6 +85,11 @@ fn exit_code(text: &str) -> Result<u8, &'static str> {
 }
 
 impl ProgramArgs {
+    /// Whether the command line has a program or a check.
+    pub(super) fn has_own_command(&self) -> bool {
+        !self.command.is_empty() || self.check.is_some()
+    }
+
     /// Returns the copies that a scenario starts.
     pub(super) fn plans(
         &self,

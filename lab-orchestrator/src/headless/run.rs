@@ -220,6 +220,27 @@ mod tests {
     }
 
     #[test]
+    fn a_simulation_refuses_options_that_it_would_ignore() {
+        let runs = |option: &str| {
+            runs_of(&args(&format!("run a --simulated {option}")), "leader-failure".as_ref())
+        };
+        assert!(runs("--engine raft-node").is_ok());
+        for option in
+            ["--engine etcd", "--node x", "--node-arg=--pre-vote=false", "--check x", "-- x"]
+        {
+            let error = runs(option).map(drop).expect_err(option).to_string();
+            assert!(error.contains("leave out --simulated"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_missing_folder_with_a_dot_never_means_the_built_in_scenarios() {
+        assert!(files(&args("run scenarios")).expect("built in").len() > 1);
+        let own = args("run ./scenarios");
+        assert!(runs_of(&own, &files(&own).expect("a path")[0]).is_err());
+    }
+
+    #[test]
     fn only_matrix_on_etcd_accepts_a_check_that_the_file_explains() {
         for (line, check, expected) in [
             ("matrix a --engine etcd", "the engine", Outcome::Valid),
