@@ -241,6 +241,9 @@ pub struct SnapshotFacts {
     /// The active alarms.
     #[serde(default)]
     pub alarms: Vec<Alarm>,
+    /// Whether the backups have met an emptied, restored or replaced cluster after it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_history: bool,
     /// Ids of the leases.
     #[serde(skip)]
     pub leases: Vec<i64>,
@@ -306,6 +309,7 @@ impl SnapshotFacts {
             history: history.finish(),
             alarms: database.alarms()?,
             leases: database.leases()?.into_keys().collect(),
+            ends_history: false,
             last_changes,
             hash,
         })

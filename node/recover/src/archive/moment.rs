@@ -432,6 +432,11 @@ impl BackupMoment {
         self.replaced.insert(schema::AUTH, Vec::new());
     }
 
+    /// Returns the revision up to which the snapshot is compacted.
+    pub fn compacted(&self) -> Option<i64> {
+        self.database.meta.compacted()
+    }
+
     /// Calls `visit` with each change up to the moment that is not compacted, oldest first.
     pub fn changes(&mut self, visit: &mut dyn FnMut(KeyValue) -> Result<()>) -> Result<()> {
         let last = self.revision;

@@ -548,11 +548,13 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Names a snapshot that is known to have writes which the choice lacks.
+    /// Names a snapshot that has writes which the choice lacks, by a comparison or by the records of
+    /// its backups.
     fn other_backup(&self, choice: &Directory<'a>) -> Option<String> {
         let (at, facts) = self.ranking.snapshots.iter().find(|(_, facts)| {
             let differs = matches!(choice.compare(facts), Agreement::Differs(_));
-            facts.revision > choice.report.revision || differs
+            let is_given_up = facts.ends_history && !has_last_writes(choice, facts);
+            facts.revision > choice.report.revision || differs || is_given_up
         })?;
         Some(format!(
             "{} has revision {} of another history, such as the one before a restore. Its own \
@@ -568,10 +570,7 @@ impl<'a> Checks<'a> {
         }
         let (at, newest) = self.ranking.snapshots.first()?;
         let is_removed = |old: &Member| choice.report.members.iter().all(|it| it.id != old.id);
-        let is_compared = |facts: &SnapshotFacts| match choice.compare(facts) {
-            Agreement::UpTo(revision) => revision >= facts.history.newest_change,
-            Agreement::Differs(_) | Agreement::Unknown => false,
-        };
+        let is_compared = |facts: &SnapshotFacts| has_last_writes(choice, facts);
         // etcd 3.4 stores no term. Its database keeps the members from before a restore.
         if !is_compared(newest) && newest.term > 0 && newest.members.iter().any(is_removed) {
             return Some(failed(format!(
@@ -646,4 +645,12 @@ fn has_entries_of_removed_voters(choice: &Directory<'_>, other: &Directory<'_>) 
 
 fn can_restart(directory: &Directory<'_>) -> bool {
     directory.is_whole() && directory.report.damage.iter().all(|damage| !damage.blocks_start)
+}
+
+/// Whether a comparison has found the last writes of a snapshot in a directory.
+fn has_last_writes(directory: &Directory<'_>, snapshot: &SnapshotFacts) -> bool {
+    match directory.compare(snapshot) {
+        Agreement::UpTo(revision) => revision >= snapshot.history.newest_change,
+        Agreement::Differs(_) | Agreement::Unknown => false,
+    }
 }

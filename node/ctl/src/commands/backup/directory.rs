@@ -36,12 +36,18 @@ pub(crate) struct Replacements {
     pub(crate) pending: BTreeSet<BackupName>,
     /// The last backup before the newest cluster that the operator has accepted.
     pub(crate) accepted: Option<BackupName>,
+    /// The newest backup, if the cluster has had a lower revision since.
+    pub(crate) went_back: Option<BackupName>,
 }
 
 impl Replacements {
     pub(crate) fn of(dir: &Path) -> Self {
         let records = Records::parse(&fs::read_to_string(dir.join(STATE_FILE)).unwrap_or_default());
-        Self { pending: records.replaced, accepted: records.accepted_after }
+        Self {
+            pending: records.replaced,
+            accepted: records.accepted_after,
+            went_back: records.went_back_after,
+        }
     }
 }
 

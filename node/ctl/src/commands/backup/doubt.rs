@@ -77,7 +77,8 @@ impl fmt::Display for Doubt {
             Self::Unconfirmed(error) => write!(
                 f,
                 "the member cannot confirm that it has all acknowledged writes ({error}). Check \
-                 `endpoint health`, and name all members in --endpoints"
+                 `endpoint health`, and name all members in --endpoints. A cluster with users needs --user \
+                 with the role root"
             ),
             Self::Learner => f.write_str(
                 "a learner cannot confirm that it has all acknowledged writes. Name a voting \

@@ -14,7 +14,7 @@ use crate::args::{Diff, GetFromBackup, ListBackup, MomentFlags};
 use crate::commands::Context;
 use crate::commands::long_work::LongWork;
 use crate::failure::{Failure, print, print_error};
-use crate::quote::quote;
+use crate::quote::{quote, shell_word};
 use crate::show::{Format, GetOutput, Style, TextOrJson, key_value_json};
 use crate::store::Store;
 
@@ -24,6 +24,8 @@ pub(super) fn list(context: &Context, args: &ListBackup, work: &LongWork) -> Res
         true => context.style.print(&describe_change(change, at)),
         false => Ok(()),
     };
+    // The last revision that the pieces have shown.
+    let mut listed = 0;
     if SourceKind::of(&args.path)? == SourceKind::Backups {
         let store = Store::open(&args.path, args.directory.identity.as_deref(), &work.meter)?;
         let catalog = Catalog::read(&store)?;
@@ -43,7 +45,9 @@ pub(super) fn list(context: &Context, args: &ListBackup, work: &LongWork) -> Res
             for gap in catalog.chains().into_iter().flat_map(|chain| gaps(&catalog, chain)) {
                 print_error(&format!("Warning: {gap}"));
             }
-            return pieces.try_for_each(|file| {
+            print_error(&describe_pieces(&catalog));
+            let last_piece = pieces.clone().next_back();
+            pieces.try_for_each(|file| {
                 for arrival in store.piece(*file)?.arrivals {
                     arrival
                         .changes
@@ -51,14 +55,41 @@ pub(super) fn list(context: &Context, args: &ListBackup, work: &LongWork) -> Res
                         .try_for_each(|change| show(change, Some(arrival.at())))?;
                 }
                 work.check()
-            });
+            })?;
+            listed = last_piece.map_or(0, |piece| piece.revision);
+            if catalog.snapshots.last().is_none_or(|newest| newest.revision <= listed) {
+                return Ok(());
+            }
         }
     }
-    // Without pieces, the changes are those that the newest snapshot has since its compaction.
+    // The other changes are those that the newest snapshot has since its compaction.
     let newest = MomentFlags::default();
     let mut moment = work.end(source::open(&args.path, &newest, &args.directory, &work.meter))?;
     source::announce(&moment);
-    Ok(moment.changes(&mut |change| show(&change, None).map_err(|it| RecoveryError(it.text)))?)
+    if let Some(compacted) = moment.compacted().filter(|compacted| *compacted > listed) {
+        print_error(&format!(
+            "Warning: it is compacted up to revision {compacted}, so deletions and overwritten values \
+             until then are not listed. Name an older snapshot, or compare with one: \
+             `raft-ctl recover diff {} PREFIX --from SNAPSHOT`",
+            shell_word(&args.path.to_string_lossy())
+        ));
+    }
+    Ok(moment.changes(&mut |change| match change.mod_revision > listed {
+        true => show(&change, None).map_err(|failure| RecoveryError(failure.text)),
+        false => Ok(()),
+    })?)
+}
+
+/// Names the revisions that the continuous backup has recorded.
+fn describe_pieces(catalog: &Catalog) -> String {
+    let ranges = catalog.chains().into_iter().filter_map(|chain| {
+        let first = catalog.chain(chain).next()?.revision + 1;
+        let last = catalog.end(chain)?.revision;
+        (first <= last).then(|| format!("{first} to {last}"))
+    });
+    let ranges = Vec::from_iter(ranges);
+    let ranges = if ranges.is_empty() { "none".to_owned() } else { ranges.join(", ") };
+    format!("recorded revisions: {ranges}. For another one, name the first snapshot after it")
 }
 
 fn describe_change(change: &KeyValue, at: Option<Timestamp>) -> TextOrJson {

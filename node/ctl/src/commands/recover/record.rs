@@ -55,16 +55,25 @@ pub(super) struct Record {
     facts: Vec<(&'static str, &'static str, Value)>,
 }
 
+/// Returns the path of a new record. A second one with this name gets the suffix `-2`.
+fn unused(dir: &Path, name: &str) -> PathBuf {
+    let names =
+        [name.to_owned()].into_iter().chain((2_u64..).map(|number| format!("{name}-{number}")));
+    let mut paths = names.map(|name| dir.join(name));
+    paths.find(|path| !path.with_added_extension("json").exists()).expect("the numbers do not end")
+}
+
 impl Record {
     /// Checks that the files can be written. An earlier record is never replaced.
     pub(super) fn begin(name: Option<&Path>) -> Result<Self> {
         let usual = format!("restore-test-{}", time_prefix(now()));
         let name = match name {
-            Some(dir) if dir.is_dir() => dir.join(usual),
+            Some(dir) if dir.is_dir() => unused(dir, &usual),
             Some(file) if file.extension().is_some_and(|it| it == "json" || it == "html") => {
                 file.with_extension("")
             }
-            name => name.map_or(usual.into(), Path::to_owned),
+            Some(file) => file.to_owned(),
+            None => unused(Path::new(""), &usual),
         };
         let create = |extension| -> Result<_> {
             let path = name.with_added_extension(extension);
@@ -115,5 +124,18 @@ impl Record {
             file.persist_noclobber(&path).at(path.display())?;
         }
         Ok(TextOrJson(text, json))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_second_record_of_the_same_second_gets_a_number() {
+        let folder = tempfile::tempdir().expect("a folder");
+        for expected in ["test", "test-2", "test-3"] {
+            let path = super::unused(folder.path(), "test");
+            assert_eq!(path, folder.path().join(expected));
+            std::fs::write(path.with_extension("json"), "").expect("written");
+        }
     }
 }

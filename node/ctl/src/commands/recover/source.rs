@@ -128,7 +128,7 @@ pub(super) fn open(
 
 /// Returns a warning if the backups have met a new cluster after a moment.
 fn replaced_since(place: &Path, moment: &BackupMoment) -> Option<String> {
-    let Replacements { pending, accepted } = Replacements::of(place);
+    let Replacements { pending, accepted, .. } = Replacements::of(place);
     let last = pending
         .last()
         .copied()
@@ -275,7 +275,7 @@ pub(super) fn open_member(
 /// Returns the histories of a place that an emptied or replaced cluster does not continue. There are
 /// none after the operator has accepted that cluster.
 pub(super) fn earlier_histories(place: &Path, catalog: &Catalog) -> Vec<EarlierHistory> {
-    let Replacements { pending, accepted } = Replacements::of(place);
+    let Replacements { pending, accepted, .. } = Replacements::of(place);
     let mut histories = catalog.earlier_histories(&pending);
     histories.retain(|history| Some(history.snapshot) > accepted);
     histories

@@ -9,10 +9,11 @@ use node_recover::plan::{
     Obstacle, ReportFile, ReportedBackup, Survivor, SurvivorContent, Unusable,
 };
 use node_recover::{At as _, Meter, SnapshotFacts};
-use node_restore::report::{Report, Trust};
+use node_restore::report::{Agreement, Report, Trust};
 
 use super::source::{self, SourceKind};
 use crate::args::{DirectoryFlags, MomentFlags};
+use crate::commands::backup::Replacements;
 use crate::commands::long_work::LongWork;
 use crate::commands::stopped_member::{Reading, StoppedMember, member_dir};
 use crate::failure::{Failure, print};
@@ -287,29 +288,63 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
         true => NamedBy::PlaceAndRevision(place),
         false => NamedBy::SnapshotAndRevision,
     };
+    let earlier_histories = source::earlier_histories(place, &catalog);
+    let Replacements { accepted, went_back, .. } = Replacements::of(place);
+    let read =
+        |name: &BackupName| read_snapshot(store.describe(&name.to_string()).as_ref(), flags, meter);
     let mut survivors = Vec::new();
     if !catalog.snapshots.is_empty() || catalog.doubtful.is_empty() {
         let newest =
             BackupMoment::open(&store, &catalog, When::Newest, meter).map_err(Failure::from);
-        let is_damaged = newest.is_err();
-        survivors.push(of_moment(newest, place, flags, named_by));
-        if is_damaged {
-            let paths =
-                catalog.snapshots.iter().rev().map(|name| store.describe(&name.to_string()));
-            let mut older = paths.map(|path| read_snapshot(path.as_ref(), flags, meter));
-            survivors.extend(older.find(is_verified_snapshot));
-        }
+        let compacted = newest.as_ref().ok().and_then(BackupMoment::compacted);
+        let newest = of_moment(newest, place, flags, named_by);
+        let older = match newest.snapshot() {
+            Some(facts) => {
+                let known_end =
+                    earlier_histories.last().map(|earlier| earlier.snapshot).max(accepted);
+                let mut comparable = Vec::from_iter(catalog.snapshots.iter().copied());
+                comparable.pop();
+                comparable
+                    .retain(|name| Some(*name) > known_end && Some(name.revision) > compacted);
+                last_of_another_history(facts, &comparable, &read)
+            }
+            None => catalog.snapshots.iter().rev().map(read).find(is_verified_snapshot),
+        };
+        survivors.push(if went_back > accepted { as_end_of_history(newest) } else { newest });
+        survivors.extend(older);
     }
-    for earlier in source::earlier_histories(place, &catalog) {
+    for earlier in earlier_histories {
         let path = PathBuf::from(store.describe(&earlier.snapshot.to_string()));
         let moment = MomentFlags { to_revision: Some(earlier.revision), to_time: None };
         let moment = source::open(&path, &moment, flags, meter);
-        survivors.push(of_moment(moment, &path, flags, named_by));
+        survivors.push(as_end_of_history(of_moment(moment, &path, flags, named_by)));
     }
     let doubtful = catalog.doubtful.iter().map(|name| store.describe(&format!("{name}{DOUBTFUL}")));
     survivors.extend(doubtful.map(|path| read_snapshot(path.as_ref(), flags, meter)));
     survivors.extend(saved_by_hand(place).iter().map(|path| read_snapshot(path, flags, meter)));
     survivors
+}
+
+/// Finds the last snapshot from before an emptied cluster that has passed its old revision between
+/// two backups. If the oldest one fits the newest moment, no other one is read.
+fn last_of_another_history(
+    newest: &SnapshotFacts,
+    oldest_first: &[BackupName],
+    read: &dyn Fn(&BackupName) -> Survivor,
+) -> Option<Survivor> {
+    let differs = |older: &SnapshotFacts| {
+        matches!(newest.history.compare(&older.history, i64::MAX), Agreement::Differs(_))
+    };
+    let whole = oldest_first.iter().map(read).filter(is_verified_snapshot);
+    whole.take_while(|older| older.snapshot().is_some_and(differs)).last().map(as_end_of_history)
+}
+
+/// Marks a backup that the next cluster did not continue.
+fn as_end_of_history(mut backup: Survivor) -> Survivor {
+    if let SurvivorContent::Snapshot(facts) = &mut backup.content {
+        facts.ends_history = true;
+    }
+    backup
 }
 
 /// Returns the `.db` files in a local directory that `backup` has not written.

@@ -295,3 +295,55 @@ async fn no_flag_accepts_the_backup_of_one_of_several_clusters() {
     let line = format!("backup --once --accept-new-cluster --endpoints {endpoints}");
     one.refuses(&line, "several clusters");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_has_changes_after_the_last_piece_and_names_those_that_it_lacks() {
+    let group = Group::started(&ours(), 1, "").await;
+    let recorder = group.record("");
+    recorder.wait_for_output("new chain");
+    let put = group.put(1, "order", "1").await;
+    group.wait_until_recorded("backups").await;
+    drop(recorder);
+    group.ctl("del order");
+    group.put(1, "other", "1").await;
+    group.ctl("backup --once");
+    let list = group.ctl("recover list backups order");
+    assert_has(&list, &format!("recorded revisions: {put} to {put}."));
+    assert_has(&list, &format!("revision {}, delete", put + 1));
+    assert_eq!(list.matches(", put ").count(), 1, "{list}");
+
+    let last = group.put(1, "other", "2").await;
+    group.compact(&format!("--physical {last}"));
+    group.ctl("backup --once");
+    let list = group.ctl("recover list backups order");
+    assert_has(&list, &format!("compacted up to revision {last}"));
+    let older = files(&group.path("backups"), ".db").remove(1).display().to_string();
+    assert_has(&group.ctl(&format!("recover list {older} order")), ", delete ");
+    assert_has(&group.ctl(&format!("recover diff backups other --from {older}")), "changed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_doubts_an_emptied_cluster_that_has_passed_the_revision_of_its_backups() {
+    for is_noticed in [false, true] {
+        let mut group = Group::started(&ours(), 1, "").await;
+        while group.put(1, "paid", "1").await < 10 {}
+        group.ctl("backup --once");
+        group.crash(1);
+        group.shell("rm -r m1.etcd");
+        group.start(1);
+        group.put(1, "heartbeat", "1").await;
+        if is_noticed {
+            group.refuses("backup --once", "went back");
+        }
+        while group.put(1, "heartbeat", "1").await < 20 {}
+        if is_noticed {
+            group.compact("--physical 20");
+        } else {
+            group.ctl("backup --once");
+        }
+        group.crash(1);
+        let plan = group.json("recover plan m1.etcd backups");
+        assert_eq!(plan["hasEveryAcknowledgedWrite"], false, "{plan}");
+        assert_has(&plan.to_string(), "would be lost");
+    }
+}
