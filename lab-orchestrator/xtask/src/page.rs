@@ -28,7 +28,7 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 pub(crate) const BUDGET_BYTES: usize = 420_000;
 
 /// The program that plays the puzzles and the first track, and its largest size in compressed bytes.
-const PUZZLE_WORKER: &str = "puzzle-worker";
+pub(crate) const PUZZLE_WORKER: &str = "puzzle-worker";
 const PUZZLE_WORKER_BYTES: u64 = 1_500_000;
 
 /// Static files of the page, in addition to `fonts/`.
@@ -142,8 +142,8 @@ pub(crate) fn build_puzzle_worker() -> Result<()> {
     let name = PUZZLE_WORKER;
     compile(&format!("--quiet -p lab-worker --bin {name}"), Profile::Small)
         .context("build the puzzles")?;
-    let bound = bind(name, Profile::Small)?;
-    compress([bound.join(format!("{name}_bg.wasm"))])?;
+    pack(&[name])?;
+    let bound = bound_folder(name);
     check_size(&bound, name, PUZZLE_WORKER_BYTES)?;
     let folder = places::page().join(name);
     copy_all(&bound, &folder, &mut Vec::new())?;
@@ -151,6 +151,18 @@ pub(crate) fn build_puzzle_worker() -> Result<()> {
         "import init from './{name}.js';\ninit({{ module_or_path: '{name}_bg.wasm' }}).catch(reportError);\n"
     );
     write_changed(&folder.join("start.js"), start.as_bytes())
+}
+
+/// Binds and compresses compiled programs, each into its [`bound_folder`].
+pub(crate) fn pack(names: &[&str]) -> Result<()> {
+    let wasm = |name: &&str| Ok(bind(name, Profile::Small)?.join(format!("{name}_bg.wasm")));
+    compress(names.iter().map(wasm).collect::<Result<Vec<_>>>()?)
+}
+
+/// The folder with a program's files for the browser. It stays, so an unchanged program is not
+/// compressed again.
+pub(crate) fn bound_folder(name: &str) -> PathBuf {
+    places::target().join("xtask").join(format!("{name}-bound"))
 }
 
 /// Checks the compressed size of a program of the worker.
@@ -189,10 +201,10 @@ pub(crate) fn build_with(profile: Profile) -> Result<Sizes> {
 
 /// Converts cargo's wasm of a program to `NAME.js`, `NAME_bg.wasm` and the JavaScript modules of
 /// dependencies, in a separate folder. Does nothing if the wasm has not changed.
-pub(crate) fn bind(name: &str, profile: Profile) -> Result<PathBuf> {
+fn bind(name: &str, profile: Profile) -> Result<PathBuf> {
     let built = profile.target().join(WASM).join(profile.name()).join(format!("{name}.wasm"));
     let bytes = fs::read(&built).with_context(|| format!("read {}", built.display()))?;
-    let bound = places::target().join("xtask").join(format!("{name}-bound"));
+    let bound = bound_folder(name);
     // A copy of the wasm of the last call, to see whether it has changed.
     let last_input = places::target().join("xtask").join(format!("{name}.wasm"));
     let (wasm, script) = (bound.join(format!("{name}_bg.wasm")), bound.join(format!("{name}.js")));

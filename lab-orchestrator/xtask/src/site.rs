@@ -40,6 +40,13 @@ pub(crate) fn compile_workers() -> Result<()> {
     page::compile("-p lab-worker --bins", page::Profile::Small).context("build the simulated lab")
 }
 
+/// Binds and compresses all programs of [`compile_workers`].
+pub(crate) fn pack_workers() -> Result<()> {
+    let mut names = Vec::from(WORKERS.map(|(name, _)| name));
+    names.push(page::PUZZLE_WORKER);
+    page::pack(&names)
+}
+
 /// Builds the files from the present page and book.
 pub(crate) fn build() -> Result<()> {
     compile_workers()?;
@@ -49,11 +56,9 @@ pub(crate) fn build() -> Result<()> {
     }
     let mut names = Vec::new();
     page::copy_all(&places::page(), &site, &mut names)?;
-    // These folders stay, so an unchanged program is not compressed again.
-    let bound = WORKERS.iter().map(|(name, _)| page::bind(name, page::Profile::Small));
-    let workers: Vec<_> = WORKERS.into_iter().zip(bound.collect::<Result<Vec<_>>>()?).collect();
-    page::compress(workers.iter().map(|((name, _), bound)| bound.join(format!("{name}_bg.wasm"))))?;
-    for ((name, limit), bound) in workers {
+    pack_workers()?;
+    for (name, limit) in WORKERS {
+        let bound = page::bound_folder(name);
         page::check_size(&bound, name, limit)?;
         page::copy_all(&bound, &site, &mut names)?;
     }

@@ -18,9 +18,17 @@ pub(crate) fn build_with_the_site(check: fn() -> Result<()>) -> Result<()> {
         let wasm = scope.spawn(|| {
             page::compile_page(page::Profile::Small).and_then(|()| site::compile_workers())
         });
-        build_tests()?;
+        let [programs, unit_tests] = nextest::builds();
+        programs.run()?;
+        // The compressor is one of the programs.
+        let workers = scope.spawn(|| {
+            wasm.join().expect("the thread only runs commands")?;
+            site::pack_workers()
+        });
+        unit_tests.run()?;
         let checked = scope.spawn(check);
-        wasm.join().expect("the thread only runs commands")?;
+        workers.join().expect("the thread only runs commands")?;
+        // The page's folder changes only now, because the lab's compiler reads it.
         page::build()?.within_budget()?;
         book::build(true)?;
         site::build()?;

@@ -126,8 +126,15 @@ impl StoppedMember {
 
 /// Chooses a position whose byte is not zero.
 fn position_of_data(bytes: &[u8], random: &mut ChaCha8Rng) -> usize {
-    let positions: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
+    let blocks = (0..bytes.len()).step_by(256).map(|from| from..bytes.len().min(from + 256));
+    let used = blocks.filter(|block| !is_zero(&bytes[block.clone()]));
+    let positions: Vec<usize> = used.flatten().filter(|at| bytes[*at] != 0).collect();
     positions[random.random_range(0..positions.len())]
+}
+
+/// Whether a page or a part of it has only zeros. Most do, and this is much faster than a search.
+fn is_zero(bytes: &[u8]) -> bool {
+    [0; PAGE_BYTES].starts_with(bytes)
 }
 
 /// Length of a redb page, in bytes.
@@ -143,7 +150,8 @@ fn position_in_shared_page(bytes: &[u8], random: &mut ChaCha8Rng) -> usize {
         .step_by(PAGE_BYTES)
         .filter(|at| {
             let page = &bytes[*at..*at + PAGE_BYTES];
-            page[0] == BRANCH || has(page, b"sessions") || has(page, b"identity")
+            !is_zero(page)
+                && (page[0] == BRANCH || has(page, b"sessions") || has(page, b"identity"))
         })
         .collect();
     let from = pages[random.random_range(0..pages.len())];

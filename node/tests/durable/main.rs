@@ -6,3 +6,7 @@ mod bit_rot;
 mod known_bugs;
 mod member;
 mod power_loss;
+
+/// The storage makes many small allocations. This is also the allocator of `raft-node`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
