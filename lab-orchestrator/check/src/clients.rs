@@ -5,7 +5,7 @@
 //! *invalid* if:
 //!
 //! - `reads_succeed`: a read failed, although there was a leader with a working majority, and no
-//!   member was paused or cut off.
+//!   member was paused or cut off. Any other failed read makes it *unknown*.
 //! - `reconnects_at_most`: a client connected to another member more often than allowed.
 //! - `only_dead_members_clients_reconnected`: a client left a member, although the member and the
 //!   cluster had worked since the client connected.
@@ -62,8 +62,8 @@ impl ReadsSucceed {
         }
     }
 
-    /// Returns the number of reads that succeeded.
-    fn evaluate(&self) -> Result<usize, Violation> {
+    /// Returns the number of reads that succeeded, and of those whose failure a fault can explain.
+    fn evaluate(&self) -> Result<(usize, usize), Violation> {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
@@ -78,7 +78,9 @@ impl ReadsSucceed {
             !self.disturbances.affect_cluster(sent, returned)
                 && !self.disturbances.affect_any_link(sent, returned)
         };
-        let Some(first) = failed.iter().find(is_unexplained) else { return Ok(succeeded.len()) };
+        let Some(first) = failed.iter().find(is_unexplained) else {
+            return Ok((succeeded.len(), failed.len()));
+        };
         let why = format!(
             "{} of {} reads did not succeed; {} {}",
             failed.len(),
@@ -107,10 +109,14 @@ impl Check for ReadsSucceed {
     fn verdict(&self) -> CheckResult {
         let finding = match self.evaluate() {
             Err((why, evidence)) => Finding::invalid(why, evidence),
-            Ok(reads) if reads < self.at_least as usize => {
+            Ok((_, failed @ 1..)) => Finding::unknown(format!(
+                "{failed} reads failed while there was no leader or majority, or a member was paused \
+                 or cut off"
+            )),
+            Ok((reads, 0)) if reads < self.at_least as usize => {
                 Finding::too_few(reads, self.at_least, "reads in the time of the fault")
             }
-            Ok(reads) => {
+            Ok((reads, 0)) => {
                 Finding::valid(format!("all {reads} reads in the time of the fault succeeded"))
             }
         };
@@ -263,7 +269,9 @@ impl Check for OnlyDeadMembersClients {
                 Finding::invalid(format!("client {} left {from}, which was up", client.0), [seq])
             }
             (None, 0) => Finding::unknown("no client turned to another member"),
-            (None, moved) => Finding::valid(format!("{moved} turns, each away from a dead member")),
+            (None, moved) => Finding::valid(format!(
+                "{moved} turns, each away from a dead or unreachable member"
+            )),
         };
         finding.into_result(
             self.name(),
@@ -485,7 +493,7 @@ mod tests {
             read(m3_dies(), 10, 1).asked(Command::UndoFaults).get(12, 3, "k", false).fail(12);
         check(&mut ReadsSucceed::new(1), late, Valid, "all 1 reads");
         // Without a majority no linearizable read succeeds.
-        check(&mut ReadsSucceed::new(2), failed.clone().down(2), Valid, "all 2 reads");
+        check(&mut ReadsSucceed::new(2), failed.clone().down(2), Unknown, "1 reads failed");
         check(&mut ReadsSucceed::new(2), failed.started_over(3), Invalid, "operation 12");
     }
 

@@ -260,10 +260,15 @@ impl WriteInElectionCompletes {
                 return Err((why, put.evidence()));
             }
         }
+        let others = self.gaps.puts_in_gaps().filter(|put| !put.operation.happened()).count();
         Ok(match succeeded < self.at_least as usize {
             true => {
                 Finding::too_few(succeeded, self.at_least, "puts sent while there was no leader")
             }
+            false if others > 0 => Finding::valid(format!(
+                "{lengths}; {succeeded} puts sent meanwhile succeeded after the election; {others} \
+                 did not, because of their deadline or another fault"
+            )),
             false => Finding::valid(format!(
                 "{lengths}; all {succeeded} puts sent meanwhile succeeded after the election"
             )),
@@ -435,6 +440,9 @@ mod tests {
         let waiting = put_to_m2(leader_dies(), 1, 10_000).wait(900).leads(2, 3);
         let done = waiting.clone().ok(1, 5, None);
         check(&mut WriteInElectionCompletes::new(1), done.clone(), Valid, "all 1 puts");
+        let short = put_to_m2(put_to_m2(leader_dies(), 1, 10_000), 2, 300).wait(900).info(2);
+        let mixed = short.leads(2, 3).ok(1, 5, None);
+        check(&mut WriteInElectionCompletes::new(1), mixed, Valid, "1 did not, because");
         check(&mut WriteInElectionCompletes::new(2), done, Unknown, "at least 2");
         check(&mut WriteInElectionCompletes::new(1), waiting.info(1), Invalid, "operation 1");
         let early = put_to_m2(leader_dies(), 1, 10_000).ok(1, 5, None).wait(900).leads(2, 3);

@@ -172,7 +172,7 @@ checks! {
     only_dead_members_clients_reconnected: NoParameters = "{}",
     /// Measures the clients and requests of each survivor before and during the fault.
     load_per_survivor_measured: AtLeast = "{ at_least = 50 }",
-    /// Writes that were sent without a leader completed after the election.
+    /// Writes sent without a leader completed after the election, if their deadline allowed it.
     write_in_election_completes: AtLeast = "{ at_least = 4 }",
     /// Writes with a deadline before the end of the election have an unknown outcome.
     short_deadline_ends_unknown: AtLeast = "{ at_least = 4 }",
@@ -182,7 +182,7 @@ checks! {
     lease_extended: AtLeast = "{ at_least = 1 }",
     /// No write was acknowledged while a majority was down.
     writes_stop_without_quorum: AtLeast = "{ at_least = 10 }",
-    /// Serializable reads were answered while a majority was down.
+    /// Running members answered serializable reads while a majority was down.
     serializable_reads_answer: AtLeast = "{ at_least = 10 }",
     /// A leader without a quorum resigned in time.
     minority_leader_leaves_office: ResignTimeLimit = r#"{ within = "2ET" }"#,
