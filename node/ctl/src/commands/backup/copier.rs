@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use node_recover::archive::{Archive as _, BackupName, Catalog, ChainFile};
@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::shared::Shared;
 use crate::args::Backup as BackupArgs;
 use crate::commands::stop_signal::StopSignal;
-use crate::failure::Failure;
+use crate::failure::{Failure, print_error};
 use crate::store::{Recipients, Store};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -32,6 +32,8 @@ pub(super) struct Copier {
     recipients: Recipients,
     keep: usize,
     meter: Meter,
+    /// The first snapshot in the place that another directory has copied there.
+    foreign: OnceLock<String>,
 }
 
 impl Copier {
@@ -41,10 +43,28 @@ impl Copier {
         if place.canonicalize().ok() == args.dir.canonicalize().ok() {
             refuse!("--to and --dir are both {}: name another place", place.display());
         }
+        // The spelling of scp and rsync.
+        let first = place.iter().next().unwrap_or_default().to_string_lossy();
+        if !Store::is_remote(place)
+            && (first.ends_with(':') || first.contains(':') && first.contains('@'))
+        {
+            refuse!(
+                "--to {} would be a directory on this machine, not on that host. Name a mounted \
+                 directory or s3://BUCKET/PREFIX; for a local directory of this name, begin with ./",
+                place.display()
+            );
+        }
         let (meter, recipients) = (Meter::default(), Recipients::new(&args.encrypt_to)?);
         let to = (place != "-").then(|| Store::open(place, None, &meter)).transpose()?;
         let keep = usize::try_from(args.keep).unwrap_or(usize::MAX);
-        Ok(Some(Arc::new(Self { dir: args.dir.clone(), to, recipients, keep, meter })))
+        Ok(Some(Arc::new(Self {
+            dir: args.dir.clone(),
+            to,
+            recipients,
+            keep,
+            meter,
+            foreign: OnceLock::new(),
+        })))
     }
 
     /// Copies until the other loops have finished. Fails if the last attempt does.
@@ -65,6 +85,7 @@ impl Copier {
     }
 
     async fn copy_until_finished(self: &Arc<Self>, shared: &Shared<'_>) -> Result<(), Failure> {
+        let mut has_warned = false;
         loop {
             shared.copy_wanted.notified().await;
             let (copier, is_last) = (self.clone(), shared.is_finished.get());
@@ -84,6 +105,13 @@ impl Copier {
             });
             let dir = self.dir.display();
             let (copied, pruned) = copied.await.expect("copying does not panic");
+            if let Some(foreign) = self.foreign.get().filter(|_| !has_warned) {
+                has_warned = true;
+                print_error(&format!(
+                    "Warning: {foreign} is not from {dir}. Two schedules with one --to remove each \
+                     other's copies by their --keep: give each its own place"
+                ));
+            }
             if let Err(error) = pruned {
                 // The credentials of a backup often may not delete, on purpose.
                 let text = format!("all backups are copied, but old ones are not removed: {error}");
@@ -143,6 +171,9 @@ impl Copier {
         to.create()?;
         let (local, mut remote) =
             (Catalog::read(&Store::directory(&self.dir))?, Catalog::read(to)?);
+        if let Some(name) = self.find_foreign(&local, &remote)? {
+            self.foreign.get_or_init(|| to.describe(&name));
+        }
         let mut damaged = Ok::<_, RecoveryError>(());
         // Pieces come before their bases, so that each base that exists can be reached.
         let mut files: Vec<_> = local.files.difference(&remote.files).collect();
@@ -159,6 +190,18 @@ impl Copier {
         remote.snapshots.extend(&local.snapshots);
         remote.files.extend(&local.files);
         Ok(unneeded(&local, remote, self.keep))
+    }
+
+    /// Returns a copy that the directory lacks, although it still has an older snapshot.
+    fn find_foreign(&self, local: &Catalog, remote: &Catalog) -> Result<Option<String>> {
+        // Snapshots beyond `--keep` stay for other reasons, so later ones can be pruned.
+        let Some(oldest) = local.snapshots.iter().rev().take(self.keep).min() else {
+            return Ok(None);
+        };
+        // A snapshot that has failed its test has a suffix.
+        let files = Store::directory(&self.dir).list()?;
+        let mut newer = remote.snapshots.range(oldest..).map(BackupName::to_string);
+        Ok(newer.find(|name| !files.iter().any(|file| file.starts_with(name))))
     }
 
     fn remove(&self, to: &Store, names: &[String]) -> Result<()> {

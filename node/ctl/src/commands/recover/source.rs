@@ -260,16 +260,35 @@ pub(super) fn open_member(
     let name = member.member_dir.display().to_string();
     let (newest, file) = save(false)?;
     // The longer history counts only if it ends with the same keys.
-    let is_same = |facts: &SnapshotFacts| {
+    let is_same = |(facts, longer): &(SnapshotFacts, LocalFile)| {
         let agreement = facts.history.compare(&newest.history, i64::MAX);
-        (facts.revision, facts.history.names_total) == (newest.revision, newest.history.names_total)
+        // The sum of the names is quick, but it can be wrong after an unfinished compaction.
+        facts.revision == newest.revision
             && !matches!(agreement, Agreement::Differs(_))
+            && (facts.history.names_total == newest.history.names_total
+                || have_same_keys(longer, &file, meter).unwrap_or(false))
     };
-    let file = save(true).ok().filter(|(facts, _)| is_same(facts)).map_or(file, |(_, file)| file);
+    let file = save(true).ok().filter(is_same).map_or(file, |(_, longer)| longer);
     let mut moment = BackupMoment::of_history(file, &name, when, &newest.leases, meter)?;
     let report = member.report(&Reading { backup, ..Reading::default() }, meter)?;
     moment.warnings.extend(report.warnings(moment.revision));
     Ok(moment)
+}
+
+/// Whether two snapshots end with the same keys and values.
+fn have_same_keys(one: &LocalFile, other: &LocalFile, meter: &Meter) -> Result<bool, Failure> {
+    let keys = |file: &LocalFile| {
+        let path = Box::new((**file).as_ref().to_owned());
+        BackupMoment::of_file(path, TEMPORARY, When::Newest, meter)?.keys(b"")
+    };
+    let (one, other) = (keys(one)?, keys(other)?);
+    let mut others = other.iter();
+    for pair in one.iter() {
+        if Some(pair?) != others.next().transpose()? {
+            return Ok(false);
+        }
+    }
+    Ok(others.next().is_none())
 }
 
 /// Returns the histories of a place that an emptied or replaced cluster does not continue. There are

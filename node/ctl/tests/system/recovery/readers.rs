@@ -347,3 +347,29 @@ async fn a_plan_doubts_an_emptied_cluster_that_has_passed_the_revision_of_its_ba
         assert_has(&plan.to_string(), "would be lost");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_warns_about_a_shared_place_and_refuses_a_host() {
+    let group = Group::started(&ours(), 1, "").await;
+    for (dir, is_shared) in [("daily", false), ("daily", false), ("often", false), ("daily", true)]
+    {
+        group.put(1, "order", "1").await;
+        let output = group.ctl(&format!("backup --once --dir {dir} --to far"));
+        assert_eq!(output.contains("give each its own place"), is_shared, "{output}");
+    }
+    for place in ["localhost:/srv/backups", "backup@localhost:backups"] {
+        group.refuses(&format!("backup --once --to {place}"), "on this machine");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_has_compacted_revisions_although_a_key_was_overwritten() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.put(1, "counter", "1").await;
+    let before = group.put(1, "order", "paid").await;
+    group.ctl("del order");
+    let last = group.put(1, "counter", "2").await;
+    group.compact(&format!("--physical {last}"));
+    group.crash(1);
+    assert_has(&group.ctl(&format!("recover get m1.etcd order --to-revision {before}")), "paid");
+}
