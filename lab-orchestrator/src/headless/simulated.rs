@@ -27,13 +27,14 @@ pub(super) async fn run(args: RunArgs, performances: Vec<Performance>) -> Result
     let all =
         tokio::task::spawn_blocking(move || {
             let mut runs = Vec::new();
+            let is_detailed = args.seeds == 1 && !args.is_brief();
             // For each seed, the points of the best solution of the current drill.
             let mut best = BTreeMap::new();
             for (first, seeds) in args.with_seeds(&performances) {
                 let mut reports = Vec::new();
                 for seed in seeds.take_while(|_| !stop.load(Ordering::Relaxed)) {
                     let mut say = |line: &str| {
-                        if args.seeds == 1 {
+                        if is_detailed {
                             eprintln!("{}", printable(line));
                         }
                     };
@@ -42,11 +43,11 @@ pub(super) async fn run(args: RunArgs, performances: Vec<Performance>) -> Result
                         format!("perform {} on simulated members", first.label())
                     })?);
                 }
-                match (wants_json(args.json), args.seeds) {
-                    (true, 1) => {}
-                    (false, 1) => reports.iter().for_each(Report::print),
-                    (true, _) => eprintln!("{}", summary(&args, first, &reports)),
-                    (false, _) => print_line(&summary(&args, first, &reports)),
+                match (wants_json(args.json), is_detailed) {
+                    (true, true) => {}
+                    (false, true) => reports.iter().for_each(Report::print),
+                    (true, false) => eprintln!("{}", summary(&args, first, &reports)),
+                    (false, false) => print_line(&summary(&args, first, &reports)),
                 }
                 for report in reports {
                     let outcome = match args.tests_drills() && first.scenario.drill.is_some() {
