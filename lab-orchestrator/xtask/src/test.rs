@@ -83,7 +83,7 @@ pub(crate) fn run(steps: &[Step]) -> Result<()> {
     let steps = if steps.is_empty() { &[Step::Build, Step::Quick, Step::System] } else { steps };
     let has = |any: &[Step]| any.iter().any(|step| steps.contains(step));
     let check: fn() -> Result<()> = if has(&[Step::Build]) {
-        || verify::run_on_the_host().and_then(|()| every_name_has_a_test())
+        check_code_and_names
     } else if has(&[Step::Host]) {
         verify::run_on_the_host
     } else {
@@ -116,12 +116,21 @@ pub(crate) fn run(steps: &[Step]) -> Result<()> {
     quick
 }
 
-/// Steps and long tests choose their tests by name, so a renamed test could be left out unnoticed.
-fn every_name_has_a_test() -> Result<()> {
+/// Checks the code, and the names by which tests are chosen. Each part needs only one core.
+fn check_code_and_names() -> Result<()> {
+    std::thread::scope(|scope| {
+        let names = [scope.spawn(every_step_has_a_test), scope.spawn(long::check_the_table)];
+        verify::run_on_the_host()?;
+        names.into_iter().try_for_each(|part| part.join().expect("the thread only runs commands"))
+    })
+}
+
+/// Steps choose their tests by name, so a renamed test could be left out unnoticed.
+fn every_step_has_a_test() -> Result<()> {
     for step in Step::value_variants() {
         let is_empty = |filter| Ok(nextest::list(Tier::System, filter)?.is_empty());
         let is_empty: Result<_> = step.filter().map_or(Ok(false), is_empty);
         ensure!(!is_empty?, "find a test of the step {step:?}: correct its filter");
     }
-    long::check_the_table()
+    Ok(())
 }
