@@ -1,5 +1,7 @@
 //! Runs tests with cargo-nextest. `.config/nextest.toml` has its settings.
 
+use std::sync::Mutex;
+
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
@@ -8,6 +10,9 @@ use crate::{clients, places, site, tools};
 
 /// The version that is installed below the target folder if there is none in the `PATH`.
 const VERSION: &str = "0.9.143";
+
+/// Several threads list tests, and only one of them may install the program.
+static INSTALLATION: Mutex<()> = Mutex::new(());
 
 /// All packages, except those that only build the sources of others again.
 const ALL_SOURCES: &str = "--workspace --exclude raftlab --exclude training-*";
@@ -39,6 +44,7 @@ fn command(action: &str, tier: Tier, filter: &str) -> Result<PlainCommand> {
     let own = places::target().join("nextest-program");
     let mut program = "cargo-nextest".to_owned();
     if !is_installed(&program) {
+        let _only_one = INSTALLATION.lock();
         program = own.join("bin").join(program).display().to_string();
         if !own.join("bin/cargo-nextest").is_file() {
             say("cargo-nextest is not installed: it is built once, which takes some minutes");
