@@ -12,6 +12,8 @@ mod certs;
 mod check;
 #[cfg(feature = "program")]
 mod clock;
+#[cfg(feature = "program")]
+mod compare;
 mod endpoint;
 mod kv;
 mod lease;

@@ -43,6 +43,10 @@ pub(super) enum Doubt {
     Learner,
     /// The members have different revisions after the same writes.
     MembersDiffer,
+    /// The members have different keys at this revision.
+    KeysDiffer { revision: i64 },
+    /// The cluster itself has found members with different keys.
+    CorruptAlarm,
     /// The endpoints belong to several clusters that work.
     SeveralClusters,
     /// The cluster has never had a key.
@@ -88,6 +92,17 @@ impl fmt::Display for Doubt {
                 "the members have different revisions after the same writes. Even a majority \
                  can be wrong, if its members were restored from one file. Look at their keys, and \
                  name only the right ones in --endpoints",
+            ),
+            Self::KeysDiffer { revision } => write!(
+                f,
+                "the members have different keys at revision {revision}. Compare them with \
+                 `endpoint hashkv --rev {revision}` and `get`, name only the right ones in \
+                 --endpoints, and replace the others"
+            ),
+            Self::CorruptAlarm => f.write_str(
+                "the cluster has the alarm CORRUPT, so this member can have wrong keys. Compare the \
+                 members with `endpoint hashkv --cluster`, replace the wrong ones, and run `alarm \
+                 disarm`",
             ),
             Self::SeveralClusters => f.write_str(
                 "the endpoints belong to several clusters, and each can take writes of its own. \

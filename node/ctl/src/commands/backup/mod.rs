@@ -8,8 +8,9 @@
 //!   NAME.db.damaged ◄── fails ── test restore into NAME.db.test ◄── --verify ── NAME.db
 //! ```
 //!
-//! Before the download, a quorum must confirm the member's state (`source`), and the cluster must
-//! continue the last backup (`doubt`). If no member passes, one state is saved as NAME.db.doubtful.
+//! Before the download, a quorum must confirm the member's state (`source`), the members must have the
+//! same keys (`agreement`), and the cluster must continue the last backup (`doubt`).
+//! If no member passes, one state is saved as NAME.db.doubtful.
 //! If there is no new good backup, the age of the last one is printed.
 //!
 //! These steps are repeated at each interval; one run of them is called a *period*. `schedule` runs
@@ -30,6 +31,7 @@
 //!
 //! Left out: keeping older backups at longer intervals.
 
+mod agreement;
 mod chain;
 mod command;
 mod copier;

@@ -267,7 +267,8 @@ impl<'a> Recorder<'a> {
         std::fs::rename(&path, &doubtful).at(&doubtful)?;
         let text = format!(
             "{doubtful} does not count as a backup: its last changes are not those that the watch has \
-             received. The members have different keys: compare them with `endpoint hashkv`"
+             received. The members have different keys: compare them with `endpoint hashkv --rev {}`",
+            snapshot.name.revision
         );
         self.shared.report_error("membersDiffer", &text);
         Ok(())

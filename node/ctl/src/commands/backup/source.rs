@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use etcd_api::etcdserverpb as pb;
 use futures_util::future::join_all;
 
+use super::agreement::find_minority;
 use super::doubt::{Doubt, Position};
 use crate::client::{Client, Timeout};
 use crate::failure::{error_text, print_error};
@@ -21,8 +22,13 @@ pub(super) struct Source {
     has_no_voter: bool,
     /// The way in which the members differ.
     dispute: Option<Doubt>,
-    /// Whether most members have not reached its revision. Then the doubtful file is not its state.
+    /// Whether most members have not reached its revision, or have other keys. Then the doubtful file
+    /// is not its state.
     is_outvoted: bool,
+    /// Whether it has confirmed with a quorum that it has every write, after all status calls.
+    has_caught_up: bool,
+    /// Whether its status has an error, such as an alarm.
+    has_errors: bool,
 }
 
 /// Asks all endpoints for their status at the same time. Returns voters before learners, and higher
@@ -34,7 +40,9 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
     let mut found = join_all(calls).await;
     let has_no_voter = found.iter().all(|(_, it)| it.as_ref().is_ok_and(|it| it.is_learner));
     found.iter_mut().flat_map(|(_, source)| source).for_each(|it| it.has_no_voter = has_no_voter);
-    find_dispute(&mut found).await;
+    let mut sources = Vec::from_iter(found.iter_mut().flat_map(|(_, source)| source));
+    compare_revisions(&mut sources).await;
+    compare_keys(&mut sources).await;
     found.sort_by_key(|(_, source)| {
         Reverse(source.as_ref().ok().map(|it| (!it.is_learner, !it.is_outvoted, it.revision)))
     });
@@ -56,8 +64,7 @@ enum Standing {
 /// with a quorum that it has every write. A majority does not decide that: members that were restored
 /// from the same file apply the same entries twice, and so agree on wrong keys. Also marks them if
 /// several clusters have a quorum.
-async fn find_dispute(found: &mut [(String, Result<Source, String>)]) {
-    let sources: Vec<_> = found.iter().flat_map(|(_, source)| source).collect();
+async fn compare_revisions(sources: &mut [&mut Source]) {
     if sources
         .iter()
         .all(|it| (it.cluster, it.revision) == (sources[0].cluster, sources[0].revision))
@@ -66,16 +73,39 @@ async fn find_dispute(found: &mut [(String, Result<Source, String>)]) {
     }
     // A slow member can be the one that differs, so each gets the whole time of a command.
     let reads = sources.iter().map(|source| read_position(&source.client));
-    let confirmed: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+    let answers = join_all(reads).await;
+    let confirmed: Vec<_> = answers.iter().flatten().copied().collect();
     let standing_of = |source: &Source| standing(source.cluster, source.revision, &confirmed);
     let is_disputed = sources.iter().any(|source| standing_of(source) != Standing::Confirmed);
     let dispute = match confirmed.iter().any(|position| position.cluster != confirmed[0].cluster) {
         true => Some(Doubt::SeveralClusters),
         false => is_disputed.then_some(Doubt::MembersDiffer),
     };
-    for source in found.iter_mut().flat_map(|(_, source)| source) {
+    for (source, answer) in sources.iter_mut().zip(&answers) {
         source.dispute.clone_from(&dispute);
         source.is_outvoted = standing_of(source) == Standing::Outvoted;
+        source.has_caught_up = answer.is_ok();
+    }
+}
+
+/// Marks all members if the voters that have the newest revision differ in their keys.
+async fn compare_keys(sources: &mut [&mut Source]) {
+    let is_candidate = |source: &Source| !source.is_learner && source.dispute.is_none();
+    let candidates = sources.iter().filter(|source| is_candidate(source));
+    let Some(newest) = candidates.max_by_key(|it| (it.has_caught_up, it.revision)) else { return };
+    let (cluster, revision) = (newest.cluster, newest.revision);
+    let is_compared = |source: &Source| {
+        let has_revision = source.has_caught_up || source.revision >= revision;
+        is_candidate(source) && source.cluster == cluster && has_revision
+    };
+    let mut compared = Vec::from_iter(sources.iter_mut().filter(|source| is_compared(source)));
+    let clients = Vec::from_iter(compared.iter().map(|source| &source.client));
+    let Some(minority) = find_minority(&clients, revision).await else { return };
+    for (source, is_outvoted) in compared.iter_mut().zip(minority) {
+        source.is_outvoted = is_outvoted;
+    }
+    for source in sources {
+        source.dispute = Some(Doubt::KeysDiffer { revision });
     }
 }
 
@@ -111,6 +141,8 @@ impl Source {
             has_no_voter: false,
             dispute: None,
             is_outvoted: false,
+            has_caught_up: false,
+            has_errors: !status.errors.is_empty(),
         })
     }
 
@@ -127,8 +159,19 @@ impl Source {
         if let Some(doubt) = &self.dispute {
             return Err(doubt.clone());
         }
-        let position = read_position(&self.client).await;
-        position.map_err(|status| Doubt::Unconfirmed(error_text(&status)))
+        let unconfirmed = |status| Doubt::Unconfirmed(error_text(&status));
+        let position = read_position(&self.client).await.map_err(unconfirmed)?;
+        if self.has_errors && self.has_corrupt_alarm().await.map_err(unconfirmed)? {
+            return Err(Doubt::CorruptAlarm);
+        }
+        Ok(position)
+    }
+
+    /// The alarm of any member counts, because an older etcd with wrong keys blames its followers
+    /// (etcd-io/etcd#14828).
+    async fn has_corrupt_alarm(&self) -> Result<bool, tonic::Status> {
+        let list = self.client.alarms(Timeout::Command, pb::AlarmRequest::default()).await?;
+        Ok(list.alarms.iter().any(|alarm| alarm.alarm() == pb::AlarmType::Corrupt))
     }
 }
 

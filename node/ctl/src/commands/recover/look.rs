@@ -8,10 +8,10 @@ use node_recover::RecoveryError;
 use node_recover::archive::{Archive as _, Catalog};
 use serde_json::json;
 
-use super::compare::{self, Comparison};
 use super::source::{self, SourceKind};
 use crate::args::{Diff, GetFromBackup, ListBackup, MomentFlags};
 use crate::commands::Context;
+use crate::commands::compare::{self, Comparison};
 use crate::commands::long_work::LongWork;
 use crate::failure::{Failure, print, print_error};
 use crate::quote::{quote, shell_word};

@@ -3,10 +3,8 @@
 //! `plan` compares `survivors`, and prints the `steps` to a new cluster or the commands that `replace`
 //! a member. `source` opens a moment of a backup or of a directory for the other commands: `look`
 //! prints its keys, `undo` writes them to the cluster, `save` and `restore` write them to files, and
-//! `test` restores them and writes a `record`. `compare` walks through two sorted lists of keys. Only
-//! `undo --apply` changes a cluster.
+//! `test` restores them and writes a `record`. Only `undo --apply` changes a cluster.
 
-mod compare;
 mod look;
 mod plan;
 mod record;

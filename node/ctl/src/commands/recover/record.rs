@@ -14,8 +14,9 @@ use tempfile::NamedTempFile;
 use crate::commands::clock::now;
 use crate::show::TextOrJson;
 
-const PASSED: &str = "The restored keys equal those of the cluster at this revision, with their \
-                      values, versions, revisions and lease ids. The restored member has taken a write.";
+const PASSED: &str = "The restored keys equal those of each compared member at this revision, \
+                      with their values, versions, revisions and lease ids. The restored member \
+                      has taken a write.";
 
 const PAGE_HEAD: &str = r#"<!doctype html>
 <html lang="en">

@@ -10,7 +10,6 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use etcd_api::etcdserverpb as pb;
-use etcd_api::mvccpb::KeyValue;
 use node_identity::InitialCluster;
 use node_identity::urls::Url;
 use node_recover::At as _;
@@ -19,13 +18,13 @@ use node_restore::report::Alarm;
 use sha2::{Digest as _, Sha256};
 use tokio::process::{Child, Command};
 
-use super::compare::{self, Comparison};
 use super::record::Record;
 use super::restore::restore_moment;
 use super::source;
 use crate::args::{Global, TestRestore};
 use crate::client::{Client, Timeout};
 use crate::commands::Context;
+use crate::commands::compare::{self, Comparison, add_to_hash};
 use crate::commands::long_work::LongWork;
 use crate::commands::stopped_member::node_program;
 use crate::failure::{Failure, code};
@@ -190,6 +189,8 @@ async fn connect(
     Ok(client)
 }
 
+/// Compares with each endpoint, because the backup equals the member that gave it even if that member
+/// is damaged.
 async fn compare_keys(
     restored: &Client,
     cluster: &Client,
@@ -203,40 +204,85 @@ async fn compare_keys(
              --endpoints, and test a moment that the cluster has not compacted"
         ))
     };
-    record.add("endpoints", "Compared with", cluster.endpoints().join(","));
     let count = pb::RangeRequest { count_only: true, revision, ..compare::prefix_range(&[]) };
     let count =
         cluster.range(Timeout::Command, count).await.map_err(|it| not_compared(it.into()))?;
     record.add(
         "cluster",
-        "Its cluster id",
+        "Cluster id",
         format!("{:x}", count.header.unwrap_or_default().cluster_id),
     );
-    work.meter.begin("comparing the keys", count.count.unsigned_abs());
-    let [old, new] = [restored, cluster].map(|client| compare::of_cluster(client, &[], revision));
-    let mut comparison = Comparison::new(old, new);
-    let (mut hashes, mut keys, mut different, mut first) =
-        ([Sha256::new(), Sha256::new()], 0_u64, 0_u64, None);
-    while let Some(both) = comparison.next().await.map_err(not_compared)? {
-        work.meter.add(1).at("the comparison")?;
-        keys += 1;
-        if both.old != both.new {
-            different += 1;
-            first.get_or_insert_with(|| quote(both.key()));
+    let (mut compared, mut failures) = (Vec::new(), Vec::new());
+    for endpoint in cluster.endpoints() {
+        work.meter.begin("comparing the keys", count.count.unsigned_abs());
+        match compare_with_member(restored, &cluster.for_endpoint(endpoint), revision, work).await {
+            Ok(outcome) => compared.push((endpoint.as_str(), outcome)),
+            Err(Failure { text, .. }) => failures.push(format!("{endpoint} ({text})")),
         }
-        both.old.iter().for_each(|pair| add_to_hash(&mut hashes[0], pair));
-        both.new.iter().for_each(|pair| add_to_hash(&mut hashes[1], pair));
+        work.check()?;
     }
-    let [restored, original] = hashes.map(|hash| hex(&hash.finalize()));
-    record.add("keys", "Keys compared", keys);
-    record.add("differentKeys", "Keys that differ", different);
+    let Some((endpoint, worst)) = compared.iter().max_by_key(|(_, outcome)| outcome.different)
+    else {
+        return Err(not_compared(Failure::error(failures.join("; "))));
+    };
+    let endpoints = Vec::from_iter(compared.iter().map(|(endpoint, _)| *endpoint));
+    record.add("endpoints", "Compared with", endpoints.join(","));
+    let failures = Some(failures.join("; ")).filter(|text| !text.is_empty());
+    record.add("notCompared", "Not compared with", failures);
+    let Outcome { keys, different, first_different, restored_hash, member_hash } = worst;
+    let [restored, original] = [restored_hash, member_hash].map(|it| hex(&it.clone().finalize()));
+    record.add("keys", "Keys compared", *keys);
+    record.add("differentKeys", "Keys that differ", *different);
     record.add("restoredSha256", "SHA-256 of the restored keys", restored);
     record.add("clusterSha256", "SHA-256 of the cluster's keys", original);
-    first.map_or(Ok(()), |key| {
-        Err(Failure::error(format!(
-            "{different} of {keys} keys differ from the cluster's; the first is {key}"
-        )))
-    })
+    let Some(key) = first_different else { return Ok(()) };
+    let mut text =
+        format!("{different} of {keys} keys differ from those of {endpoint}; the first is {key}");
+    if let Some((equal, _)) = compared.iter().find(|(_, outcome)| outcome.different == 0) {
+        text += &format!(
+            ". {equal} has the keys of the backup, so the members differ. Read this key on each \
+             member, and replace the wrong ones"
+        );
+    }
+    Err(Failure::error(text))
+}
+
+/// The result of the comparison with one member.
+#[derive(Default)]
+struct Outcome {
+    /// Number of keys that at least one side has.
+    keys: u64,
+    different: u64,
+    first_different: Option<String>,
+    restored_hash: Sha256,
+    member_hash: Sha256,
+}
+
+async fn compare_with_member(
+    restored: &Client,
+    member: &Client,
+    revision: i64,
+    work: &LongWork,
+) -> Result<Outcome, Failure> {
+    member.connect_once().await?;
+    let [old, new] = [restored, member].map(|client| compare::of_cluster(client, &[], revision));
+    let (mut comparison, mut outcome) = (Comparison::new(old, new), Outcome::default());
+    loop {
+        let both = match comparison.next().await {
+            Ok(Some(both)) => both,
+            // A difference counts even if the member fails afterwards.
+            Err(failure) if outcome.different == 0 => return Err(failure),
+            Ok(None) | Err(_) => return Ok(outcome),
+        };
+        work.meter.add(1).at("the comparison")?;
+        outcome.keys += 1;
+        if both.old != both.new {
+            outcome.different += 1;
+            outcome.first_different.get_or_insert_with(|| quote(both.key()));
+        }
+        both.old.iter().for_each(|pair| add_to_hash(&mut outcome.restored_hash, pair));
+        both.new.iter().for_each(|pair| add_to_hash(&mut outcome.member_hash, pair));
+    }
 }
 
 async fn take_a_write(restored: &Client) -> Result<(), Failure> {
@@ -244,15 +290,4 @@ async fn take_a_write(restored: &Client) -> Result<(), Failure> {
     restored.put(Timeout::Command, put).await.map(drop).map_err(|status| {
         Failure::error(format!("the restored member refuses a put: {}", Failure::from(status).text))
     })
-}
-
-fn add_to_hash(hash: &mut Sha256, pair: &KeyValue) {
-    let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
-    for number in
-        [*create_revision, *mod_revision, *version, *lease, key.len() as i64, value.len() as i64]
-    {
-        hash.update(number.to_be_bytes());
-    }
-    hash.update(key);
-    hash.update(value);
 }

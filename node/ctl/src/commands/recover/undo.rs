@@ -12,11 +12,11 @@ use futures_util::{TryStreamExt as _, stream};
 use pb::request_op::Request as Operation;
 use serde_json::json;
 
-use super::compare::{self, Both, Comparison};
 use super::source::{self, SourceKind};
 use crate::args::Undo;
 use crate::client::{Client, Timeout};
 use crate::commands::Context;
+use crate::commands::compare::{self, Both, Comparison};
 use crate::commands::long_work::LongWork;
 use crate::failure::{Failure, print_error};
 use crate::quote::{quote, shell_word};
@@ -101,7 +101,10 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
     };
     print_error(&match args.apply {
         true => format!("keys written: {written}, {others}"),
-        false if written == 0 => format!("no key to write, {others}"),
+        false if written == 0 => format!(
+            "no key to write, {others}. The moment is revision {revision}; for an earlier one, see \
+             `recover list` and give --to-revision"
+        ),
         false => format!(
             "keys to write: {written}, {others}. This was a preview. To write them, repeat the \
              command with {snapshot}--to-revision {revision} as the moment, and --apply --previewed \

@@ -3,6 +3,7 @@
 pub(crate) mod bad_days;
 pub(crate) mod continuous;
 mod damaged_pages;
+mod different_keys;
 pub(crate) mod group;
 mod newer_versions;
 mod offsite;

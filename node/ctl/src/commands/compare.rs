@@ -8,6 +8,7 @@ use etcd_api::mvccpb::KeyValue;
 use futures_util::stream::{self, LocalBoxStream, Peekable};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_recover::archive::SortedKeys;
+use sha2::{Digest as _, Sha256};
 
 use crate::client::{Client, Timeout};
 use crate::failure::Failure;
@@ -44,6 +45,26 @@ pub(super) fn of_cluster<'a>(client: &'a Client, prefix: &[u8], revision: i64) -
         Ok(Some((stream::iter(page.kvs).map(Ok), next)))
     });
     pages.try_flatten().boxed_local()
+}
+
+/// Reads all keys at a revision, and returns their SHA-256.
+pub(super) async fn hash_of_keys(client: &Client, revision: i64) -> Result<[u8; 32], Failure> {
+    let (mut keys, mut hash) = (of_cluster(client, &[], revision), Sha256::new());
+    while let Some(pair) = keys.try_next().await? {
+        add_to_hash(&mut hash, &pair);
+    }
+    Ok(hash.finalize().into())
+}
+
+pub(super) fn add_to_hash(hash: &mut Sha256, pair: &KeyValue) {
+    let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
+    for number in
+        [*create_revision, *mod_revision, *version, *lease, key.len() as i64, value.len() as i64]
+    {
+        hash.update(number.to_be_bytes());
+    }
+    hash.update(key);
+    hash.update(value);
 }
 
 /// One key in two states. At least one of them has it.
