@@ -381,7 +381,7 @@ pub(crate) enum EndpointCommand {
     /// Print the endpoint's member, leader, term, log index and database size
     #[command(after_help = "Example:\n  raft-ctl endpoint status --cluster -w table")]
     Status(Words),
-    /// Print a hash of the keys and their history; equal on all members
+    /// Print a hash of the keys and their history; equal on all members with --rev
     #[command(after_help = "Example:\n  raft-ctl endpoint hashkv --cluster")]
     Hashkv(HashKv),
 }

@@ -571,8 +571,7 @@ impl<'a> Checks<'a> {
         let (at, newest) = self.ranking.snapshots.first()?;
         let is_removed = |old: &Member| choice.report.members.iter().all(|it| it.id != old.id);
         let is_compared = |facts: &SnapshotFacts| has_last_writes(choice, facts);
-        // etcd 3.4 stores no term. Its database keeps the members from before a restore.
-        if !is_compared(newest) && newest.term > 0 && newest.members.iter().any(is_removed) {
+        if !is_compared(newest) && newest.members.iter().any(is_removed) {
             return Some(failed(format!(
                 "the last writes of {} cannot be compared with the choice, and it has members that the \
                  choice lacks. If a force or a restore has left them out, its own writes would be lost",

@@ -165,7 +165,13 @@ fn histories(survivors: &[Survivor]) -> Vec<Vec<Directory<'_>>> {
 
 /// Fails for directories of several clusters, unless a restore or an emptied directory explains them.
 fn check_clusters(survivors: &[Survivor], histories: &[Vec<Directory<'_>>]) -> Result<()> {
-    let is_original = |it: &&Directory<'_>| !it.shows(|it| it.is_restored || it.is_log_new);
+    // A member that has joined a restored cluster shows no restore itself.
+    let is_restored = |cluster: u64| {
+        let mut all = histories.iter().flatten();
+        all.any(|it| it.report.cluster == cluster && it.shows(|it| it.is_restored))
+    };
+    let is_original =
+        |it: &&Directory<'_>| !is_restored(it.report.cluster) && !it.shows(|it| it.is_log_new);
     let mut originals = histories.iter().flatten().filter(is_original);
     let Some(first) = originals.next() else { return Ok(()) };
     if let Some(other) = originals.find(|other| other.report.cluster != first.report.cluster) {
@@ -176,7 +182,8 @@ fn check_clusters(survivors: &[Survivor], histories: &[Vec<Directory<'_>>]) -> R
         let [(first, first_cluster), (other, other_cluster)] = [first, other].map(describe);
         refuse!(
             "{first} belongs to {first_cluster}, but {other} to {other_cluster}. Their logs cannot \
-             be compared: name the directories of one cluster"
+             be compared: name the directories of one cluster. If one was restored from the other, \
+             name the restored directory too; each cluster can have writes that the other lacks"
         );
     }
     Ok(())

@@ -190,11 +190,14 @@ fn a_common_beginning_confirms_only_a_current_member() {
     alone.voters.clear();
     alone.add_configuration(members(1));
     assert_eq!(plan(&[&alone, &member(2, &old_keys)]), "1 OneHistory, restart");
-    let mut backup = snapshot(&old_keys, 1024, members(3));
-    if let SurvivorContent::Snapshot(facts) = &mut backup {
-        facts.term = 2;
+    // etcd 3.4 stores no term.
+    for term in [0, 2] {
+        let mut backup = snapshot(&old_keys, 1024, members(3));
+        if let SurvivorContent::Snapshot(facts) = &mut backup {
+            facts.term = term;
+        }
+        assert_eq!(plan_with(&[&alone], Some(backup)), "1 NoBetterBackup, restart");
     }
-    assert_eq!(plan_with(&[&alone], Some(backup)), "1 NoBetterBackup, restart");
 }
 
 #[test]
@@ -370,6 +373,14 @@ fn a_member_that_has_joined_later_does_not_hide_a_repair() {
     let restored = Unusable { why: String::new(), obstacle: Obstacle::Damage, log };
     let plan = plan_with(&[&joined[0], &joined[1]], Some(SurvivorContent::Unusable(restored)));
     assert_eq!(plan, "2 NoEarlierCluster, restart");
+}
+
+#[test]
+fn a_member_that_has_joined_a_restored_cluster_gets_a_best_guess_beside_the_old_one() {
+    let of_new_cluster = |id| Report { cluster: 7, ..member(id, "xy") };
+    let restored = with(of_new_cluster(2), |evidence| evidence.is_restored = true);
+    let plan = plan(&[&member(1, "abcd"), &restored, &of_new_cluster(3)]);
+    assert!(plan.contains("OneHistory"), "{plan}");
 }
 
 #[test]

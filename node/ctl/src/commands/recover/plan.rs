@@ -166,6 +166,7 @@ fn describe_plan(plan: &RecoveryPlan, about_others: Vec<String>) -> (Vec<String>
     lines.push(String::new());
     lines.extend(about_others);
     lines.extend(advice(plan, &replacement));
+    lines.extend(new_cluster.members_line(plan));
     lines.extend(new_cluster.distribution_line(plan.choice().host.as_deref()));
     lines.extend(indented(&new_cluster.commands));
     lines.extend(new_cluster.start_lines());

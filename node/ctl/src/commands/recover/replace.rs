@@ -113,7 +113,8 @@ impl Replacement {
             "Do not remove a member that runs: a copy of its directory looks like a stopped member.",
             "After each `member add`, move that member's old directories elsewhere, and start it with the",
             "values that the command prints. If a command is refused as unhealthy, repeat it after 5 s.",
-            "Then compare the members: `endpoint hashkv --cluster`. If a running etcd was forced or has lost",
+            "Then compare the members: `endpoint hashkv --cluster --rev R`, with the lowest revision R of",
+            "`endpoint status --cluster -w fields`. If a running etcd was forced or has lost",
             "files, a new member can get other keys, and look healthy. In that case stop all members, and",
             "repeat this command with all directories, also the old ones.",
         ];

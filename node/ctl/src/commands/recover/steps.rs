@@ -127,6 +127,19 @@ impl NewCluster {
         }
     }
 
+    /// Warns that the choice's members may not be those of today.
+    pub(super) fn members_line(&self, plan: &RecoveryPlan) -> Option<String> {
+        let count = self.members.len();
+        (count > 1 && plan.choice().snapshot().is_some()).then(|| {
+            format!(
+                "(Check the {count} members below first: the new cluster needs {} of them. A snapshot \
+                 can list members that no longer exist; after a restore, etcd 3.4 keeps the earlier \
+                 ones. Leave out their commands, and delete them from each --initial-cluster.)",
+                count / 2 + 1
+            )
+        })
+    }
+
     /// Says how the same keys reach each machine. `host` is that of the choice, if it is another one.
     pub(super) fn distribution_line(&self, host: Option<&str>) -> Option<String> {
         let host_name = host.unwrap_or("this machine");

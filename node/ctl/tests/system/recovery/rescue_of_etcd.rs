@@ -255,3 +255,12 @@ async fn the_book_moves_a_cluster_from_etcd_and_back() {
         assert_eq!(group.read(0).await.kvs, before);
     }
 }
+
+/// The database of etcd 3.4 does not show which of its members are from before a restore.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_from_a_backup_asks_for_a_check_of_its_members() {
+    let group = Group::started(&etcd(), 3, "").await;
+    group.ctl(&format!("snapshot save nightly.db --endpoints {}", group.url(1)));
+    let plan = group.ctl("recover plan nightly.db");
+    assert_has(&plan, "Check the 3 members below first: the new cluster needs 2 of them");
+}
