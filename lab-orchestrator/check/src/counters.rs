@@ -13,6 +13,10 @@ use lab_state::LabState;
 use crate::printed::PrintedLines;
 use crate::programs::ProgramFacts;
 
+/// An operation without an answer counts as unsuccessful after this time. Even a healthy cluster
+/// always has some younger ones.
+const OVERDUE_MICROS: u64 = 1_000_000;
+
 /// The members that each name of a scenario stands for.
 pub type Names = BTreeMap<String, BTreeSet<MemberNo>>;
 
@@ -560,17 +564,20 @@ impl RunCounters {
         baseline: &Baseline,
         kind: Operations,
     ) -> impl Iterator<Item = &FinishedOperation> {
-        self.done[baseline.done..].iter().filter(move |done| match kind {
-            Operations::All => true,
-            Operations::Writes => done.is_write,
-            Operations::Reads => done.is_read,
-        })
+        self.done[baseline.done..]
+            .iter()
+            .filter(move |done| is_of_kind(kind, done.is_write, done.is_read))
     }
 
-    /// The share of operations returned since the baseline that succeeded, in thousandths. `None`
-    /// when none returned.
+    /// The share of successful operations, in thousandths, among those that have returned since the
+    /// baseline, or have begun since then and are overdue. `None` when there are none.
     pub(crate) fn availability(&self, baseline: &Baseline, kind: Operations) -> Option<u64> {
-        let all = self.of_kind(baseline, kind).count() as u64;
+        let overdue = self.open.values().filter(|open| {
+            is_of_kind(kind, open.is_write, open.is_read)
+                && open.since_micros >= baseline.at_micros
+                && open.since_micros + OVERDUE_MICROS < self.state.at_micros
+        });
+        let all = (self.of_kind(baseline, kind).count() + overdue.count()) as u64;
         let ok = self.of_kind(baseline, kind).filter(|done| done.is_ok).count() as u64;
         (ok * 1000).checked_div(all)
     }
@@ -605,6 +612,14 @@ impl Baseline {
     /// The highest term with a leader at the time of the baseline.
     pub(crate) fn leader_term(&self) -> Term {
         self.leader_term
+    }
+}
+
+fn is_of_kind(kind: Operations, is_write: bool, is_read: bool) -> bool {
+    match kind {
+        Operations::All => true,
+        Operations::Writes => is_write,
+        Operations::Reads => is_read,
     }
 }
 

@@ -511,6 +511,15 @@ mod tests {
     }
 
     #[test]
+    fn a_write_that_hangs_at_the_end_of_the_period_lowers_the_availability() {
+        for (millis, judgement, share) in [(500, Valid, "100.0 %"), (1_500, Invalid, "50.0 %")] {
+            let calm = Script::new(3).up(&[1, 2, 3]).step(1).put(1, 1, "a", "1").ok(1, 2, None);
+            let script = calm.put(2, 1, "a", "2").wait(millis).step(2).step(3).step(4);
+            check("at_end = \"availability of writes >= 99%\"", &script, judgement, share);
+        }
+    }
+
+    #[test]
     fn each_kind_of_expectation_is_judged_by_its_rule() {
         for (expectation, judgement, because_has) in [
             ("always = \"up = 3\"", Valid, "for "),
