@@ -74,7 +74,11 @@ pub fn BreakPanel(props: &BreakProps) -> Html {
                 Ok(Some(Command::RemoveMember { member })) => {
                     confirmation.set(Some(Confirmation::Remove(member)))
                 }
-                Ok(Some(command)) => act.emit(Action::SendCommand(command)),
+                Ok(Some(command)) => {
+                    // The open question may not fit the member any more.
+                    confirmation.set(None);
+                    act.emit(Action::SendCommand(command));
+                }
                 Ok(None) => act.emit(Action::EditPartition(!editing)),
                 Err(_) => {}
             }

@@ -53,7 +53,11 @@ pub(super) async fn crash(environment: &Environment) -> Result<()> {
     lab_page.act_on_member(&old, "Crash").await?;
     lab_page.wait_for_process(&old, "down").await?;
     lab_page.wait_for_other_leader(&old).await?;
+    let (question, tab) = ("document.querySelector('.sure')?.textContent", &lab_page.tab);
+    lab_page.act_on_member(&old, "Wipe disk").await?;
+    tab.wait("a wipe asks first", &format!("!!{question}"), question, TIMEOUT).await?;
     lab_page.act_on_member(&old, "Restart").await?;
+    tab.wait("the restart ends the question", &format!("!{question}"), question, TIMEOUT).await?;
     lab_page.wait_for_process(&old, "up").await?;
     lab_page.wait_for_roles(1, 2).await?;
     lab_page.end().await
