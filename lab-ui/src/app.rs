@@ -297,6 +297,9 @@ impl App {
             _ if self.summary.moment_micros.is_some() => {
                 Some("this is the past: go back to now to change anything")
             }
+            (Connection::Live, true) if self.summary.is_observed() => {
+                Some("the lab only watches this cluster: nothing can be changed")
+            }
             (Connection::Live, true) => None,
             (Connection::Live, false) if self.summary.is_viewer => {
                 Some("you watch the teacher's lab: nothing can be changed")

@@ -62,7 +62,7 @@ pub(super) async fn find(dialler: &Dialler, endpoints: &[Uri]) -> Result<FoundCl
         endpoint_by_id.insert(id, origin.clone());
         match &found {
             Some((other, ..)) if *other != cluster => anyhow::bail!(
-                "use endpoints of several clusters: {origin} belongs to cluster {cluster}, \
+                "choose one of several clusters: {origin} belongs to cluster {cluster}, \
                  another endpoint to {other}"
             ),
             // Keep the list that is already known: the list of a learner is empty.

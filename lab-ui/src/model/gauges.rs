@@ -264,9 +264,13 @@ fn values(state: &LabState) -> Vec<Gauge> {
     if changes.last().is_some_and(|it| it.revision.unsigned_abs() < highest(state, revision_of)) {
         return Vec::new();
     }
-    let mut keys = Vec::from_iter(changes.iter().map(|change| &change.key));
-    keys.sort_unstable();
-    keys.dedup();
+    // Sorted by insertion, because the code of `sort` or of a set would make the page larger.
+    let mut keys = Vec::new();
+    for change in changes {
+        if let Err(at) = keys.binary_search(&&change.key) {
+            keys.insert(at, &change.key);
+        }
+    }
     let row = |key: &String| {
         let value = changes.iter().rfind(|change| change.key == *key)?.value.as_ref()?;
         Some(Gauge { is_value: true, ..Gauge::empty(&format!("{key} = {value}")).named("Key") })

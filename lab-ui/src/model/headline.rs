@@ -21,7 +21,7 @@ mod writes;
 
 use lab_state::LabState;
 
-use super::{step, wording};
+use super::{observed, step, wording};
 use cluster::Cluster;
 pub use offer::{Offer, OfferedAction};
 use writes::Writes;
@@ -78,6 +78,10 @@ pub struct Headline {
 impl Headline {
     /// Describes a state. With `fogged`, it uses only the results that clients see.
     pub fn of(state: &LabState, fogged: bool) -> Self {
+        if observed::is_observed(state) {
+            let text = "The lab sends no write, so it cannot tell whether clients can write.";
+            return Self::of_page(observed::title(state), text);
+        }
         let cluster = Cluster::of(state);
         let writes = Writes::of(state, cluster.has_faults());
         let is_refuted = writes.succeed_since_change && !step::is_on(state);
@@ -136,7 +140,7 @@ impl Headline {
         }
     }
 
-    /// Returns a headline about the page itself.
+    /// Returns a headline that does not judge writes, such as one about the page itself.
     pub(super) fn of_page(title: &'static str, text: &str) -> Self {
         Self { title, text: text.to_owned(), ..Self::default() }
     }

@@ -21,6 +21,7 @@ pub mod lens;
 pub mod logs;
 pub mod moment;
 pub mod moves;
+mod observed;
 pub mod parts;
 pub mod playback;
 pub mod quorum;

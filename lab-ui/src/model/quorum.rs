@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use lab_protocol::{Fault, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Process, gather};
 use lab_state::{DiskOrigin, LabState};
 
+use super::observed;
+
 /// One voter in the quorum meter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cell {
@@ -37,6 +39,9 @@ impl Quorum {
     /// Counts the voters of the newest committed configuration. A requested membership change does
     /// not count before it is committed.
     pub fn of(state: &LabState) -> Self {
+        if observed::is_observed(state) {
+            return Self::of_observed(state);
+        }
         let (voters, voter_count) = voters(state);
         let up = gather::to_set(voters.iter().copied().filter(|&no| is_up(state, no)));
         let working = gather::to_set(up.iter().copied().filter(|&no| works(state, no)));
@@ -76,6 +81,22 @@ impl Quorum {
             more => format!("{words}. {more} learners do not count"),
         };
         Self { cells, needed, learners, words, lost }
+    }
+
+    /// Counts only the voters that answer the lab.
+    fn of_observed(state: &LabState) -> Self {
+        let (voters, all) = voters(state);
+        let answering =
+            voters.iter().filter(|no| state.members.get(no).is_some_and(observed::answers)).count();
+        let needed = all / 2 + 1;
+        let cell = |index| if index < answering { Cell::Together } else { Cell::Gone };
+        Self {
+            cells: (0..all).map(cell).collect(),
+            needed,
+            learners: state.configuration.learners.len(),
+            words: format!("the lab reaches {answering} of {all}, {needed} needed"),
+            lost: answering < needed,
+        }
     }
 }
 

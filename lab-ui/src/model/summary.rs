@@ -363,6 +363,11 @@ impl Summary {
         self.save_lines.get(index).cloned()
     }
 
+    /// Whether the lab only observes the cluster.
+    pub fn is_observed(&self) -> bool {
+        self.engine == Some(EngineKind::Observed)
+    }
+
     /// Returns the member with this number.
     pub fn member(&self, no: MemberNo) -> Option<&MemberSummary> {
         self.members.iter().find(|member| member.no == no)
@@ -394,7 +399,7 @@ fn members(state: &LabState) -> Vec<MemberSummary> {
                 Some((role, term)) => format!("{}, term {term}", wording::role(role)),
                 None => "no status yet".to_owned(),
             };
-            let label = format!("{no}: {role_and_term}; {}", wording::process(member));
+            let label = format!("{no}: {role_and_term}; {}", wording::process(state, member));
             let isolated = is_isolated(state, no);
             let id = member.id.map(|(id, _)| id.0);
             let standing = member.standing;
@@ -411,7 +416,7 @@ fn is_isolated(state: &LabState, no: MemberNo) -> bool {
 }
 
 fn rows(state: &LabState, no: MemberNo, member: &MemberState) -> Vec<(&'static str, String)> {
-    let process = wording::process(member);
+    let process = wording::process(state, member);
     let Some(status) = &member.status else {
         return vec![("Role", "n/a".to_owned()), ("Process", process)];
     };
@@ -424,21 +429,29 @@ fn rows(state: &LabState, no: MemberNo, member: &MemberState) -> Vec<(&'static s
             format!("{}, term {}", wording::role(status.role), status.term)
         }
     };
-    let mut rows = vec![
-        ("Role", role),
-        ("Votes", votes(state, no, status)),
-        ("Its leader", leader),
-        (
-            "Log",
-            format!(
-                "last entry {}, committed {}, applied {}",
-                status.last, status.commit, status.applied
-            ),
-        ),
-        ("fsync, last", wording::latency(status.fsync_last_micros.into())),
-        ("Waiting here", waiting(status)),
-        ("Process", process),
-    ];
+    let log = format!(
+        "last entry {}, committed {}, applied {}",
+        status.last, status.commit, status.applied
+    );
+    let mut rows = match EngineKind::of(&state.engine) {
+        EngineKind::RaftNode | EngineKind::Simulation => vec![
+            ("Role", role),
+            ("Votes", votes(state, no, status)),
+            ("Its leader", leader),
+            ("Log", log),
+            ("fsync, last", wording::latency(status.fsync_last_micros.into())),
+            ("Waiting here", waiting(status)),
+        ],
+        // The status of etcd's API has no vote, no time of a sync and no queue.
+        EngineKind::Etcd | EngineKind::Observed => vec![
+            ("Role", role),
+            ("Its leader", leader),
+            ("Log", log),
+            ("Revision", status.revision.0.to_string()),
+            ("Size", wording::bytes(status.state_bytes)),
+        ],
+    };
+    rows.push(("Process", process));
     match member.telemetry {
         TelemetryState::Live => {}
         TelemetryState::Quiet | TelemetryState::Lost => {

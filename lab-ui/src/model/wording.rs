@@ -6,6 +6,8 @@ use lab_protocol::{
 use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{FrameKind, Role};
 
+use super::observed;
+
 /// Returns the name of a role.
 pub fn role(role: Role) -> &'static str {
     match role {
@@ -119,8 +121,13 @@ pub fn message(kind: FrameKind, refused: bool) -> &'static str {
     }
 }
 
+/// Returns the short words for a member that was never seen running.
+pub fn planned_word(state: &LabState) -> &'static str {
+    if observed::is_observed(state) { "not reached" } else { "not started" }
+}
+
 /// Describes the condition of a member's process.
-pub fn process(member: &MemberState) -> String {
+pub fn process(state: &LabState, member: &MemberState) -> String {
     match &member.process {
         // A member that was down before its removal ended for another reason.
         Process::Down { wiped: false, .. }
@@ -128,6 +135,7 @@ pub fn process(member: &MemberState) -> String {
         {
             "ended, because it was removed".to_owned()
         }
+        Process::Planned if observed::is_observed(state) => "not reached".to_owned(),
         Process::Planned => "not started yet".to_owned(),
         Process::Up { pid } => match member.telemetry {
             TelemetryState::Live => format!("up{}", pid_text(*pid)),

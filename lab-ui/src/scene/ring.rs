@@ -267,7 +267,7 @@ fn draw_text(
         let runs = matches!(member.process, Process::Up { .. });
         let (text, colour) = match fault.filter(|_| runs) {
             Some(kind) => (kind, Colour::Fault),
-            None => short_text(member),
+            None => short_text(view.state, member),
         };
         // The circle of a member that is down has a cross instead of its name.
         let text = match member.process {
@@ -321,7 +321,8 @@ fn draw_text(
             }
         }
         (Process::Planned, _) => {
-            picture.text(line(0.0), "not started", ROLE_FACE, Colour::Muted, align);
+            let word = wording::planned_word(view.state);
+            picture.text(line(0.0), word, ROLE_FACE, Colour::Muted, align);
             picture.text(line(1.0), "n/a", TERM_FACE, Colour::Muted, align);
         }
         (Process::Up { .. }, None) => {
@@ -352,14 +353,14 @@ fn draw_text(
 }
 
 /// Returns the short text beside a member in a ring of many members.
-fn short_text(member: &MemberState) -> (&'static str, Colour) {
+fn short_text(state: &LabState, member: &MemberState) -> (&'static str, Colour) {
     match (&member.process, &member.status) {
         _ if member.standing == Standing::Removed => ("removed", Colour::Muted),
         (Process::Down { ended, wiped, .. }, _) => {
             (wording::down_word(ended, *wiped), Colour::Fault)
         }
         (Process::Paused { .. }, _) => ("paused", Colour::Fault),
-        (Process::Planned, _) => ("not started", Colour::Muted),
+        (Process::Planned, _) => (wording::planned_word(state), Colour::Muted),
         (Process::Up { .. }, None) => ("n/a", Colour::Muted),
         (Process::Up { .. }, Some(status)) => (wording::role(status.role), Colour::Ink),
     }

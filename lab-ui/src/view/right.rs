@@ -61,13 +61,13 @@ pub fn Right(props: &RightProps) -> Html {
                 <Inspector save={summary.save_line(member.no)} {member} disabled_reason={*disabled_reason}
                     on_action={on_action.clone()} />
             }
-            if summary.has_state {
+            if summary.has_state && !summary.is_observed() {
                 <Links members={current_members} links={summary.links.clone()} disabled_reason={*disabled_reason}
                     on_action={on_action.clone()} />
             }
             <h2 class="heading story-heading"><span>{"What happened"}</span></h2>
             <Story lines={summary.story.clone()} on_action={on_action.clone()} />
-            if summary.has_state {
+            if summary.has_state && !summary.is_observed() {
                 <Counters writes={summary.writes} leaders={summary.leaders_in_a_term} />
             }
         </aside>

@@ -190,7 +190,7 @@ fn render_past(summary: &Summary, at_micros: u64, on_action: &Callback<Action>) 
 fn hint(summary: &Summary, has_new_recovery: bool) -> Html {
     let asks = summary.lesson.as_ref().is_some_and(|lesson| lesson.began_at_micros.is_none());
     let (is_news, text) = match summary.leader {
-        _ if asks => (false, ""),
+        _ if asks || summary.is_observed() => (false, ""),
         _ if summary.may_command && !summary.step.held.is_empty() => {
             (true, "Click a waiting message to deliver it.")
         }

@@ -1,14 +1,16 @@
 //! Plays scripts of events, and checks each kind of sentence of the headline.
 
 use lab_protocol::{
-    Answer, Call, ClientNo, Command, Ended, Event, Fault, Integrity, Link, LinkCondition, MemberNo,
-    Numbered, OpId, Outcome, Process, SnapshotFile, WorkloadSpec,
+    Answer, Call, ClientNo, Command, Ended, EngineKind, Event, Fault, Integrity, Link,
+    LinkCondition, MemberNo, Numbered, OpId, Outcome, Process, SnapshotFile, TelemetryState,
+    WorkloadSpec,
 };
 use lab_state::Pace;
 use node_protocol::{ClusterId, MemberId, Role, Status, Term};
 
 use super::*;
 use crate::model::fixtures::{plan, run_started};
+use crate::model::quorum::Quorum;
 use crate::model::{Connection, Summary};
 
 /// A lab with three voters.
@@ -534,7 +536,11 @@ fn a_wiped_member_is_replaced_and_never_restarted() {
     );
     let mut lab = Lab::healthy();
     lab.crash(3).pass(9).configure(&[1, 2], &[]);
-    assert_eq!(wording::process(&lab.state.members[&M3]), "ended, code 1", "not by its removal");
+    assert_eq!(
+        wording::process(&lab.state, &lab.state.members[&M3]),
+        "ended, code 1",
+        "not by its removal"
+    );
     let mut lab = Lab::healthy();
     let remove = OfferedAction::Commands(vec![Command::RemoveMember { member: M3 }]);
     assert_eq!(lab.wipe(3).headline().offers[0].action, remove);
@@ -659,4 +665,24 @@ fn only_a_user_who_can_act_and_has_no_guide_gets_a_button() {
         assert_eq!(line(&headline), expected);
         assert!(headline.hint.starts_with(hint) && headline.hint.is_empty() == hint.is_empty());
     }
+}
+
+#[test]
+fn of_an_observed_cluster_only_the_members_that_answer_count() {
+    let mut lab = Lab::started();
+    lab.state.engine = EngineKind::observed("3.4.23");
+    let silence = |member| Event::Telemetry { member, feed: TelemetryState::Quiet };
+    let check = |lab: &Lab, title: &str, answering: u8| {
+        let headline = Headline::of(&lab.state, false);
+        assert_eq!((headline.title, headline.offers), (title, Vec::new()));
+        let words = format!("the lab reaches {answering} of 3, 2 needed");
+        assert_eq!(Quorum::of(&lab.state).words, words);
+    };
+    for member in [M1, M2, M3] {
+        lab.event(Event::Telemetry { member, feed: TelemetryState::Live });
+    }
+    check(lab.elect(1, 2), "A leader is reported", 3);
+    check(lab.report(3, Role::Follower, 2, None), "Only some report a leader", 3);
+    check(lab.event(silence(M1)).event(silence(M2)), "No leader is reported", 1);
+    check(lab.event(silence(M3)), "No member answers", 0);
 }
