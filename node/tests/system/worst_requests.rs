@@ -22,6 +22,10 @@ use super::gateway::member::Member;
 /// Number of keys with a small value, for each megabyte of large values.
 const SMALL_KEYS_PER_MEGABYTE: usize = 512;
 
+/// How long the second client is watched beside one request. etcd 3.4 needs many minutes for
+/// [`Worst::DeletionOfAll`]. The limit can only lower the wait that is measured for etcd.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Worst {
@@ -307,7 +311,8 @@ impl Attacked {
             runtime.unwrap().block_on(second_client(url, &token, begin))
         });
         let running = begun.await;
-        let result = Box::pin(self.send(worst)).await;
+        let result = tokio::time::timeout(REQUEST_TIMEOUT, Box::pin(self.send(worst))).await;
+        let result = result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
         drop(running);
         (result, second.await.unwrap())
     }

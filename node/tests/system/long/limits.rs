@@ -17,6 +17,9 @@ const MEGABYTES: usize = 200;
 /// A wait that needs no comparison with etcd.
 const SHORT_WAIT: Duration = Duration::from_millis(100);
 
+/// The wait of a client that gets an error.
+const NEVER_SERVED: Duration = Duration::MAX;
+
 fn peak_mebibytes(member: &Member) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", member.process.id())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -36,7 +39,10 @@ async fn median_wait(
         }
         waits.push(match is_ours {
             true => cluster.check(row).await,
-            false => cluster.suffer(row.0).await.1.unwrap_or(Duration::MAX),
+            false => cluster.suffer(row.0).await.1.unwrap_or_else(|status| {
+                println!("{:?}: on etcd the second client fails: {}", row.0, status.message());
+                NEVER_SERVED
+            }),
         });
     }
     waits.sort();
@@ -66,6 +72,9 @@ pub(super) async fn worst_requests() {
     let mut too_slow = Vec::new();
     for (row, wait) in long_waits {
         let on_etcd = median_wait(&mut etcd, row, false).await;
+        if on_etcd == NEVER_SERVED {
+            continue;
+        }
         let ratio = wait.div_duration_f64(on_etcd);
         println!("{:?}: {ratio:.2} times the wait on etcd, {on_etcd:.0?}", row.0);
         too_slow.extend((ratio > 1.5).then_some(row.0));
