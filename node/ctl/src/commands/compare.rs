@@ -21,6 +21,7 @@ const MAX_PAGE_KEYS: i64 = 4096;
 
 pub(super) type Keys<'a> = LocalBoxStream<'a, Result<KeyValue, Failure>>;
 
+/// Returns the keys of a backup as a stream.
 pub(super) fn of_backup(keys: &SortedKeys) -> Keys<'_> {
     stream::iter(keys.iter()).err_into().boxed_local()
 }
@@ -56,6 +57,7 @@ pub(super) async fn hash_of_keys(client: &Client, revision: i64) -> Result<[u8; 
     Ok(hash.finalize().into())
 }
 
+/// Adds a key with its value, revisions, version and lease.
 pub(super) fn add_to_hash(hash: &mut Sha256, pair: &KeyValue) {
     let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
     for number in
