@@ -20,6 +20,7 @@
 //! and `server/wal/decoder.go` of 3.5.
 
 mod alarms;
+mod early_leases;
 mod frames;
 mod guards;
 mod keys;

@@ -15,6 +15,7 @@ use pb::request_op::Request as Operation;
 use prost::Message as _;
 
 use super::alarms::{AlarmId, Disarmed};
+use super::early_leases::EarlyLeases;
 use super::keys::Keys;
 use super::ranges::End;
 use super::request::{Caller, KeyRequest, Request, UserRequest, operations};
@@ -41,6 +42,7 @@ pub(super) struct Replay {
     keys: Keys,
     users: Users,
     leases: BTreeMap<i64, Lease>,
+    pub(super) early_leases: EarlyLeases,
     alarms: BTreeSet<AlarmId>,
     /// Those of them that the database lacks.
     restored_alarms: Vec<Disarmed>,
@@ -73,6 +75,7 @@ impl Replay {
             keys,
             users: Users::load(database, version)?,
             leases: database.leases()?,
+            early_leases: EarlyLeases::default(),
             alarms: database.alarms()?.iter().map(|alarm| (alarm.kind, alarm.member)).collect(),
             restored_alarms: Vec::new(),
             refusing_restored_alarm: None,
@@ -150,18 +153,24 @@ impl Replay {
             }
             _ if !is_applied => {}
             Request::Users(request) => self.users.apply(request),
-            Request::Keys(request) => self.perform(request)?,
+            Request::Keys(request) => {
+                let before = self.revision();
+                self.perform(&request)?;
+                self.keys.finish_request();
+                if self.version < "3.5" {
+                    self.early_leases.add(&request, self.keys.revision > before);
+                }
+            }
         }
-        self.keys.finish_request();
         Ok(())
     }
 
-    fn perform(&mut self, request: KeyRequest) -> Result<()> {
+    fn perform(&mut self, request: &KeyRequest) -> Result<()> {
         match request {
-            KeyRequest::Put(put) => self.keys.put(&put)?,
+            KeyRequest::Put(put) => self.keys.put(put)?,
             KeyRequest::Delete(delete) => self.keys.delete(&delete.key, &delete.range_end)?,
             KeyRequest::Txn(txn) => {
-                for (operation, _) in self.chosen(&txn, false) {
+                for (operation, _) in self.chosen(txn, false) {
                     match operation {
                         Operation::RequestPut(put) => self.keys.put(put)?,
                         Operation::RequestDeleteRange(it) => {
@@ -172,7 +181,7 @@ impl Replay {
                 }
             }
             KeyRequest::Compact(compact) => self.compacted = self.compacted.max(compact.revision),
-            KeyRequest::Grant(pb::LeaseGrantRequest { id, ttl }) => {
+            &KeyRequest::Grant(pb::LeaseGrantRequest { id, ttl }) => {
                 let ttl_seconds = ttl.max(MIN_TTL_SECONDS);
                 self.leases.entry(id).or_insert(Lease { id, ttl_seconds, ..Lease::default() });
             }
@@ -190,7 +199,7 @@ impl Replay {
                 AlarmAction::Get => {}
             },
             KeyRequest::Checkpoints(checkpoints) => {
-                for checkpoint in checkpoints.leases {
+                for checkpoint in &checkpoints.leases {
                     if let Some(lease) = self.leases.get_mut(&checkpoint.id) {
                         lease.remaining_ttl_seconds = checkpoint.remaining_seconds;
                     }

@@ -177,16 +177,7 @@ impl Rescue {
             }
             Ok(())
         })?;
-        if let Some(alarm) = replay.refusing_restored_alarm {
-            report.damage.push(Damage::blocking(format!(
-                "disarmed alarm: {} lacks an alarm that has refused later entries, so a start of etcd \
-                 3.4 would apply them; they are left out",
-                database.name
-            )));
-            if !alarm.is_proven {
-                evidence.trust = evidence.trust.min(Trust::Unproven);
-            }
-        }
+        report_early_changes(&replay, &database.name, &mut report, &mut evidence);
         if self.keep_history {
             replay.keep_history(&database);
         }
@@ -285,6 +276,31 @@ impl Rescue {
             return Err(refusal(&report.damage));
         }
         members::describe(report, log, snap.as_ref().map(|(_, snap)| snap), database.members()?)
+    }
+}
+
+/// Reports changes that etcd 3.4 has stored without a new index, if earlier entries depend on them.
+fn report_early_changes(
+    replay: &Replay,
+    database: &str,
+    report: &mut Report,
+    evidence: &mut Evidence,
+) {
+    if let Some(alarm) = replay.refusing_restored_alarm {
+        report.damage.push(Damage::blocking(format!(
+            "disarmed alarm: {database} lacks an alarm that has refused later entries, so a start of \
+             etcd 3.4 would apply them; they are left out"
+        )));
+        if !alarm.is_proven {
+            evidence.trust = evidence.trust.min(Trust::Unproven);
+        }
+    }
+    if let Some(lease) = replay.early_leases.found {
+        report.damage.push(Damage::blocking(format!(
+            "lease used before its grant: a replay on {database} applies a put with lease {lease:x} \
+             that etcd may have refused, and so does a start of etcd 3.4"
+        )));
+        evidence.trust = evidence.trust.min(Trust::Unproven);
     }
 }
 

@@ -264,3 +264,23 @@ async fn a_plan_from_a_backup_asks_for_a_check_of_its_members() {
     let plan = group.ctl("recover plan nightly.db");
     assert_has(&plan, "Check the 3 members below first: the new cluster needs 2 of them");
 }
+
+/// etcd 3.4 stores the lease, but keeps the index of the last put before it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_put_before_the_grant_of_its_lease_is_not_replayed_with_a_promise() {
+    let old = Group::started(&etcd(), 1, "").await;
+    old.ctl("snapshot save old.db");
+    // After a restore the log is not whole, so it cannot be replayed alone.
+    let mut group = old.restored(&etcd(), "old.db");
+    let revision = group.put(1, "key", "good").await;
+    group.refuses("put key refused --lease 7", "lease not found");
+    let grant = pb::LeaseGrantRequest { id: 7, ttl: 600 };
+    pb::lease_client::LeaseClient::new(group.channel(1)).lease_grant(grant).await.unwrap();
+    group.ctl("snapshot save stored.db");
+    group.crash(1);
+    let plan = group.json("recover plan m1.etcd");
+    let is_right = plan["survivors"][0]["member"]["revision"] == revision;
+    assert_eq!(plan.to_string().contains("lease used before its grant"), !is_right, "{plan:#}");
+    assert_eq!(plan["restartIsEnough"], is_right, "{plan:#}");
+    assert!(is_right || plan["hasEveryAcknowledgedWrite"] == false, "{plan:#}");
+}
