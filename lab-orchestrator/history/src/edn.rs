@@ -127,16 +127,21 @@ fn entry(line: usize, mut value: Edn<'_>) -> Result<Option<Entry<'_>>, InputErro
     let missing = |name: &str| InputError::at(line, format!("the entry has no `:{name}`"));
     let no_process = "the entry has no `:process`; the lab cannot judge the models that need none, \
                       such as `long-fork` and `comments`";
+    let entry_type = take("type");
     let process = match &take("process").ok_or_else(|| InputError::at(line, no_process))? {
         Edn::Int(process) => process.to_string(),
-        Edn::Str(name) if name.trim_start_matches(':') != "nemesis" => name.to_string(),
-        Edn::Key(_) | Edn::Str(_) => return Ok(None),
+        Edn::Key(name) | Edn::Str(name) if is_nemesis(name) => return Ok(None),
+        // A nemesis with another name has only such entries. For a client they equal no completion.
+        Edn::Key(_) if entry_type.as_ref().and_then(word).is_none_or(|name| name == "info") => {
+            return Ok(None);
+        }
+        Edn::Key(name) | Edn::Str(name) => name.to_string(),
         other => {
             let cause = format!("`:process` is {other}, but must be a number");
             return Err(InputError::at(line, cause));
         }
     };
-    let entry_type = take("type").ok_or_else(|| missing("type"))?;
+    let entry_type = entry_type.ok_or_else(|| missing("type"))?;
     let value = take("value").unwrap_or(Edn::Nil);
     // Elle needs no function, because all its operations are transactions.
     let has_steps =
@@ -150,6 +155,11 @@ fn entry(line: usize, mut value: Edn<'_>) -> Result<Option<Entry<'_>>, InputErro
         key: take("key").filter(|key| *key != Edn::Nil),
         value,
     }))
+}
+
+/// Returns whether a process with this name injects faults, and so is no client.
+pub(crate) fn is_nemesis(process: &str) -> bool {
+    process.trim_start_matches(':').eq_ignore_ascii_case("nemesis")
 }
 
 /// Returns a keyword in lower case. JSON has strings in place of keywords.

@@ -10,7 +10,7 @@
 
 use clojure_reader::edn::Edn;
 
-use crate::edn::{Forms, function_name, read_type};
+use crate::edn::{Forms, function_name, is_nemesis, read_type};
 use crate::entry::{Entry, EntryType, InputError};
 use crate::text::plain_edn;
 
@@ -21,8 +21,24 @@ pub(crate) fn is_log(text: &str) -> bool {
 
 /// Returns the operations in plain EDN, each in its line. All other lines become empty.
 pub(crate) fn operations(text: &str) -> Result<String, InputError> {
+    check_one_test(text)?;
     let plain = |(number, line)| Ok(plain_edn(operation(line).unwrap_or_default(), number)? + "\n");
     (1..).zip(text.lines()).map(plain).collect()
+}
+
+/// Refuses a console with the operations of several tests, because each begins with an empty database.
+fn check_one_test(text: &str) -> Result<(), InputError> {
+    let mut lines = (1..).zip(text.lines()).skip_while(|(_, line)| operation(line).is_none());
+    let begins_test = |line: &str| line.contains("jepsen.core") && line.contains("Running test");
+    match lines.find(|(_, line)| begins_test(line)) {
+        Some((number, _)) if lines.any(|(_, line)| operation(line).is_some()) => {
+            Err(InputError::at(
+                number,
+                "another test begins here; split the file, or judge the history.edn of each test",
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Reads the entries of all clients.
@@ -36,7 +52,7 @@ pub(crate) fn entries(text: &str) -> Result<Vec<Entry<'_>>, InputError> {
     Ok(entries)
 }
 
-/// Returns the part of a line that begins with the number of a client.
+/// Returns the part of a line that begins with a client.
 fn operation(line: &str) -> Option<&str> {
     if line.trim_start().starts_with(['{', '[', '(', ';']) {
         return None;
@@ -45,8 +61,13 @@ fn operation(line: &str) -> Option<&str> {
     let logged = ["jepsen.util", "jepsen.print"].iter().find_map(|logger| line.split_once(logger));
     let rest = logged.map_or(line, |(_, rest)| rest).trim_start().trim_start_matches(['-', ':']);
     let mut words = rest.split_whitespace();
-    words.next()?.parse::<i64>().ok()?;
+    let process = words.next()?;
     let entry_type = words.next()?.strip_prefix(':')?;
+    if process.parse::<i64>().is_err() {
+        // A client with a name must be refused, not skipped. `:type :invoke` is part of a printed map.
+        let is_client = entry_type == "invoke" && process != "type" && !is_nemesis(process);
+        return (is_client && words.next()?.starts_with(':')).then_some(rest);
+    }
     (logged.is_some() || EntryType::named(entry_type).is_some()).then_some(rest)
 }
 

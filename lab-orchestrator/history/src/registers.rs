@@ -126,6 +126,11 @@ fn effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputError> {
             End::Ok(found) => Effect::Read(value(found)),
             End::Fail | End::Unknown => return Ok(None),
         },
+        ("write" | "put", Edn::Nil) if matches!(operation.end, End::Ok(Edn::Int(_))) => {
+            return Err(operation.input_error(
+                "this writes nil, but its completion has a number: put the written value into both",
+            ));
+        }
         ("write" | "put", argument) => Effect::Write(value(argument)),
         ("cas", Edn::Vector(pair)) if pair.len() == 2 => {
             Effect::Cas(value(&pair[0]), value(&pair[1]))

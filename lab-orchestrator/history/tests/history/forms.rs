@@ -110,6 +110,20 @@ INFO  jepsen.util - 2\t:ok\t:read\t4
 ";
     check(text, Valid, "1 writes and 2 reads", &[]);
     check(&text.replace("\t4", "\t5"), Invalid, ":read 5 by client 2", &[2, 4, 9, 10]);
+    check_error(&text.repeat(2), "another test begins here");
+    check(&format!("{text}INFO  jepsen.core - Running test\n :type :invoke :f"), Valid, "", &[]);
+    check_error(&text.replace("- 2", "- :reader"), "the client is not a number");
+}
+
+#[test]
+fn a_client_with_a_keyword_as_its_name_is_judged() {
+    let text = STALE.replace(":process 1", ":process :reader").replace(":nemesis", ":faults");
+    check(&text, Invalid, ":read 1 by client reader", &[3, 5, 6, 7]);
+}
+
+#[test]
+fn a_number_that_is_only_in_the_completion_of_a_write_is_refused() {
+    check_error(&STALE.replacen(":value 2", ":value nil", 1), "put the written value into both");
 }
 
 #[test]
