@@ -30,8 +30,8 @@ pub use wording::{format_duration, join_names};
 
 use crate::{LabState, tape::Gap};
 use lab_protocol::{
-    Authentication, Command, CommandId, CommandSource, DrillEvent, Event, Link, LinkCondition,
-    MemberNo, MemberPlan, SIMULATION, WorkloadSpec,
+    Authentication, Command, CommandId, CommandSource, DrillEvent, EngineKind, Event, Link,
+    LinkCondition, MemberNo, MemberPlan, WorkloadSpec,
 };
 
 /// Maximum number of lines. The oldest are dropped.
@@ -168,12 +168,13 @@ impl Story {
         match event {
             Event::RunStarted { members, engine, seed, .. } => {
                 let names = join_names(members.iter().map(|plan| plan.member));
-                let text = match engine.as_str() {
-                    SIMULATION => format!(
+                let text = match EngineKind::of(engine) {
+                    EngineKind::Simulation => format!(
                         "A new cluster: {names}. It is a simulation with seed {seed}: the members \
                          run the real code; time, network and disks are simulated."
                     ),
-                    engine => {
+                    EngineKind::Observed => format!("The lab observes a cluster: {names}."),
+                    EngineKind::RaftNode | EngineKind::Etcd => {
                         format!("A new cluster: {names}. Each is a real process of {engine}.")
                     }
                 };

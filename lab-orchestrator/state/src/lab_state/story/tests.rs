@@ -4,7 +4,8 @@ use node_protocol::{ClusterId, Index, MemberId, telemetry::Traced};
 
 use super::*;
 use lab_protocol::{
-    CheckResult, Ended, Judgement, LinkCondition, MemberPlan, MixSpec, Numbered, Process, Verdict,
+    CheckResult, Ended, Judgement, LinkCondition, MemberPlan, MixSpec, Numbered, Process,
+    SIMULATION, Verdict,
 };
 
 struct TestLab {
@@ -450,4 +451,20 @@ fn the_round_trip_of_a_scenario_is_no_fault() {
     lab.event(Event::Step { number: 1, text: "delay".into() });
     set(&mut lab, delayed(20));
     assert!(!lab.state.is_link_usual(delayed(20)), "a delay in a step is a fault");
+}
+
+#[test]
+fn an_observed_cluster_is_not_called_new() {
+    let mut lab = TestLab::new();
+    let member = MemberNo(1);
+    lab.event(Event::RunStarted {
+        run: String::new(),
+        seed: 0,
+        version: String::new(),
+        engine: EngineKind::observed("3.5.0"),
+        token: String::new(),
+        wall_millis: 0,
+        members: vec![MemberPlan { member, client_url: String::new(), peer_url: String::new() }],
+    });
+    assert_eq!(lab.tail(1), ["The lab observes a cluster: m1."]);
 }
