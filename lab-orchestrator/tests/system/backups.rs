@@ -2,6 +2,7 @@
 //! process ends with the lab, even if the lab is killed.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use testkit::{Process, program, wait_for};
@@ -24,4 +25,20 @@ fn a_lab_takes_backups_until_it_is_killed() {
     let tool = wait_for("raft-ctl", || children(lab.id()).into_iter().find(is_tool));
     lab.crash();
     wait_for("the end of raft-ctl", || !is_running(tool.pid));
+}
+
+/// The task of the drill DR-10 offers this way.
+#[test]
+fn the_variable_backup_leads_to_the_users_own_backups() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let script = folder.path().join("solve.sh");
+    let text = "#!/bin/sh -e\nraft-ctl --endpoints $M1 backup --once\n";
+    fs::write(&script, text).expect("written");
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o700)).expect("executable");
+    let mut command = Command::new(program("raft-lab"));
+    command.current_dir(&folder).args(["run", "backup-policy", "--solution"]).arg(&script);
+    let output = command.output().expect("raft-lab runs");
+    // The cluster was restored, but a single backup is too old.
+    let verdict = String::from_utf8_lossy(&output.stdout);
+    assert!(verdict.contains("One backup was taken, and then none"), "{output:?}");
 }

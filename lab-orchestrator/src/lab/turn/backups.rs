@@ -201,6 +201,14 @@ impl Backups {
     }
 }
 
+/// Returns the folder of the backups if only the user's own `raft-ctl backup` can have filled it.
+pub(super) fn users_folder(lab: &Context) -> Option<&'static str> {
+    let is_unused = lab
+        .journal
+        .with_state(|state| state.backups.every_millis == 0 && state.backups.taken.is_empty());
+    (is_unused && lab.parts.directory.desk().ok()?.join(FOLDER).is_dir()).then_some(FOLDER)
+}
+
 /// One process `raft-ctl backup`.
 struct BackupTool {
     program: PathBuf,

@@ -10,6 +10,7 @@ use lab_terminal::{
 };
 use tokio::task::JoinSet;
 
+use super::backups::users_folder;
 use super::context::Context;
 use super::run_blocking;
 use super::tools::{installed_program, run_tool};
@@ -127,6 +128,11 @@ impl Terminal {
         lab.journal
             .with_state(|state| variables.add_state(state, &lab.parts.plans, &running, added_id));
         variables.exported.clone_from(&self.exported);
+        if !self.exported.contains_key("BACKUP")
+            && let Some(folder) = users_folder(lab)
+        {
+            variables.values.insert("BACKUP".to_owned(), folder.to_owned());
+        }
         variables
     }
 

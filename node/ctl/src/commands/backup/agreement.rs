@@ -12,26 +12,32 @@ use tonic::{Code, Status};
 
 use crate::client::{Client, Timeout};
 use crate::commands::compare::hash_of_keys;
-use crate::failure::{error_text, print_error};
+use crate::failure::error_text;
 
 /// Time in which a member must hash its whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Compares members that have reached `revision`. If they differ, returns for each one whether it is
-/// outside the largest group with equal keys. Warns of each member that cannot be compared.
-pub(super) async fn find_minority(members: &[&Client], revision: i64) -> Option<Vec<bool>> {
-    if members.len() < 2 || have_one_history(members, revision).await {
+/// outside the largest group with equal keys. Adds each member that cannot be compared to `errors`.
+pub(super) async fn find_minority(
+    members: &[&Client],
+    revision: i64,
+    errors: &mut Vec<String>,
+) -> Option<Vec<bool>> {
+    let mut hash_errors = Vec::new();
+    if members.len() < 2 || have_one_history(members, revision, &mut hash_errors).await {
+        errors.append(&mut hash_errors);
         return None;
     }
-    let read = async |member: &&Client| {
-        let hash = hash_of_keys(member, revision).await;
-        hash.inspect_err(|failure| warn(member, &failure.text)).ok()
-    };
-    minority(&join_all(members.iter().map(read)).await)
+    let hashes = join_all(members.iter().map(|member| hash_of_keys(member, revision))).await;
+    for (member, hash) in members.iter().zip(&hashes) {
+        errors.extend(hash.as_ref().err().map(|failure| not_compared(member, &failure.text)));
+    }
+    minority(&Vec::from_iter(hashes.into_iter().map(Result::ok)))
 }
 
-/// Whether all members that answer give the same hash.
-async fn have_one_history(members: &[&Client], revision: i64) -> bool {
+/// Whether all members that answer give the same hash. Adds the others to `errors`.
+async fn have_one_history(members: &[&Client], revision: i64, errors: &mut Vec<String>) -> bool {
     let ask = async |member: &&Client| {
         let call = member.hash_kv(Timeout::Never, pb::HashKvRequest { revision });
         let answer = member.run_within(HASH_TIMEOUT, call).await;
@@ -42,17 +48,15 @@ async fn have_one_history(members: &[&Client], revision: i64) -> bool {
         match answer {
             Ok(answer) => hashes.push(answer.hash),
             Err(status) if status.code() == Code::OutOfRange => return false,
-            Err(status) => warn(member, &error_text(&status)),
+            Err(status) => errors.push(not_compared(member, &error_text(&status))),
         }
     }
     hashes.iter().all(|hash| *hash == hashes[0])
 }
 
-fn warn(member: &Client, why: &str) {
+fn not_compared(member: &Client, why: &str) -> String {
     let endpoint = member.endpoints().join(",");
-    print_error(&format!(
-        "warning: the keys of {endpoint} were not compared with the others: {why}"
-    ));
+    format!("the keys of {endpoint} were not compared with the others: {why}")
 }
 
 /// Returns `None` if all known hashes are equal.

@@ -180,7 +180,12 @@ impl Schedule<'_> {
             return Ok(None);
         }
         let mut doubtful = None;
-        let sources = self.stop.run_until_signal(find_sources(&self.context.client)).await?;
+        let mut not_compared = Vec::new();
+        let finding = find_sources(&self.context.client, &mut not_compared);
+        let sources = self.stop.run_until_signal(finding).await?;
+        for why in not_compared {
+            report_error(period, why);
+        }
         for (endpoint, source) in sources {
             let why = match source {
                 Err(why) => why,

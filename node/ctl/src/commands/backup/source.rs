@@ -32,8 +32,12 @@ pub(super) struct Source {
 }
 
 /// Asks all endpoints for their status at the same time. Returns voters before learners, and higher
-/// revisions first. Equal endpoints keep their order. Endpoints that failed come last.
-pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source, String>)> {
+/// revisions first. Equal endpoints keep their order. Endpoints that failed come last. Adds each
+/// member whose keys cannot be compared to `errors`.
+pub(super) async fn find_sources(
+    client: &Client,
+    errors: &mut Vec<String>,
+) -> Vec<(String, Result<Source, String>)> {
     let calls = client.endpoints().iter().map(|endpoint| async {
         (endpoint.clone(), Source::connect(client.for_endpoint(endpoint), endpoint).await)
     });
@@ -42,7 +46,7 @@ pub(super) async fn find_sources(client: &Client) -> Vec<(String, Result<Source,
     found.iter_mut().flat_map(|(_, source)| source).for_each(|it| it.has_no_voter = has_no_voter);
     let mut sources = Vec::from_iter(found.iter_mut().flat_map(|(_, source)| source));
     compare_revisions(&mut sources).await;
-    compare_keys(&mut sources).await;
+    compare_keys(&mut sources, errors).await;
     found.sort_by_key(|(_, source)| {
         Reverse(source.as_ref().ok().map(|it| (!it.is_learner, !it.is_outvoted, it.revision)))
     });
@@ -89,7 +93,7 @@ async fn compare_revisions(sources: &mut [&mut Source]) {
 }
 
 /// Marks all members if the voters that have the newest revision differ in their keys.
-async fn compare_keys(sources: &mut [&mut Source]) {
+async fn compare_keys(sources: &mut [&mut Source], errors: &mut Vec<String>) {
     let is_candidate = |source: &Source| !source.is_learner && source.dispute.is_none();
     let candidates = sources.iter().filter(|source| is_candidate(source));
     let Some(newest) = candidates.max_by_key(|it| (it.has_caught_up, it.revision)) else { return };
@@ -100,7 +104,7 @@ async fn compare_keys(sources: &mut [&mut Source]) {
     };
     let mut compared = Vec::from_iter(sources.iter_mut().filter(|source| is_compared(source)));
     let clients = Vec::from_iter(compared.iter().map(|source| &source.client));
-    let Some(minority) = find_minority(&clients, revision).await else { return };
+    let Some(minority) = find_minority(&clients, revision, errors).await else { return };
     for (source, is_outvoted) in compared.iter_mut().zip(minority) {
         source.is_outvoted = is_outvoted;
     }

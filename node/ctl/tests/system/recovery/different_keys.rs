@@ -72,3 +72,18 @@ async fn only_the_alarm_corrupt_makes_a_backup_doubtful() {
         group.ctl("backup --once");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_refuses_the_comparison_is_among_the_errors() {
+    let (groups, all) = start(&etcd(), &[["0", "1000"], ["0", "1000"]]).await;
+    for line in
+        ["role add root", "user add root:secret", "user grant-role root root", "auth enable"]
+    {
+        groups[1].ctl(line);
+    }
+    let period = groups[0].json(&format!("backup --once {all}"));
+    let error = format!("the keys of {} were not compared", groups[1].url(1));
+    // etcd 3.4 gives its status without a login. A version that refuses it counts as down.
+    let is_up = groups[1].run("endpoint status").status.success();
+    assert_eq!(period["errors"].to_string().contains(&error), is_up, "{period}");
+}
