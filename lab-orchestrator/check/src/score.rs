@@ -41,7 +41,7 @@ impl Scorer {
     pub fn new(drill: &Drill) -> Self {
         Self {
             drill: drill.clone(),
-            lost: LostWrites::new(0),
+            lost: LostWrites::new(0).in_drill(true),
             identity: IdentityKept::default(),
             voters: BTreeMap::new(),
             of_member: BTreeMap::new(),

@@ -6,13 +6,13 @@
 //! - the last read-back of every member lacks it.
 //!
 //! `lost_writes` is *invalid* if these are more than allowed, and *unknown* if no write was
-//! acknowledged.
+//! acknowledged, or if no member has answered since the last loss of a disk.
 
 use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    Call, CheckResult, Event, MemberNo, Numbered, OpId, Process, ReadBack, TxnResult,
+    Call, CheckResult, Event, MemberNo, Numbered, OpId, Outcome, Process, ReadBack, TxnResult,
 };
 
 use crate::absent_puts::{Absence, absent_puts};
@@ -36,6 +36,8 @@ pub struct LostWrites {
     lineage: Lineage,
     other_clients: OtherClients,
     is_drill: bool,
+    /// Whether a disk was wiped, and no member has answered since.
+    is_silent_since_wipe: bool,
     /// The writes that each member has lacked in the last read-back since its start.
     missing: BTreeMap<MemberNo, Vec<OpId>>,
 }
@@ -49,8 +51,15 @@ impl LostWrites {
             lineage: Lineage::default(),
             other_clients: OtherClients::default(),
             is_drill: false,
+            is_silent_since_wipe: false,
             missing: BTreeMap::new(),
         }
+    }
+
+    /// Says whether the run is a drill. The events show that only if a person or a script plays it.
+    pub(crate) fn in_drill(mut self, is_drill: bool) -> Self {
+        self.is_drill = is_drill;
+        self
     }
 
     /// The number of acknowledged writes lost so far.
@@ -154,11 +163,14 @@ impl Check for LostWrites {
             Event::Drill(_) => self.is_drill = true,
             Event::Process {
                 member,
-                process: Process::Up { .. } | Process::Down { wiped: true, .. },
+                process: process @ (Process::Up { .. } | Process::Down { wiped: true, .. }),
             } => {
+                self.is_silent_since_wipe |= matches!(process, Process::Down { .. });
                 self.missing.remove(member);
             }
+            Event::Returned { outcome: Outcome::Ok(_), .. } => self.is_silent_since_wipe = false,
             Event::ReadBack(read) if read.failed.is_empty() => {
+                self.is_silent_since_wipe = false;
                 self.missing.insert(read.member, self.missing_in(read));
             }
             _ => {}
@@ -170,6 +182,8 @@ impl Check for LostWrites {
         let lost = self.lost();
         let finding = if acknowledged == 0 {
             Finding::unknown("no write was acknowledged in this run")
+        } else if self.is_silent_since_wipe && lost.len() <= self.at_most as usize {
+            Finding::unknown("no member has answered since a disk was lost")
         } else if lost.is_empty() {
             Finding::valid(format!("none of {acknowledged} acknowledged writes was lost"))
         } else {

@@ -51,6 +51,15 @@ fn empty_disks_lose_all_writes_although_the_cluster_keeps_its_id() {
 }
 
 #[test]
+fn after_a_wipe_the_loss_is_unknown_until_a_member_answers() {
+    let ended = lab_protocol::Ended::Signal { number: 9 };
+    let process = lab_protocol::Process::Down { ended, asked: true, wiped: true };
+    let wiped = two_members().then(Event::Process { member: MemberNo(1), process });
+    lost(0, wiped.clone(), Unknown, "since a disk was lost");
+    lost(0, wiped.put(4, 2, "x", "a").ok(4, 5, None), Valid, "none of 4");
+}
+
+#[test]
 fn concurrent_writes_may_get_their_revisions_in_any_order() {
     let script = two_members().put(4, 1, "x", "a").put(5, 2, "y", "b");
     lost(0, script.ok(4, 6, None).ok(5, 5, None), Valid, "none of 5");

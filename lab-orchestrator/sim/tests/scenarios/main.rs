@@ -3,6 +3,7 @@
 //! | name of the test | subject |
 //! |---|---|
 //! | `scenarios::PATH`, with `::VARIANT` or `::WAY` | one run of a file below `scenarios/` |
+//! | `emptied::DRILL` | a solution that deletes all keys loses |
 //! | `planted::BUG::…` | a planted bug breaks a rule |
 //! | `stories::SEED`, `long::stories` | random mistakes and recoveries of an operator lose nothing |
 //! | `long::simulated::FILE` | all runs of a file, with more seeds |
@@ -12,6 +13,7 @@
 //! `RAFTLAB_SEEDS=N` performs each run of a file with N seeds. The long tests exist only if
 //! `RAFTLAB_LONG` is set, as `cargo lab-test long` does.
 
+mod emptied;
 mod files;
 mod not_simulated;
 mod planted;
@@ -30,6 +32,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let mut tests = runs::tests(&arguments);
     tests.push(Trial::test("not_simulated::each_line_names_a_run", not_simulated::check_list));
+    tests.extend(emptied::tests());
     tests.extend(planted::tests());
     // The story of seed 12 bumps the revision in two restores.
     tests.extend([1, 2, 3, 4, 12].map(stories::test));

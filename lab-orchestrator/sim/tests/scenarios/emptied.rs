@@ -1,0 +1,47 @@
+//! A solution that deletes all keys at its end must lose its drill.
+
+use std::fs;
+use std::path::Path;
+
+use lab_protocol::Judgement;
+use lab_runner::Play;
+use lab_scenario::check_file;
+use libtest_mimic::{Failed, Trial};
+
+use crate::files::{self, describe, perform};
+
+/// Beginnings of the names of drills whose data at the player's turn need not stay.
+const WITHOUT_OLD_DATA: [&str; 4] = ["B-02", "B-03", "B-04", "DR-10"];
+
+/// The same for drills that need real processes.
+const NOT_SIMULATED: [&str; 2] = ["E-01", "K-"];
+
+const LAST_STEP: &str = r#"
+[[drill.solution]]
+say = "all keys are deleted"
+do = ["wait 1s", 'type raft-ctl del --prefix ""']
+"#;
+
+pub(crate) fn tests() -> Vec<Trial> {
+    let test = |file: String| {
+        let name = file.strip_prefix("drills/")?.strip_suffix(".toml")?;
+        let mut left_out = WITHOUT_OLD_DATA.iter().chain(&NOT_SIMULATED);
+        if left_out.any(|beginning| name.starts_with(beginning)) {
+            return None;
+        }
+        Some(Trial::test(format!("emptied::{name}"), move || check(&file)))
+    };
+    files::all().into_iter().filter_map(test).collect()
+}
+
+fn check(file: &str) -> Result<(), Failed> {
+    let text = fs::read_to_string(files::folder().join(file))? + LAST_STEP;
+    let scenario = check_file(Path::new(file), text.as_bytes())?.scenario;
+    let (verdict, _) = perform(&scenario, &Play::Solution, 1)?;
+    // Some drills read a key in a step of these names.
+    let is_noticed = verdict.checks.iter().any(|result| {
+        result.judgement == Judgement::Invalid
+            && ["lost_writes", "orders", "price"].contains(&&*result.check)
+    });
+    if is_noticed { Ok(()) } else { Err(describe(&verdict).into()) }
+}
