@@ -162,7 +162,10 @@ fn pairs(entries: &[Entry<'_>]) -> Result<Vec<(usize, Option<usize>)>, InputErro
 fn has_key_in_value(entry: &Entry<'_>) -> bool {
     let Edn::Vector(pair) = &entry.value else { return false };
     match entry.f.as_str() {
-        "read" | "acquire" | "release" => matches!(&pair[..], [_, Edn::Nil]),
+        // A key alone is refused later, instead of making one object of all keys.
+        "read" | "get" | "acquire" | "release" => {
+            matches!(&pair[..], [_, Edn::Nil] | [Edn::Key(_)])
+        }
         "cas" => matches!(&pair[..], [_, Edn::Vector(_)]),
         _ => false,
     }

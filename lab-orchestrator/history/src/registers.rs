@@ -30,12 +30,14 @@ struct Register<'a> {
 /// Judges all keys, and returns the result of the worst one.
 pub(crate) fn judge(operations: &Operations<'_>) -> Result<Finding, InputError> {
     let mut registers: BTreeMap<&Edn<'_>, Register<'_>> = BTreeMap::new();
+    let is_key_value_store =
+        operations.all.iter().any(|operation| matches!(operation.f, "get" | "put" | "append"));
     for operation in &operations.all {
         let register = registers.entry(operation.key).or_default();
         let effect = match operations.kind {
             Kind::Locks => Some(lock_effect(operation)?),
             Kind::VersionedRegisters => versioned_effect(operation)?,
-            _ => effect(operation)?,
+            _ => effect(operation, is_key_value_store)?,
         };
         let Some(effect) = effect else { continue };
         if let End::Fail = operation.end {
@@ -113,12 +115,16 @@ fn versioned_effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputEr
 }
 
 /// Returns the effect of an operation; `None` for a read without a result.
-fn effect(operation: &Operation<'_>) -> Result<Option<Effect>, InputError> {
-    let is_key_value_store = matches!(operation.f, "get" | "put" | "append");
+fn effect(
+    operation: &Operation<'_>,
+    is_key_value_store: bool,
+) -> Result<Option<Effect>, InputError> {
     let value = |value: &Edn<'_>| match value {
         Edn::Nil => None,
         Edn::Str(text) if is_key_value_store && text.is_empty() => None,
         Edn::Str(text) => Some(text.to_string()),
+        // In Clojure a list equals the vector of its elements.
+        Edn::List(parts) => Some(Edn::Vector(parts.clone()).to_string()),
         other => Some(other.to_string()),
     };
     Ok(Some(match (operation.f, operation.argument) {

@@ -331,3 +331,16 @@ fn deep_values_and_other_models_are_refused_by_name() {
     check_error("0 :invoke :txn [[:w :x 1]]", "`rw-register`");
     check_error("0 :invoke :add 1\n1 :invoke :read nil\n1 :ok :read 1", "`counter`");
 }
+
+#[test]
+fn rarer_spellings_of_keys_and_values_are_read_as_meant() {
+    let history = |writes: &[&str], read: &str, found: &str| {
+        let writes = writes.iter().map(|write| format!("0 :invoke {write}\n0 :ok {write}\n"));
+        Vec::from_iter(writes).concat() + &format!("0 :invoke {read}\n0 :ok {found}\n")
+    };
+    let puts = [":put [:x 1]", ":put [:y 2]"];
+    check(&history(&puts, ":get [:x nil]", ":get [:x 1]"), Valid, "2 registers", &[]);
+    check_error(&history(&puts, ":get [:x]", ":get [:x 1]"), "expected [key value]");
+    check(&history(&[r#":put """#, r#":cas ["" 1]"#], ":get nil", ":get 1"), Valid, "", &[]);
+    check(&history(&[":write [1 2 3]"], ":read nil", ":read (1 2 3)"), Valid, "", &[]);
+}
