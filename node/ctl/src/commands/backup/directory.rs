@@ -38,6 +38,8 @@ pub(crate) struct Replacements {
     pub(crate) accepted: Option<BackupName>,
     /// The newest backup, if the cluster has had a lower revision since.
     pub(crate) went_back: Option<BackupName>,
+    /// The cluster's revision just before each backup. That of the name can be lower.
+    pub(crate) revisions: BTreeMap<BackupName, i64>,
 }
 
 impl Replacements {
@@ -47,6 +49,7 @@ impl Replacements {
             pending: records.replaced,
             accepted: records.accepted_after,
             went_back: records.went_back_after,
+            revisions: records.revisions,
         }
     }
 }

@@ -294,18 +294,29 @@ fn have_same_keys(one: &LocalFile, other: &LocalFile, meter: &Meter) -> Result<b
 /// Returns the histories of a place that an emptied or replaced cluster does not continue. There are
 /// none after the operator has accepted that cluster.
 pub(super) fn earlier_histories(place: &Path, catalog: &Catalog) -> Vec<EarlierHistory> {
-    let Replacements { pending, accepted, .. } = Replacements::of(place);
+    let Replacements { pending, accepted, revisions, .. } = Replacements::of(place);
+    // A compaction of the newest deletion lowers only the revision in the name (etcd-io/etcd#18089).
+    let is_continued = |history: &EarlierHistory| {
+        let next = catalog.snapshots.range(history.snapshot..).nth(1);
+        !pending.contains(&history.snapshot)
+            && next.and_then(|next| revisions.get(next)) >= Some(&history.revision)
+    };
     let mut histories = catalog.earlier_histories(&pending);
-    histories.retain(|history| Some(history.snapshot) > accepted);
+    histories.retain(|history| Some(history.snapshot) > accepted && !is_continued(history));
     histories
 }
 
 /// Returns the reasons why the newest moment of a place may not be the one that the user wants.
 pub(super) fn warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
+    let pending = Replacements::of(place).pending;
     let earlier = earlier_histories(place, catalog).into_iter().map(|earlier| {
+        let doubt = match pending.contains(&earlier.snapshot) {
+            true => "",
+            false => ", or a compaction has only lowered the revision in a name: compare the keys",
+        };
         format!(
-            "the newest backups are from an emptied, restored or replaced cluster. For the one before \
-             it, name {} --to-revision {}",
+            "the newest backups are from an emptied, restored or replaced cluster{doubt}. For the one \
+             before it, name {} --to-revision {}",
             file_word(place, &earlier.snapshot.to_string()),
             earlier.revision
         )

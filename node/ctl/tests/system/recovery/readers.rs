@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write as _;
 
-use super::group::{Group, assert_has, files, ours};
+use super::group::{Group, assert_has, etcd, files, ours};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_emptied_cluster_is_not_the_newest_moment_in_silence() {
@@ -372,4 +372,24 @@ async fn the_log_has_compacted_revisions_although_a_key_was_overwritten() {
     group.compact(&format!("--physical {last}"));
     group.crash(1);
     assert_has(&group.ctl(&format!("recover get m1.etcd order --to-revision {before}")), "paid");
+}
+
+/// With etcd 3.4, the second backup has a lower revision in its name than the first.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compacted_deletion_begins_no_new_history() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    let revision = group.put(1, "temporary", "1").await;
+    group.ctl("backup --once");
+    group.ctl("del temporary");
+    group.compact(&format!("{} --physical", revision + 1));
+    group.ctl("backup --once");
+    let last = group.put(1, "order", "1").await;
+    group.ctl("backup --once --to far");
+    group.crash(1);
+    assert!(!group.ctl("recover list backups").contains("emptied"));
+    let copies = group.ctl("recover list far");
+    assert_eq!(copies.contains("emptied"), copies.contains("or a compaction"), "{copies}");
+    let plan = group.json("recover plan backups");
+    let restored = group.shell(plan["commands"][0].as_str().unwrap());
+    assert_has(&restored, &format!("revision {last}"));
 }
