@@ -68,6 +68,7 @@ impl Quorum {
             None => "no majority, no writes".to_owned(),
             Some(0) if group_size > needed => "one failure can end the majority".to_owned(),
             Some(0) => "no more may fail".to_owned(),
+            Some(_) if drops_one_kind(state) => "some messages never arrive".to_owned(),
             Some(1) => format!("one {more}may fail"),
             Some(spare) => format!("{spare} {more}may fail"),
         };
@@ -140,6 +141,18 @@ pub(super) fn are_connected(state: &LabState, one: MemberNo, other: MemberNo) ->
         })
     };
     is_open(one, other) && is_open(other, one)
+}
+
+/// Returns whether a link loses all messages of one kind. The number of voters that may fail then
+/// depends on their roles and logs.
+fn drops_one_kind(state: &LabState) -> bool {
+    state.links.values().any(|link| {
+        matches!(
+            link.condition,
+            LinkCondition::Mangled { how: Mangling::Drop, percent: 100.., only }
+                if only != MessageKinds::Any
+        )
+    })
 }
 
 /// Returns the size of the largest group that one voter can lead: itself and all voters that it can
@@ -278,6 +291,14 @@ mod tests {
     fn a_voter_with_refused_links_is_apart() {
         let quorum = quorum_with_links(3, &[], &[1], LinkCondition::Refused);
         assert_eq!(quorum.cells, [Cell::Together, Cell::Together, Cell::Apart]);
+    }
+
+    #[test]
+    fn no_failure_is_allowed_while_a_voter_gets_no_entries() {
+        let only = MessageKinds::Appends;
+        let condition = LinkCondition::Mangled { how: Mangling::Drop, percent: 100, only };
+        let quorum = quorum_with_links(3, &[], &[3], condition);
+        assert_eq!(quorum.words, "3 of 3 up, 2 needed: some messages never arrive");
     }
 
     #[test]
