@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lab_protocol::{Call, KeyRange, ReadBack, TxnOp, TxnResult};
+use lab_protocol::{Call, KeyRange, ReadBack, TxnOp, TxnResult, WatchEventKind};
 
 use crate::history::{History, Operation};
 use crate::lineage::Lineage;
@@ -14,8 +14,10 @@ pub(crate) enum Absence {
     Lost(String),
     /// The revision `hidden`, which the lab's watch did not receive, may have deleted the key.
     Doubtful { why: String, hidden: i64 },
-    /// Another client has deleted the key, in a revision with this number of changes.
-    Deleted { changes: usize },
+    /// Another client has deleted the key, in a revision that has deleted this number of keys.
+    Deleted { keys: usize },
+    /// Another client has given the key another value.
+    Replaced,
 }
 
 /// Returns the puts that a read-back lacks, although none of the lab's clients has overwritten or
@@ -45,6 +47,9 @@ pub(crate) fn absent_puts<'a>(
     let may_be_deleted = |key: &str, since: i64| {
         deleted.iter().any(|(range, until): &(KeyRange, i64)| *until > since && range.contains(key))
     };
+    // Ascending.
+    let others_revisions =
+        Vec::from_iter(other_changes.by_others(history).map(|change| change.row.mod_revision));
     let mut absent = Vec::new();
     for (key, Written { revision, operation, value, leased }) in newest {
         let member = read.member;
@@ -52,13 +57,22 @@ pub(crate) fn absent_puts<'a>(
             Some((found, at)) if *at == revision && *found != value => Absence::Lost(format!(
                 "{member} holds another value of the same revision {revision}"
             )),
+            Some((found, at))
+                if *at > revision
+                    && *found != value
+                    && others_revisions.binary_search(at).is_ok() =>
+            {
+                Absence::Replaced
+            }
             Some((_, at)) if *at >= revision => continue,
             Some((_, at)) => Absence::Lost(format!(
                 "{member} holds {key} of revision {at}, older than {revision}"
             )),
             None if leased || may_be_deleted(key, revision) => continue,
             None if let Some(deletion) = other_changes.deletion_after(revision, key) => {
-                Absence::Deleted { changes: deletion.len() }
+                let deleted =
+                    deletion.iter().filter(|change| change.kind == WatchEventKind::Delete);
+                Absence::Deleted { keys: deleted.count() }
             }
             None if let Some(hidden) =
                 other_changes.first_hidden(history, revision + 1, read.revision) =>

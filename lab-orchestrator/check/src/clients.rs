@@ -79,7 +79,12 @@ impl ReadsSucceed {
                 && !self.disturbances.affect_any_link(sent, returned)
         };
         let Some(first) = failed.iter().find(is_unexplained) else {
-            return Ok((succeeded.len(), failed.len()));
+            // A read that has waited for the end of the faults shows nothing about their time.
+            let is_in_time = |read: &&&Operation| {
+                let both = read.returned.as_ref().zip(self.cluster.faults_undone());
+                both.is_none_or(|((returned, _), undone)| *returned < undone)
+            };
+            return Ok((succeeded.iter().filter(is_in_time).count(), failed.len()));
         };
         let why = format!(
             "{} of {} reads did not succeed; {} {}",
@@ -492,6 +497,8 @@ mod tests {
         let late =
             read(m3_dies(), 10, 1).asked(Command::UndoFaults).get(12, 3, "k", false).fail(12);
         check(&mut ReadsSucceed::new(1), late, Valid, "all 1 reads");
+        let waiting = m3_dies().get(10, 1, "k", false).asked(Command::UndoFaults);
+        check(&mut ReadsSucceed::new(1), waiting.ok(10, 2, None), Unknown, "0 reads");
         // Without a majority no linearizable read succeeds.
         check(&mut ReadsSucceed::new(2), failed.clone().down(2), Unknown, "1 reads failed");
         check(&mut ReadsSucceed::new(2), failed.started_over(3), Invalid, "operation 12");

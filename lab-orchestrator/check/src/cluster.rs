@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{Role, Term, TraceEvent};
-use lab_protocol::{Command, Event, Link, LinkCondition, MemberNo, Numbered, Process};
+use lab_protocol::{
+    Command, Event, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Numbered, Process,
+};
 use lab_state::{LabState, MemberState, Standing};
 
 use crate::convergence;
@@ -89,7 +91,15 @@ impl Cluster {
                 }
             }
             Event::LinkChanged { link, condition } => {
-                if condition.blocks() && !link.is_of_clients() {
+                let drops_all = matches!(
+                    condition,
+                    LinkCondition::Mangled {
+                        how: Mangling::Drop,
+                        percent: 100..,
+                        only: MessageKinds::Any
+                    }
+                );
+                if (condition.blocks() || drops_all) && !link.is_of_clients() {
                     self.cut_links.insert(*link);
                 } else {
                     self.cut_links.remove(link);
@@ -172,8 +182,8 @@ impl Cluster {
     /// How many more voters can fail before the quorum is lost. Negative: the quorum is already
     /// lost.
     ///
-    /// A voter counts if its process runs and has reported a status since it started. The result is
-    /// for the largest group that one voter can reach in both directions.
+    /// A voter counts if its process runs and has reported a status since it started. A quorum is a
+    /// voter with those that it can reach in both directions. The result holds whichever voters fail.
     pub(crate) fn tolerance(&self) -> i64 {
         let voter_count = self.lab_state.configuration.voters.len();
         let (voter_count, standing) = match voter_count {
@@ -189,7 +199,26 @@ impl Cluster {
         let reachable = |no: &MemberNo| self.reachable(*no).intersection(&working).count();
         let most = working.iter().map(reachable).max().unwrap_or(0);
         let signed = |count: usize| i64::try_from(count).expect("members are few");
-        signed(most) - signed(voter_count / 2 + 1)
+        let needed = voter_count / 2 + 1;
+        if most <= needed || self.cut_links.is_empty() {
+            return signed(most) - signed(needed);
+        }
+        signed(working.len() - self.most_without_quorum(&working, needed)) - 1
+    }
+
+    /// Returns the size of the largest part of `working` in which no voter reaches `needed` ones.
+    fn most_without_quorum(&self, working: &BTreeSet<MemberNo>, needed: usize) -> usize {
+        // A part has one bit for each voter. A lab has at most nine.
+        let reached = Vec::from_iter(working.iter().map(|&leader| -> u32 {
+            let others = self.reachable(leader);
+            working.iter().zip(0..).map(|(no, bit)| u32::from(others.contains(no)) << bit).sum()
+        }));
+        let lacks_quorum = |part: &u32| {
+            let mut leaders = reached.iter().zip(0..).filter(|(_, bit)| part & (1 << bit) != 0);
+            leaders.all(|(others, _)| ((others & part).count_ones() as usize) < needed)
+        };
+        (0..1_u32 << working.len()).filter(lacks_quorum).map(u32::count_ones).max().unwrap_or(0)
+            as usize
     }
 
     /// The number of voters in the configuration, and the state of those that the lab knows.

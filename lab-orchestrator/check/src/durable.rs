@@ -98,6 +98,7 @@ impl AckedNotLost {
                 }
                 Absence::Doubtful { why, hidden } => _ = self.doubtful.get_or_insert((why, hidden)),
                 Absence::Deleted { .. } => self.deleted_by_others += 1,
+                Absence::Replaced => {}
             }
         }
     }

@@ -227,8 +227,7 @@ fn checks_of(scenario: &Scenario) -> Vec<Box<dyn Check>> {
     add(leader_completeness.map(|_| Box::new(LeaderCompleteness::default()) as _));
     add(state_machine_safety.map(|_| Box::new(StateMachineSafety::default()) as _));
     add(watch_guarantees.map(|p| Box::new(WatchGuarantees::new(p.at_least)) as _));
-    let is_drill = scenario.drill.is_some();
-    add(lost_writes.map(|p| Box::new(LostWrites::new(p.at_most).in_drill(is_drill)) as _));
+    add(lost_writes.map(|p| Box::new(LostWrites::new(p.at_most).in_scenario(scenario)) as _));
     add(identity_changed.map(|_| Box::new(IdentityChanged::default()) as _));
     add(identity_kept.map(|_| Box::new(IdentityKept::default()) as _));
     add(writes_resumed.map(|p| Box::new(WritesResumed::new(p.at_least)) as _));

@@ -25,7 +25,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::Term;
-use lab_protocol::{CheckResult, Event, MemberNo, Numbered, Process, ReportKind};
+use lab_protocol::{
+    CheckResult, Event, Fault, LinkCondition, Mangling, MemberNo, MessageKinds, Numbered, Process,
+    ReportKind,
+};
 use lab_scenario::{Target, VotersAtEnd};
 
 use crate::cluster::{Cluster, REMOVAL_MICROS};
@@ -106,6 +109,8 @@ pub struct ToleranceKept {
     lowest: Option<i64>,
     /// The first moment with too little tolerance, and the tolerance then.
     violation: Option<Shortage>,
+    /// Whether a voter may have been useless although it ran and was connected.
+    has_uncounted_fault: bool,
 }
 
 /// A moment with too little tolerance.
@@ -123,7 +128,13 @@ impl ToleranceKept {
     /// Invalid as soon as fewer than `at_least` voters can fail.
     pub fn new(at_least: u32) -> Self {
         let at_least = i64::from(at_least);
-        Self { at_least, cluster: Cluster::default(), lowest: None, violation: None }
+        Self {
+            at_least,
+            cluster: Cluster::default(),
+            lowest: None,
+            violation: None,
+            has_uncounted_fault: false,
+        }
     }
 }
 
@@ -134,6 +145,14 @@ impl Check for ToleranceKept {
 
     fn observe(&mut self, numbered: &Numbered) {
         self.cluster.observe(numbered);
+        self.has_uncounted_fault |= match numbered.event {
+            Event::FaultBegan { fault, .. } => matches!(fault, Fault::StuckSync { .. }),
+            Event::LinkChanged {
+                condition: LinkCondition::Mangled { how: Mangling::Drop, percent: 100.., only },
+                ..
+            } => only != MessageKinds::Any,
+            _ => false,
+        };
         // The process of a removed member can end before a report shows the new configuration, so
         // the end of this process was no violation.
         if let Some(Shortage { moment, ended: Some(member), lowest_before, .. }) = self.violation
@@ -182,6 +201,9 @@ impl Check for ToleranceKept {
                 Finding::invalid(description, [seq])
             }
             (None, None) => Finding::unknown("there never were enough members that run"),
+            (None, Some(_)) if self.has_uncounted_fault => {
+                Finding::unknown("a disk was stuck, or all messages of one kind were lost")
+            }
             (None, Some(0)) => Finding::valid("a quorum was never missing"),
             (None, Some(lowest)) => {
                 Finding::valid(format!("{lowest} voters could have failed at any time"))
@@ -412,6 +434,17 @@ mod tests {
     }
 
     #[test]
+    fn with_one_useless_link_the_third_voter_must_not_fail() {
+        let dropping = |only| {
+            let link = lab_protocol::Link { from: MemberNo(1), to: MemberNo(2) };
+            let condition = LinkCondition::Mangled { how: Mangling::Drop, percent: 100, only };
+            three_voters().then(Event::LinkChanged { link, condition })
+        };
+        judge(1, dropping(MessageKinds::Any), Invalid, "no further voter");
+        judge(1, dropping(MessageKinds::Appends), Unknown, "of one kind");
+    }
+
+    #[test]
     fn tolerance_counts_the_voters_that_can_still_fail() {
         judge(1, three_voters(), Valid, "1 voters could have failed at any time");
         judge(2, three_voters(), Unknown, "never were enough");
@@ -476,8 +509,8 @@ mod tests {
     fn a_member_that_is_cut_off_does_not_count() {
         judge(0, three_voters().cut(1, 2), Valid, "never missing");
         judge(0, three_voters().cut(1, 2).cut(2, 3).cut(1, 3), Invalid, "a quorum was missing");
-        // m3 reaches both other members.
-        judge(1, three_voters().cut(1, 2), Valid, "1 voters");
+        // Only m3 reaches both other members, so it must not fail.
+        judge(1, three_voters().cut(1, 2), Invalid, "no further voter could fail");
         judge(1, three_voters().cut(1, 2).cut(1, 3), Invalid, "no further voter could fail");
     }
 

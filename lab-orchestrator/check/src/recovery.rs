@@ -172,7 +172,7 @@ pub struct WritesResumed {
     open: BTreeSet<OpId>,
     /// Number of writes that were sent since the last loss of the quorum.
     sent: u32,
-    /// Whether a process ended or paused after all members had been up.
+    /// Whether a process ended or paused after all members had been up, or links ended the quorum.
     had_fault: bool,
 }
 
@@ -203,9 +203,12 @@ impl Check for WritesResumed {
             Event::RunStarted { .. } => *self = Self::new(self.at_least),
             // Writes that were acknowledged before a loss of the quorum do not show that the
             // cluster works again after it.
-            Event::Process { .. } if self.cluster.first_fault().is_some() => {
-                self.had_fault = true;
-                if !self.cluster.majority_is_up() {
+            Event::Process { .. } | Event::LinkChanged { .. }
+                if self.cluster.first_fault().is_some() =>
+            {
+                let is_connected = self.cluster.members().any(|no| self.cluster.reaches_quorum(no));
+                self.had_fault |= !is_connected || matches!(numbered.event, Event::Process { .. });
+                if !self.cluster.majority_is_up() || !is_connected {
                     (self.acknowledged, self.sent) = (0, 0);
                     self.open.clear();
                 }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{DrillEvent, Event, Judgement, MemberNo, Numbered, Score, THE_END, Verdict};
-use lab_scenario::{CHECK_NAMES, Deductions, Drill, WrongSolution};
+use lab_scenario::{CHECK_NAMES, Deductions, Drill, Scenario, WrongSolution};
 use lab_state::LabState;
 
 use self::debrief::Debrief;
@@ -38,10 +38,10 @@ pub struct Scorer {
 
 impl Scorer {
     /// Creates the scorer of a drill. It must see all events from the first one.
-    pub fn new(drill: &Drill) -> Self {
+    pub fn new(scenario: &Scenario, drill: &Drill) -> Self {
         Self {
             drill: drill.clone(),
-            lost: LostWrites::new(0).in_drill(true),
+            lost: LostWrites::new(0).in_scenario(scenario),
             identity: IdentityKept::default(),
             voters: BTreeMap::new(),
             of_member: BTreeMap::new(),

@@ -83,13 +83,26 @@ impl Runner<'_> {
         }
     }
 
-    /// Sets the condition of links.
+    /// Sets the condition of links. A link has only one, so a fault can make it better.
     pub(crate) async fn set_links(
         &mut self,
         target: &LinkTarget,
         condition: LinkCondition,
     ) -> Result<(), ActionError> {
-        self.submit_for_links(target, |link| Command::SetLink { link, condition }).await
+        let links = self.links_of(target)?;
+        let state = self.session.known_state();
+        let loses_a_fault = |link: &&Link| {
+            let old = state.links.get(link).map_or(LinkCondition::Open, |known| known.condition);
+            old != LinkCondition::Open && old != condition
+        };
+        let is_partial_fault = condition != LinkCondition::Open && !condition.blocks();
+        if let Some(link) = links.iter().find(loses_a_fault).filter(|_| is_partial_fault) {
+            self.say(&format!("     note: on {link} this replaces an earlier fault or delay"));
+        }
+        for link in links {
+            self.submit(Command::SetLink { link, condition }).await?;
+        }
+        Ok(())
     }
 
     /// Lifts all faults of these members.
@@ -129,7 +142,14 @@ impl Runner<'_> {
             Shape::Mute { target } => Grudge::mute(&all, &self.find(target, &Members::new())?),
             Shape::Deafen { target } => Grudge::deafen(&all, &self.find(target, &Members::new())?),
         };
-        self.submit(Command::Partition { grudge }).await
+        if !matches!(shape, Shape::Mute { .. } | Shape::Deafen { .. }) {
+            return self.submit(Command::Partition { grudge }).await;
+        }
+        // These two are faults of a member. A partition would heal the links of the others.
+        for link in grudge.cuts() {
+            self.submit(Command::SetLink { link, condition: LinkCondition::Cut }).await?;
+        }
+        Ok(())
     }
 
     fn first_member(&mut self, target: &Target) -> Result<MemberNo, ActionError> {

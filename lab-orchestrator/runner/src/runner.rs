@@ -94,7 +94,7 @@ impl<'a> Runner<'a> {
         let mut session =
             JournalSession::new(lab, RunCounters::of(scenario), CheckSuite::of(scenario));
         session.stop_if.clone_from(&scenario.stop_if);
-        session.checks.scorer = scenario.drill.as_ref().map(Scorer::new);
+        session.checks.scorer = scenario.drill.as_ref().map(|drill| Scorer::new(scenario, drill));
         session.checks.lesson = LessonObserver::of(scenario);
         let copies: BTreeSet<_> =
             scenario.copies().map(|(copy, _)| copy).chain(scenario.api_server()).collect();

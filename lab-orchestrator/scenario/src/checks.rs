@@ -164,7 +164,7 @@ checks! {
     converged: NoParameters = "{}",
     /// The term of the leader did not change after the first fault.
     no_term_change: NoParameters = "{}",
-    /// Every read of the workload during the fault succeeded.
+    /// Every read that the workload sent during the fault succeeded, perhaps only after a repair.
     reads_succeed: AtLeast = "{ at_least = 50 }",
     /// No client reconnected more often than allowed.
     reconnects_at_most: ReconnectLimit = "{ at_least = 80, turns = 2 }",

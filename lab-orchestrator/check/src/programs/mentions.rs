@@ -180,6 +180,10 @@ fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'
         let own = own.map_or(rest, |(own, _)| own);
         let [own, shown] = [own, shown].map(|text| match value.starts_with(['{', '[']) {
             true => Cow::Owned(as_compact_json(text)),
+            // The line has lost its escapes, so the value must lose the same signs.
+            false if value.contains(['\\', '\n', '\r', '\t']) => {
+                Cow::Owned(without_escapes(text).replace(['\n', '\r', '\t'], " "))
+            }
             false => Cow::Borrowed(text),
         });
         let [own, shown] = [&*own, &*shown];
@@ -688,5 +692,18 @@ impl Mentions {
             return Ok(());
         }
         Err((format!("`{key}` was never stored, but {}", newest.quoted), vec![newest.at.seq]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_with_a_backslash_or_an_escaped_line_break_is_found() {
+        let values = BTreeSet::from([r"C:\data", r"C:\temp", "a: 1", "a: 1\nb: 2"]);
+        for (line, value) in [(r"=C:\temp", r"C:\temp"), (r#"="a: 1\nb: 2""#, "a: 1\nb: 2")] {
+            assert_eq!(stated(&without_escapes(line), "config/", &values), Some(value));
+        }
     }
 }

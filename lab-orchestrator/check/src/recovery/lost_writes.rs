@@ -14,6 +14,7 @@ use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
     Call, CheckResult, Event, MemberNo, Numbered, OpId, Outcome, Process, ReadBack, TxnResult,
 };
+use lab_scenario::{OnlyTheLab, Scenario};
 
 use crate::absent_puts::{Absence, absent_puts};
 use crate::history::{History, Operation};
@@ -36,6 +37,8 @@ pub struct LostWrites {
     lineage: Lineage,
     other_clients: OtherClients,
     is_drill: bool,
+    /// Whether the drill forbids other clients to change the lab's keys. Each such change is then a loss.
+    is_player_alone: bool,
     /// Whether a disk was wiped, and no member has answered since.
     is_silent_since_wipe: bool,
     /// The writes that each member has lacked in the last read-back since its start.
@@ -51,14 +54,17 @@ impl LostWrites {
             lineage: Lineage::default(),
             other_clients: OtherClients::default(),
             is_drill: false,
+            is_player_alone: false,
             is_silent_since_wipe: false,
             missing: BTreeMap::new(),
         }
     }
 
-    /// Says whether the run is a drill. The events show that only if a person or a script plays it.
-    pub(crate) fn in_drill(mut self, is_drill: bool) -> Self {
-        self.is_drill = is_drill;
+    /// Takes the rules of a scenario. The events show a drill only if a person or a script plays it.
+    pub(crate) fn in_scenario(mut self, scenario: &Scenario) -> Self {
+        let OnlyTheLab { writes, changes_its_keys, .. } = &scenario.only_the_lab;
+        self.is_drill = scenario.drill.is_some();
+        self.is_player_alone = self.is_drill && (writes.is_some() || changes_its_keys.is_some());
         self
     }
 
@@ -127,8 +133,9 @@ impl LostWrites {
         for (put, absence) in absent_puts(read, &self.history, &self.lineage, &self.other_clients) {
             let is_lost = match absence {
                 Absence::Lost(_) => true,
-                Absence::Deleted { changes } => self.is_drill && changes > MAX_ORDINARY_DELETION,
-                Absence::Doubtful { .. } => false,
+                Absence::Deleted { .. } | Absence::Replaced if self.is_player_alone => true,
+                Absence::Deleted { keys } => self.is_drill && keys > MAX_ORDINARY_DELETION,
+                Absence::Doubtful { .. } | Absence::Replaced => false,
             };
             missing.extend(is_lost.then_some(put.op));
         }

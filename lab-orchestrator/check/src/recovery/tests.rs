@@ -70,7 +70,8 @@ fn a_large_deletion_loses_writes_only_in_a_drill() {
     let deleted = |script: Script, keys: &str| {
         let unexplained = Vec::from_iter(keys.chars().map(|key| {
             let row = Row { key: key.into(), mod_revision: 5, ..Row::default() };
-            WatchEvent { kind: WatchEventKind::Delete, row, prev: None }
+            let kind = if key == '+' { WatchEventKind::Put } else { WatchEventKind::Delete };
+            WatchEvent { kind, row, prev: None }
         }));
         let seen =
             ChangesSeen { cluster: ClusterId(1), first: 2, last: 5, unexplained, compacted: None };
@@ -78,7 +79,8 @@ fn a_large_deletion_loses_writes_only_in_a_drill() {
     };
     let drill = two_members().then(Event::Drill(DrillEvent::Opened));
     lost(0, deleted(drill.clone(), "abcdefghijk"), Invalid, "3 of 3");
-    lost(0, deleted(drill, "bcdefghijk"), Valid, "none of 3");
+    // A put in the same transaction is no eleventh deletion.
+    lost(0, deleted(drill, "+bcdefghijk"), Valid, "none of 3");
     let scenario = deleted(two_members(), "abcdefghijk");
     lost(0, scenario.clone(), Valid, "none of 3");
     check(&mut AckedNotLost::new(1), scenario, Valid, "except 3 that other clients have deleted");
@@ -289,5 +291,6 @@ fn writes_before_the_last_loss_of_a_quorum_do_not_count() {
     check(&mut WritesResumed::new(1), sent.clone(), Unknown, "have not ended");
     check(&mut WritesResumed::new(1), sent.info(4), Invalid, "0 writes");
     let served = restored().put(4, 1, "k", "new").answered_by(4, 2).ok(4, 4, None);
-    check(&mut WritesResumed::new(1), served, Valid, "1 writes");
+    check(&mut WritesResumed::new(1), served.clone(), Valid, "1 writes");
+    check(&mut WritesResumed::new(1), served.cut(1, 2), Unknown, "0 writes sent");
 }

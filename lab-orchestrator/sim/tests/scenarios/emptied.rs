@@ -1,4 +1,4 @@
-//! A solution that deletes all keys at its end must lose its drill.
+//! A solution that destroys keys at its end must lose its drill.
 
 use std::fs;
 use std::path::Path;
@@ -16,11 +16,8 @@ const WITHOUT_OLD_DATA: [&str; 4] = ["B-02", "B-03", "B-04", "DR-10"];
 /// The same for drills that need real processes.
 const NOT_SIMULATED: [&str; 2] = ["E-01", "K-"];
 
-const LAST_STEP: &str = r#"
-[[drill.solution]]
-say = "all keys are deleted"
-do = ["wait 1s", 'type raft-ctl del --prefix ""']
-"#;
+/// A drill in which even one key counts.
+const WITH_RESERVED_KEYS: &str = "drills/DR-17-undo-a-deletion.toml";
 
 pub(crate) fn tests() -> Vec<Trial> {
     let test = |file: String| {
@@ -29,13 +26,25 @@ pub(crate) fn tests() -> Vec<Trial> {
         if left_out.any(|beginning| name.starts_with(beginning)) {
             return None;
         }
-        Some(Trial::test(format!("emptied::{name}"), move || check(&file)))
+        Some(Trial::test(format!("emptied::{name}"), move || {
+            check(&file, r#"'type raft-ctl del --prefix ""'"#)
+        }))
     };
-    files::all().into_iter().filter_map(test).collect()
+    let of_one_key =
+        [("deleted", "del d/0001"), ("replaced", "put d/0001 other")].map(|(name, line)| {
+            let actions = format!("'put m1', 'wait until answered', 'type raft-ctl {line}'");
+            Trial::test(format!("emptied::one_key_{name}"), move || {
+                check(WITH_RESERVED_KEYS, &actions)
+            })
+        });
+    files::all().into_iter().filter_map(test).chain(of_one_key).collect()
 }
 
-fn check(file: &str) -> Result<(), Failed> {
-    let text = fs::read_to_string(files::folder().join(file))? + LAST_STEP;
+/// Plays the solution and then more actions, which are strings of TOML.
+fn check(file: &str, actions: &str) -> Result<(), Failed> {
+    let last_step =
+        format!("\n[[drill.solution]]\nsay = 'keys are lost'\ndo = ['wait 1s', {actions}]");
+    let text = fs::read_to_string(files::folder().join(file))? + &last_step;
     let scenario = check_file(Path::new(file), text.as_bytes())?.scenario;
     let (verdict, _) = perform(&scenario, &Play::Solution, 1)?;
     // Some drills read a key in a step of these names.
