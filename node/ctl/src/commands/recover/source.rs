@@ -295,11 +295,19 @@ fn have_same_keys(one: &LocalFile, other: &LocalFile, meter: &Meter) -> Result<b
 /// none after the operator has accepted that cluster.
 pub(super) fn earlier_histories(place: &Path, catalog: &Catalog) -> Vec<EarlierHistory> {
     let Replacements { pending, accepted, revisions, .. } = Replacements::of(place);
+    let read = |name: BackupName| {
+        SnapshotFacts::read(&place.join(name.to_string()), &Meter::default()).ok()
+    };
     // A compaction of the newest deletion lowers only the revision in the name (etcd-io/etcd#18089).
+    // A restore with a bump has the same names and records, so the files decide.
     let is_continued = |history: &EarlierHistory| {
-        let next = catalog.snapshots.range(history.snapshot..).nth(1);
-        !pending.contains(&history.snapshot)
-            && next.and_then(|next| revisions.get(next)) >= Some(&history.revision)
+        let next = catalog.snapshots.range(history.snapshot..).nth(1).filter(|next| {
+            !pending.contains(&history.snapshot) && revisions.get(next) >= Some(&history.revision)
+        });
+        next.and_then(|next| read(*next)).is_some_and(|next| {
+            next.written_revision() >= history.revision
+                && read(history.snapshot).is_some_and(|older| next.continues(&older))
+        })
     };
     let mut histories = catalog.earlier_histories(&pending);
     histories.retain(|history| Some(history.snapshot) > accepted && !is_continued(history));

@@ -393,3 +393,17 @@ async fn a_compacted_deletion_begins_no_new_history() {
     let restored = group.shell(plan["commands"][0].as_str().unwrap());
     assert_has(&restored, &format!("revision {last}"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_with_a_bump_and_the_old_cluster_id_begins_a_new_history() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.ctl("snapshot save old.db");
+    let last = group.put(1, "order", "1").await;
+    group.ctl("backup --once");
+    let restored = group.path("restored");
+    group.ctl(&Group::restore_line("old.db --bump-revision 1000 --mark-compacted", &restored));
+    group.start_on(1, &restored);
+    group.read(0).await;
+    group.ctl("backup --once");
+    assert_has(&group.ctl("recover list backups"), &format!("--to-revision {last}"));
+}
