@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{Role, Term, TraceEvent};
 use lab_protocol::{
-    Command, Event, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Numbered, Process,
+    Command, Event, Link, LinkCondition, MemberNo, MessageKinds, Numbered, Process,
 };
-use lab_state::{LabState, MemberState, Standing};
+use lab_state::{LabState, MemberState, Standing, tolerated_failures};
 
 use crate::convergence;
 use crate::history::Moment;
@@ -91,14 +91,7 @@ impl Cluster {
                 }
             }
             Event::LinkChanged { link, condition } => {
-                let drops_all = matches!(
-                    condition,
-                    LinkCondition::Mangled {
-                        how: Mangling::Drop,
-                        percent: 100..,
-                        only: MessageKinds::Any
-                    }
-                );
+                let drops_all = condition.always_dropped() == Some(MessageKinds::Any);
                 if (condition.blocks() || drops_all) && !link.is_of_clients() {
                     self.cut_links.insert(*link);
                 } else {
@@ -203,22 +196,8 @@ impl Cluster {
         if most <= needed || self.cut_links.is_empty() {
             return signed(most) - signed(needed);
         }
-        signed(working.len() - self.most_without_quorum(&working, needed)) - 1
-    }
-
-    /// Returns the size of the largest part of `working` in which no voter reaches `needed` ones.
-    fn most_without_quorum(&self, working: &BTreeSet<MemberNo>, needed: usize) -> usize {
-        // A part has one bit for each voter. A lab has at most nine.
-        let reached = Vec::from_iter(working.iter().map(|&leader| -> u32 {
-            let others = self.reachable(leader);
-            working.iter().zip(0..).map(|(no, bit)| u32::from(others.contains(no)) << bit).sum()
-        }));
-        let lacks_quorum = |part: &u32| {
-            let mut leaders = reached.iter().zip(0..).filter(|(_, bit)| part & (1 << bit) != 0);
-            leaders.all(|(others, _)| ((others & part).count_ones() as usize) < needed)
-        };
-        (0..1_u32 << working.len()).filter(lacks_quorum).map(u32::count_ones).max().unwrap_or(0)
-            as usize
+        let reaches = |one, other| self.reachable(one).contains(&other);
+        tolerated_failures(&working, needed, reaches).map_or(-1, signed)
     }
 
     /// The number of voters in the configuration, and the state of those that the lab knows.

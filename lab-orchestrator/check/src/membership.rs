@@ -26,8 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::Term;
 use lab_protocol::{
-    CheckResult, Event, Fault, LinkCondition, Mangling, MemberNo, MessageKinds, Numbered, Process,
-    ReportKind,
+    CheckResult, Event, Fault, MemberNo, MessageKinds, Numbered, Process, ReportKind,
 };
 use lab_scenario::{Target, VotersAtEnd};
 
@@ -147,10 +146,9 @@ impl Check for ToleranceKept {
         self.cluster.observe(numbered);
         self.has_uncounted_fault |= match numbered.event {
             Event::FaultBegan { fault, .. } => matches!(fault, Fault::StuckSync { .. }),
-            Event::LinkChanged {
-                condition: LinkCondition::Mangled { how: Mangling::Drop, percent: 100.., only },
-                ..
-            } => only != MessageKinds::Any,
+            Event::LinkChanged { condition, .. } => {
+                condition.always_dropped().is_some_and(|kinds| kinds != MessageKinds::Any)
+            }
             _ => false,
         };
         // The process of a removed member can end before a report shows the new configuration, so
@@ -368,7 +366,7 @@ impl Check for Restarted {
 mod tests {
     use lab_protocol::Judgement::{Invalid, Unknown, Valid};
     use lab_protocol::node_protocol::{MemberId, Role, Status};
-    use lab_protocol::{Command, Event, MemberPlan, Process};
+    use lab_protocol::{Command, Event, LinkCondition, Mangling, MemberPlan, Process};
 
     use super::*;
     use crate::script::{Script, check};

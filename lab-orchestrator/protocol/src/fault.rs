@@ -301,6 +301,14 @@ impl LinkCondition {
         }
     }
 
+    /// The kinds of messages that it drops without exception, if any.
+    pub fn always_dropped(self) -> Option<MessageKinds> {
+        match self {
+            Self::Mangled { how: Mangling::Drop, percent: 100.., only } => Some(only),
+            _ => None,
+        }
+    }
+
     /// Whether it treats some messages differently from others.
     pub fn picks_messages(self) -> bool {
         matches!(self, Self::Mangled { .. })

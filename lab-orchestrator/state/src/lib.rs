@@ -18,6 +18,7 @@ pub mod puzzle;
 mod run_file;
 mod socket;
 mod step;
+mod tolerance;
 
 pub use class::{ClassRequest, ClassSummary, LessonPlace, QuestionVotes};
 pub use lab_state::{
@@ -35,3 +36,4 @@ pub use socket::{
     ServerFrame,
 };
 pub use step::StepStart;
+pub use tolerance::tolerated_failures;

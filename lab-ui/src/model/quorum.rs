@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Fault, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Process, gather};
-use lab_state::{DiskOrigin, LabState};
+use lab_protocol::{Fault, Link, LinkCondition, MemberNo, MessageKinds, Process, gather};
+use lab_state::{DiskOrigin, LabState, tolerated_failures};
 
 use super::observed;
 
@@ -64,7 +64,8 @@ impl Quorum {
             false => format!("{} of {voter_count} up, {group_size} connected", up.len()),
         };
         let more = if group_size < voter_count { "more " } else { "" };
-        let margin = match tolerated_failures(state, &working, needed) {
+        let reaches = |one, other| are_connected(state, one, other);
+        let margin = match tolerated_failures(&working, needed, reaches) {
             None => "no majority, no writes".to_owned(),
             Some(0) if group_size > needed => "one failure can end the majority".to_owned(),
             Some(0) => "no more may fail".to_owned(),
@@ -128,16 +129,8 @@ pub(super) fn works(state: &LabState, member: MemberNo) -> bool {
 pub(super) fn are_connected(state: &LabState, one: MemberNo, other: MemberNo) -> bool {
     let is_open = |from, to| {
         state.links.get(&Link { from, to }).is_none_or(|link| {
-            !matches!(
-                link.condition,
-                LinkCondition::Cut
-                    | LinkCondition::Refused
-                    | LinkCondition::Mangled {
-                        how: Mangling::Drop,
-                        percent: 100..,
-                        only: MessageKinds::Any
-                    }
-            )
+            !matches!(link.condition, LinkCondition::Cut | LinkCondition::Refused)
+                && link.condition.always_dropped() != Some(MessageKinds::Any)
         })
     };
     is_open(one, other) && is_open(other, one)
@@ -146,13 +139,8 @@ pub(super) fn are_connected(state: &LabState, one: MemberNo, other: MemberNo) ->
 /// Returns whether a link loses all messages of one kind. The number of voters that may fail then
 /// depends on their roles and logs.
 fn drops_one_kind(state: &LabState) -> bool {
-    state.links.values().any(|link| {
-        matches!(
-            link.condition,
-            LinkCondition::Mangled { how: Mangling::Drop, percent: 100.., only }
-                if only != MessageKinds::Any
-        )
-    })
+    let mut dropped = state.links.values().filter_map(|link| link.condition.always_dropped());
+    dropped.any(|kinds| kinds != MessageKinds::Any)
 }
 
 /// Returns the size of the largest group that one voter can lead: itself and all voters that it can
@@ -162,29 +150,9 @@ fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
     up.iter().map(|&leader| connected(leader)).max().unwrap_or(0)
 }
 
-/// Returns the number of failures that leave a majority, whichever voters they hit; `None` if there is
-/// no majority now. With cut links, one voter can be the only one that reaches enough others.
-fn tolerated_failures(state: &LabState, up: &BTreeSet<MemberNo>, needed: usize) -> Option<usize> {
-    // A set of voters has one bit for each, in the order of `up`. A lab has at most nine.
-    let reached_by = |&leader: &MemberNo| -> u32 {
-        up.iter()
-            .zip(0..)
-            .map(|(&no, bit)| u32::from(are_connected(state, leader, no)) << bit)
-            .sum()
-    };
-    let reached = Vec::from_iter(up.iter().map(reached_by));
-    let has_majority = |alive: u32| {
-        let mut leaders = reached.iter().zip(0..).filter(|(_, bit)| alive & (1 << bit) != 0);
-        leaders.any(|(others, _)| (others & alive).count_ones() as usize >= needed)
-    };
-    let without_majority = (0..1_u32 << up.len()).filter(|alive| !has_majority(*alive));
-    let most_alive = without_majority.map(u32::count_ones).max()? as usize;
-    (up.len() - most_alive).checked_sub(1)
-}
-
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Event, Numbered};
+    use lab_protocol::{Event, Mangling, Numbered};
     use node_protocol::{ClusterId, MemberId, Role, Status};
 
     use super::*;
