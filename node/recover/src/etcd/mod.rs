@@ -21,6 +21,7 @@
 
 mod alarms;
 mod early_leases;
+mod fatal;
 mod frames;
 mod guards;
 mod keys;

@@ -16,6 +16,7 @@ use prost::Message as _;
 
 use super::alarms::{AlarmId, Disarmed};
 use super::early_leases::EarlyLeases;
+use super::fatal;
 use super::keys::Keys;
 use super::ranges::End;
 use super::request::{Caller, KeyRequest, Request, UserRequest, operations};
@@ -60,6 +61,8 @@ pub(super) struct Replay {
     disputed: Option<Disputed>,
     /// Whether a request was disputed.
     pub(super) has_dispute: bool,
+    /// Whether a transaction was left out because etcd ends at it.
+    pub(super) has_fatal_transaction: bool,
     /// The leases that were revoked.
     revoked: BTreeMap<i64, Lease>,
 }
@@ -85,6 +88,7 @@ impl Replay {
             version,
             disputed,
             has_dispute: false,
+            has_fatal_transaction: false,
             revoked: BTreeMap::new(),
         })
     }
@@ -170,7 +174,12 @@ impl Replay {
             KeyRequest::Put(put) => self.keys.put(put)?,
             KeyRequest::Delete(delete) => self.keys.delete(&delete.key, &delete.range_end)?,
             KeyRequest::Txn(txn) => {
-                for (operation, _) in self.chosen(txn, false) {
+                let chosen = self.chosen(txn, false);
+                if fatal::keeps_deleted_key(chosen.iter().map(|(operation, _)| *operation)) {
+                    self.has_fatal_transaction = true;
+                    return Ok(());
+                }
+                for (operation, _) in chosen {
                     match operation {
                         Operation::RequestPut(put) => self.keys.put(put)?,
                         Operation::RequestDeleteRange(it) => {

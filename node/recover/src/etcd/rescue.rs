@@ -8,6 +8,7 @@ use node_restore::directory::FIRST_TERM;
 use node_restore::directory::wire::Metadata;
 use node_restore::report::{Agreement, Damage, Evidence, LogSummary, Report, Trust};
 
+use super::fatal;
 use super::log::Log;
 use super::members;
 use super::replay::{Disputed, Replay};
@@ -178,6 +179,8 @@ impl Rescue {
             Ok(())
         })?;
         report_early_changes(&replay, &database.name, &mut report, &mut evidence);
+        report.damage.extend(replay.has_fatal_transaction.then(fatal::transaction_damage));
+        report.damage.extend(fatal::peer_url_damage(&report));
         if self.keep_history {
             replay.keep_history(&database);
         }

@@ -360,7 +360,9 @@ fn advice(plan: &RecoveryPlan, replacement: &Replacement) -> Vec<String> {
             lines.push(describe_other_members(plan).to_owned());
             lines.extend(replacement.lines());
         }
-        lines.push("Only if you want a new cluster instead, run:".to_owned());
+        lines.push(
+            "Only if the members end at each start, or if you want a new cluster, run:".to_owned(),
+        );
         return lines;
     }
     vec![

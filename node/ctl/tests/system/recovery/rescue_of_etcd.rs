@@ -284,3 +284,15 @@ async fn a_put_before_the_grant_of_its_lease_is_not_replayed_with_a_promise() {
     assert_eq!(plan["restartIsEnough"], is_right, "{plan:#}");
     assert!(is_right || plan["hasEveryAcknowledgedWrite"] == false, "{plan:#}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_ends_etcd_is_left_out_and_needs_a_restore() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    let revision = group.put(1, "key", "1").await;
+    group.shell(r"! printf '\ndel a --from-key\nput key 2 --ignore-lease\n\n\n' | raft-ctl txn");
+    testkit::wait_for("the end of etcd", || !group.is_running(1));
+    let plan = group.json("recover plan m1.etcd");
+    assert_has(&plan.to_string(), "transaction that ends etcd");
+    assert_eq!(plan["restartIsEnough"], false, "{plan:#}");
+    assert_eq!(plan["survivors"][0]["member"]["revision"], revision, "{plan:#}");
+}
