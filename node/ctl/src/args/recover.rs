@@ -187,7 +187,7 @@ pub(crate) struct Undo {
     /// Also put back keys whose lease has ended; they then never expire
     #[arg(long)]
     pub(crate) without_ended_leases: bool,
-    /// Leave every key that was written or deleted after this revision of the cluster; the preview prints it
+    /// Leave every key that is no longer as it was at this revision of the cluster; the preview prints it
     #[arg(long, value_name = "REVISION")]
     pub(crate) previewed: Option<i64>,
 }

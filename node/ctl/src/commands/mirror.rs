@@ -208,7 +208,8 @@ impl Mirror<'_> {
             if response.compact_revision != 0 {
                 print_error(&format!(
                     "the source has compacted up to revision {}, before all of it was mirrored: start \
-                     again without --rev to copy all keys",
+                     again without --rev to copy all keys. Keys that the source has deleted since \
+                     then stay in the destination",
                     response.compact_revision
                 ));
                 return Err(Failure::error(COMPACTED));
