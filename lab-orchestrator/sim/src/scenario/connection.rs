@@ -38,15 +38,31 @@ pub(super) enum Reply {
 /// The runner's side of the queues.
 pub(super) struct SimulatedConnection(pub(super) Arc<Mutex<Queues>>);
 
+impl SimulatedConnection {
+    fn submit_one(&self, command: Command) -> BoxFuture<'_, CommandResult> {
+        let (reply, result) = oneshot::channel();
+        self.0.lock().requests.push(Request::Submit(command, Reply::Caller(reply)));
+        Box::pin(async { result.await.unwrap_or(Err(SubmitError::Ended)) })
+    }
+}
+
 impl LabConnection for SimulatedConnection {
     fn now(&self) -> LabTime {
         self.0.lock().now
     }
 
     fn submit(&self, command: Command) -> BoxFuture<'_, CommandResult> {
-        let (reply, result) = oneshot::channel();
-        self.0.lock().requests.push(Request::Submit(command, Reply::Caller(reply)));
-        Box::pin(async { result.await.unwrap_or(Err(SubmitError::Ended)) })
+        let Command::Type { line } = &command else { return self.submit_one(command) };
+        // As on a real lab, the result is the first refusal, or else that of the last line.
+        let mut lines = lab_terminal::split(line).into_iter().map(|line| Command::Type { line });
+        let first = self.submit_one(lines.next().expect("a text has at least one line"));
+        Box::pin(async move {
+            let mut result = first.await;
+            for line in lines {
+                result = result.and(self.submit_one(line).await);
+            }
+            result
+        })
     }
 
     fn submit_in_background(&mut self, command: Command) {

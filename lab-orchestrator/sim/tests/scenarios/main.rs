@@ -13,6 +13,7 @@
 //! `RAFTLAB_SEEDS=N` performs each run of a file with N seeds. The long tests exist only if
 //! `RAFTLAB_LONG` is set, as `cargo lab-test long` does.
 
+mod actions;
 mod emptied;
 mod files;
 mod not_simulated;
@@ -32,7 +33,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let mut tests = runs::tests(&arguments);
     tests.push(Trial::test("not_simulated::each_line_names_a_run", not_simulated::check_list));
-    tests.push(Trial::test("two_muted_members", runs::check_two_muted_members));
+    tests.extend(actions::tests());
     tests.extend(emptied::tests());
     tests.extend(planted::tests());
     // The story of seed 12 bumps the revision in two restores.

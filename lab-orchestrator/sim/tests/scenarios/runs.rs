@@ -143,12 +143,3 @@ fn command(run: &Run, seed: u64) -> String {
     line.extend(run.way.iter().map(|way| format!(" --play {}", quoted(&way.to_string()))));
     line
 }
-
-/// Checks that a fault of one member leaves the links of another one cut.
-pub(crate) fn check_two_muted_members() -> Result<(), Failed> {
-    let text = "title = 't'\nabout = 'a'\n[cluster]\nmembers = 3\n[checks]\nelection_safety = {}\n\
-                [[step]]\nsay = 's'\ndo = ['mute m1', 'deafen m2']\n\
-                wait_until = 'not quorum'\nwithin = '1s'";
-    let scenario = lab_scenario::check_file("a.toml".as_ref(), text.as_bytes())?.scenario;
-    Ok(check(&Run { file: "a.toml".into(), variant: None, way: None, scenario }, 1)?)
-}
