@@ -6,7 +6,7 @@
 //! - the last read-back of every member lacks it.
 //!
 //! `lost_writes` is *invalid* if these are more than allowed, and *unknown* if no write was
-//! acknowledged, or if no member has answered since the last loss of a disk.
+//! acknowledged, or if no member has answered since a disk was or may have been lost.
 
 use std::collections::BTreeMap;
 
@@ -39,8 +39,9 @@ pub struct LostWrites {
     is_drill: bool,
     /// Whether the drill forbids other clients to change the lab's keys. Each such change is then a loss.
     is_player_alone: bool,
-    /// Whether a disk was wiped, and no member has answered since.
-    is_silent_since_wipe: bool,
+    /// Whether a disk may have been lost, and no member has answered since. No event shows an `rm`,
+    /// so this holds for each member that is down before the read-back.
+    is_silent_since_failure: bool,
     /// The writes that each member has lacked in the last read-back since its start.
     missing: BTreeMap<MemberNo, Vec<OpId>>,
 }
@@ -55,7 +56,7 @@ impl LostWrites {
             other_clients: OtherClients::default(),
             is_drill: false,
             is_player_alone: false,
-            is_silent_since_wipe: false,
+            is_silent_since_failure: false,
             missing: BTreeMap::new(),
         }
     }
@@ -172,12 +173,15 @@ impl Check for LostWrites {
                 member,
                 process: process @ (Process::Up { .. } | Process::Down { wiped: true, .. }),
             } => {
-                self.is_silent_since_wipe |= matches!(process, Process::Down { .. });
+                self.is_silent_since_failure |= matches!(process, Process::Down { .. });
                 self.missing.remove(member);
             }
-            Event::Returned { outcome: Outcome::Ok(_), .. } => self.is_silent_since_wipe = false,
+            Event::Process { process: Process::Down { .. }, .. } => {
+                self.is_silent_since_failure |= self.missing.is_empty();
+            }
+            Event::Returned { outcome: Outcome::Ok(_), .. } => self.is_silent_since_failure = false,
             Event::ReadBack(read) if read.failed.is_empty() => {
-                self.is_silent_since_wipe = false;
+                self.is_silent_since_failure = false;
                 self.missing.insert(read.member, self.missing_in(read));
             }
             _ => {}
@@ -189,8 +193,8 @@ impl Check for LostWrites {
         let lost = self.lost();
         let finding = if acknowledged == 0 {
             Finding::unknown("no write was acknowledged in this run")
-        } else if self.is_silent_since_wipe && lost.len() <= self.at_most as usize {
-            Finding::unknown("no member has answered since a disk was lost")
+        } else if self.is_silent_since_failure && lost.len() <= self.at_most as usize {
+            Finding::unknown("no member has answered since the last failure")
         } else if lost.is_empty() {
             Finding::valid(format!("none of {acknowledged} acknowledged writes was lost"))
         } else {

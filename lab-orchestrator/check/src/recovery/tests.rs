@@ -51,12 +51,14 @@ fn empty_disks_lose_all_writes_although_the_cluster_keeps_its_id() {
 }
 
 #[test]
-fn after_a_wipe_the_loss_is_unknown_until_a_member_answers() {
-    let ended = lab_protocol::Ended::Signal { number: 9 };
-    let process = lab_protocol::Process::Down { ended, asked: true, wiped: true };
-    let wiped = two_members().then(Event::Process { member: MemberNo(1), process });
-    lost(0, wiped.clone(), Unknown, "since a disk was lost");
-    lost(0, wiped.put(4, 2, "x", "a").ok(4, 5, None), Valid, "none of 4");
+fn after_a_failure_the_loss_is_unknown_until_a_member_answers() {
+    for wiped in [true, false] {
+        let ended = lab_protocol::Ended::Signal { number: 9 };
+        let process = lab_protocol::Process::Down { ended, asked: true, wiped };
+        let failed = two_members().then(Event::Process { member: MemberNo(1), process });
+        lost(0, failed.clone(), Unknown, "since the last failure");
+        lost(0, failed.put(4, 2, "x", "a").ok(4, 5, None), Valid, "none of 4");
+    }
 }
 
 #[test]
@@ -95,7 +97,8 @@ fn an_older_snapshot_loses_writes_only_if_its_member_joins() {
     lost(0, refused.clone(), Valid, "none of 4");
     lost(0, refused.clone().status(1, led()), Invalid, "put i");
     let restored_again = refused.down(1).up(&[1]).restored(1, (21, 2), 4).status(1, led());
-    lost(0, restored_again, Valid, "none of 4");
+    let answered = restored_again.put(5, 2, "x", "z").answered_by(5, 2).ok(5, 6, None);
+    lost(0, answered, Valid, "none of 5");
 }
 
 #[test]
