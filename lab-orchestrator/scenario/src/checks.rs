@@ -154,7 +154,7 @@ macro_rules! checks {
 checks! {
     /// There is at most one leader in each term.
     election_safety: NoParameters = "{}",
-    /// Every acknowledged write is present or overwritten. For a restore, add `lost_writes`.
+    /// Every acknowledged write is present or overwritten. If disks are lost, add `lost_writes`.
     acked_not_lost: AtLeast = "{ at_least = 40 }",
     /// Writes and reads happened in one order that agrees with real time.
     linearizable: AtLeast = "{ at_least = 40 }",
@@ -219,7 +219,7 @@ checks! {
     /// At the end the cluster has this number of voters, and all of them run.
     voters: VotersAtEnd = "{ exactly = 3 }",
     /// From the moment when the cluster could first tolerate this number of failures, it always
-    /// could.
+    /// could. A link that is slow, or loses only a share of its messages, counts as working.
     tolerance_kept: Tolerance = "{ at_least = 0 }",
     /// No leader ended or paused before another member was elected.
     leadership_handed_over: NoParameters = "{}",
