@@ -404,7 +404,7 @@ impl<'a> Runner<'a> {
         let (session, copies) = (&mut self.session, &self.copies);
         let result = async {
             if end == End::Healed {
-                session.submit(Command::UndoFaults).await?;
+                session.undo_faults(STATUS_AGE).await?;
             }
             session.wait_for(&Condition::Answered, CALL_DEADLINE).await?;
             session.wait_for(&Condition::AllAgree, within).await?;

@@ -15,7 +15,7 @@ use lab_check::{
     explain, holds,
 };
 use lab_protocol::{
-    Call, Command, Ended, Event, LessonEvent, MemberNo, Process, Verdict, WorkloadSpec,
+    Call, Command, Ended, Event, Fault, LessonEvent, MemberNo, Process, Verdict, WorkloadSpec,
 };
 use lab_scenario::{Condition, TimeUnitLengths};
 use lab_state::{LabState, ProgramState};
@@ -228,6 +228,33 @@ impl JournalSession {
         let are_new =
             |observed: &Observed| convergence::all_reported_since(&observed.counters.state, since);
         self.follow_for(within, are_new).await.map(drop)
+    }
+
+    /// Undoes all faults. A member that is just ending for an error of its disk is started again
+    /// too: it sends no new status, and is down after `status_age`.
+    pub(crate) async fn undo_faults(&mut self, status_age: Duration) -> Result<(), ActionError> {
+        self.catch_up()?;
+        let with_bad_disk =
+            self.known_state().faults.iter().filter_map(|active| match active.fault {
+                Fault::FailingSync { member }
+                | Fault::FullDisk { member }
+                | Fault::ReadOnlyDisk { member } => Some(member),
+                _ => None,
+            });
+        let may_end = Vec::from_iter(with_bad_disk.filter(|member| !self.is_down(*member)));
+        self.submit(Command::UndoFaults).await?;
+        if !may_end.is_empty() {
+            self.wait_for_new_statuses(status_age).await?;
+        }
+        if may_end.iter().any(|member| self.is_down(*member)) {
+            self.submit(Command::UndoFaults).await?;
+        }
+        Ok(())
+    }
+
+    fn is_down(&self, member: MemberNo) -> bool {
+        let member = self.known_state().members.get(&member);
+        member.is_some_and(|member| matches!(member.process, Process::Down { .. }))
     }
 
     /// Waits for a condition. Counts in it, such as "three elections", begin now.

@@ -77,7 +77,7 @@ impl Runner<'_> {
                 self.set_links(link, LinkCondition::Delayed { millis, jitter_millis }).await
             }
             Verb::Partition { groups } => self.partition(groups).await,
-            Verb::UndoFaults => self.submit(Command::UndoFaults).await,
+            Verb::UndoFaults => self.session.undo_faults(STATUS_AGE).await,
             Verb::StartOver => self.submit(Command::StartOver).await,
             Verb::FinishDrill => self.submit(Command::FinishDrill).await,
             Verb::ReadBack => self.submit(Command::ReadBack).await,
