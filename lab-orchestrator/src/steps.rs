@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result};
 use lab_check::RunCounters;
 use lab_protocol::TerminalOutput;
 use lab_runner::{ActionError, Runner};
-use lab_scenario::{Action, TimeUnitLengths};
+use lab_scenario::{Action, TimeUnitLengths, check_actions};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -147,7 +147,11 @@ async fn perform(
     };
     let state = lab.journal().state();
     let (lab, mut quiet) = (connect_after(lab, state.seq), |_: &str| {});
-    let mut runner = Runner::joining(lab, RunCounters::joining(state, units), &mut quiet);
+    let counters = RunCounters::joining(state, units);
+    if let Err(why) = check_actions(&actions, counters.names.keys().cloned().collect()) {
+        return (Answer::NotPossible(why), Vec::new());
+    }
+    let mut runner = Runner::joining(lab, counters, &mut quiet);
     let answer = match runner.perform_actions(&actions).await {
         Ok(()) => Answer::Done,
         Err(ActionError::Violated(why)) => Answer::NotReached(why),

@@ -19,6 +19,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::{Scenario, Verb, usual_spelling};
+pub use names::check_actions;
 use text::Text;
 
 /// A valid scenario file.

@@ -55,7 +55,7 @@ pub use condition::Condition;
 pub use drill::{Deductions, Drill, OtherSolution, WrongSolution};
 pub use expect::{Expectation, Owed, When};
 #[cfg(feature = "file")]
-pub use file::{CheckedFile, FileMistakes, Place, check_file};
+pub use file::{CheckedFile, FileMistakes, Place, check_actions, check_file};
 pub use lab_protocol::THE_END;
 pub use learn::{
     CANDIDATE, Choice, HoldAt, Learn, LearnerTask, Predict, TransferAnswer, TransferQuestion,

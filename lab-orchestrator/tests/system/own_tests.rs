@@ -54,6 +54,18 @@ async fn a_shell_injects_faults_and_waits_for_their_effect() {
     expect("raft-lab do 'finish drill'", 2, "no drill is played");
     expect("raft-lab do 'crsh m1'", 2, "`crash`");
     expect("raft-lab do 'restart m9'", 2, "m9");
+    expect("raft-lab do 'isolate clients'", 2, "cut clients<>all");
+    expect("raft-lab do 'wait until not old lead'", 2, "nothing is named `old`");
+    expect("raft-lab do 'wait until followers up'", 0, "");
+    // The members are still ending when the client gets its error.
+    expect(
+        r#"eval "$(raft-lab env)"
+        raft-lab do 'fail disk all'
+        ! raft-ctl --endpoints "$ENDPOINTS" put a b
+        raft-lab do 'undo faults' 'wait until all agree within 60s' 'type raft-ctl put a b'"#,
+        0,
+        "OK",
+    );
     // Elections from before the command do not count.
     expect("raft-lab do 'crash followers'", 0, "");
     expect("raft-lab do 'wait until elections >= 1 within 1s'", 1, "elections");

@@ -16,6 +16,35 @@ fn started_member(line: &str) -> Option<u8> {
     name.strip_prefix('m')?.parse().ok()
 }
 
+/// Checks the targets of actions that are in no file, by the rules for files. `programs` has the
+/// names of the lab's programs. The lab itself refuses a member or a fault that it does not have.
+///
+/// # Errors
+/// The first mistake, with its action.
+pub fn check_actions(actions: &[Action], programs: BTreeSet<String>) -> Result<(), String> {
+    let mut names = Names {
+        members: u8::MAX,
+        targets: programs.clone(),
+        programs,
+        leases: BTreeSet::new(),
+        zones: BTreeSet::new(),
+        training: true,
+    };
+    for action in actions {
+        let checked = match action.verb() {
+            // A condition takes a changing target, such as `followers`, for all members. If these
+            // two hold for all, they hold for the target.
+            Verb::WaitUntil {
+                condition: Condition::Up(target) | Condition::InSync(target),
+                ..
+            } => names.check_target(target, false),
+            verb => names.check_verb(verb),
+        };
+        checked.map_err(|why| format!("`{action}`: {why}"))?;
+    }
+    Ok(())
+}
+
 /// The names that a scenario has given so far.
 #[derive(Clone)]
 pub(super) struct Names {
@@ -70,7 +99,10 @@ impl Names {
             | Target::MostBehind
             | Target::Rest
             | Target::Named(_) => Ok(()),
-            Target::Clients => Err("`clients` is allowed only as an end of a link".into()),
+            Target::Clients => {
+                Err("`clients` is allowed only as an end of a link, as in `cut clients<>all`"
+                    .into())
+            }
             Target::Zone(name) if self.zones.contains(name) => Ok(()),
             Target::Zone(name) => {
                 let zones: Vec<_> = self.zones.iter().cloned().collect();
@@ -177,7 +209,11 @@ impl Names {
             | FaultVerb::Reset { link }
             | FaultVerb::HeldMessages { link, .. } => self.check_link(link),
             FaultVerb::Shape(shape) => match shape {
-                Shape::Halves | Shape::Ring | Shape::Chain => Ok(()),
+                Shape::Halves
+                | Shape::Ring
+                | Shape::Chain
+                | Shape::Mute { target: Target::Clients }
+                | Shape::Deafen { target: Target::Clients } => Ok(()),
                 Shape::Bridge { over: target }
                 | Shape::Star { around: target }
                 | Shape::Mute { target }
@@ -250,7 +286,7 @@ impl Names {
             Verb::Members { change, must_fail } => match change {
                 MemberVerb::Add { name, .. } => {
                     if !must_fail {
-                        self.members += 1;
+                        self.members = self.members.saturating_add(1);
                     }
                     self.targets.extend(name.clone());
                     Ok(())
