@@ -9,6 +9,7 @@ use node_restore::bolt::schema::Member;
 use node_restore::report::Report;
 use serde_json::{Value, json};
 
+use crate::commands::clock::now;
 use crate::quote::shell_word;
 use crate::store::Store;
 
@@ -105,9 +106,8 @@ impl NewCluster {
             }
             SurvivorContent::Unusable(_) => return new,
         };
-        // The old ids depend on the old token, so this one differs from it.
-        let id = plan.members().first().map_or(0, |member| member.id);
-        new.add_restores(&source, &format!("{word}-{:x}-{revision}", id >> 40));
+        // With the token of an earlier attempt, etcd would accept a member of that attempt.
+        new.add_restores(&source, &format!("{word}-{revision}-{:x}", now().as_millisecond()));
         new
     }
 
@@ -170,6 +170,7 @@ impl NewCluster {
         }
         lines.extend(self.left_out.iter().map(|member| format!("Left out: {member}.")));
         lines.extend([
+            "Use the commands of one plan on all machines: each plan has a new token.".into(),
             "Never start a new directory with an old --wal-dir: etcd would apply that log again."
                 .into(),
             "Keep the old directories and backups until you have checked the keys.".into(),
