@@ -220,7 +220,41 @@ impl Catalog {
         if starts.is_empty() {
             refuse!("no backup has {when}; `raft-ctl recover list` shows the moments that exist");
         }
-        Ok(starts)
+        let needs_newest_changes = match when {
+            When::Newest => true,
+            When::Time(at) => self.snapshots.last().is_some_and(|newest| newest.at < at),
+            When::Revision(_) => false,
+        };
+        match self.missing_base().filter(|_| needs_newest_changes) {
+            Some(error) => Err(error),
+            None => Ok(starts),
+        }
+    }
+
+    /// Describes changes after the newest snapshot that no snapshot leads to, as in an unfinished copy.
+    pub fn missing_base(&self) -> Option<RecoveryError> {
+        let (newest, chain) = (self.snapshots.last()?, self.files.last()?.chain);
+        let end = self.end(chain).filter(|end| end.number().is_some())?;
+        let is_later = chain > newest.at || end.at > newest.at && end.revision > newest.revision;
+        (is_later && self.bases(chain).is_empty()).then(|| {
+            RecoveryError(format!(
+                "{} has changes up to revision {}, but its .base file or its snapshot is missing. Get \
+                 it from another copy, or name {newest} instead of the directory",
+                end.directory(),
+                end.revision
+            ))
+        })
+    }
+
+    /// Returns the last revision after a snapshot before a piece is missing or damaged.
+    pub fn last_readable(&self, archive: &dyn Archive, snapshot: BackupName) -> Option<i64> {
+        let pieces = self.chain(self.chain_of(snapshot)?).filter(|file| file.number().is_some());
+        let mut later = pieces.skip_while(|file| file.revision <= snapshot.revision).peekable();
+        let numbers = later.peek()?.number()?..;
+        let whole = later.zip(numbers).take_while(|(file, number)| {
+            file.number() == Some(*number) && archive.piece(*file).is_ok()
+        });
+        whole.last().map(|(file, _)| file.revision)
     }
 
     /// Returns for each chain its end, and its snapshots whose bases pass a test, the newest first.

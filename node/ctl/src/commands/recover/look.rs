@@ -30,19 +30,21 @@ pub(super) fn list(context: &Context, args: &ListBackup, work: &LongWork) -> Res
         let store = Store::open(&args.path, args.directory.identity.as_deref(), &work.meter)?;
         let catalog = Catalog::read(&store)?;
         let warn = || {
-            let warnings = source::warnings(&args.path, &catalog);
+            let mut warnings = source::warnings(&args.path, &catalog);
+            warnings.extend(catalog.missing_base().map(|error| error.0));
             warnings.iter().for_each(|warning| print_error(&format!("Warning: {warning}")));
         };
         if prefix.is_none() && !(catalog.snapshots.is_empty() && catalog.doubtful.is_empty()) {
             work.hide();
             warn();
-            return moments(&catalog).iter().try_for_each(|line| context.style.print(line));
+            return moments(&store, &catalog).iter().try_for_each(|line| context.style.print(line));
         }
         let mut pieces = catalog.files.iter().filter(|file| file.number().is_some()).peekable();
         if prefix.is_some() && pieces.peek().is_some() {
             work.hide();
             warn();
-            for gap in catalog.chains().into_iter().flat_map(|chain| gaps(&catalog, chain)) {
+            for gap in catalog.chains().into_iter().flat_map(|chain| gaps(&store, &catalog, chain))
+            {
                 print_error(&format!("Warning: {gap}"));
             }
             print_error(&describe_pieces(&catalog));
@@ -101,23 +103,37 @@ fn describe_change(change: &KeyValue, at: Option<Timestamp>) -> TextOrJson {
     TextOrJson(format!("{time}revision {revision}, {kind} {}", quote(&change.key)), json)
 }
 
-fn gaps(catalog: &Catalog, chain: Timestamp) -> Vec<String> {
+fn gaps(store: &Store, catalog: &Catalog, chain: Timestamp) -> Vec<String> {
     let pieces: Vec<_> = catalog.chain(chain).filter_map(|it| Some((it.number()?, it))).collect();
-    let gaps = pieces.windows(2).filter(|pair| pair[1].0 - pair[0].0 > 1).map(|pair| pair[0]);
-    gaps.map(|(number, file)| {
-        format!("piece {} is missing after revision {}", number + 1, file.revision)
-    })
-    .collect()
+    let gaps = pieces.windows(2).filter(|pair| pair[1].0 - pair[0].0 > 1);
+    let gaps = gaps.map(|pair| (pair[0].0 + 1, pair[0].1.revision));
+    let gaps = gap_after_base(store, catalog, chain).into_iter().chain(gaps);
+    gaps.map(|(number, revision)| format!("piece {number} is missing after revision {revision}"))
+        .collect()
 }
 
-fn moments(catalog: &Catalog) -> Vec<TextOrJson> {
+/// Returns the number of a needed piece before the first one that exists, and the revision of the base.
+fn gap_after_base(store: &Store, catalog: &Catalog, chain: Timestamp) -> Option<(u64, i64)> {
+    let (snapshot, base) = *catalog.bases(chain).first()?;
+    let (number, first) = catalog.chain(chain).find_map(|file| Some((file.number()?, file)))?;
+    // Pieces are removed with old snapshots. After that, only the content shows a gap.
+    let begins_too_late = || {
+        store.piece(first).is_ok_and(|piece| {
+            let change = piece.arrivals.iter().flat_map(|arrival| &arrival.changes).next();
+            change.map_or(first.revision, |change| change.mod_revision - 1) > base.revision
+        })
+    };
+    (number > 1 && (snapshot.at == chain || begins_too_late())).then(|| (number - 1, base.revision))
+}
+
+fn moments(store: &Store, catalog: &Catalog) -> Vec<TextOrJson> {
     let snapshots = catalog.snapshots.iter().map(|it| {
         let json = json!({ "snapshot": it.to_string(), "time": it.at.to_string(), "revision": it.revision });
         TextOrJson(format!("{it}: snapshot of revision {}, {}", it.revision, it.at), json)
     });
     let chains = catalog.chains().into_iter().filter_map(|chain| {
         let (first, last) = (catalog.bases(chain).first()?.1, catalog.end(chain)?);
-        let (name, gaps) = (first.directory(), gaps(catalog, chain));
+        let (name, gaps) = (first.directory(), gaps(store, catalog, chain));
         let json = json!({
             "chain": name,
             "firstRevision": first.revision,

@@ -276,7 +276,7 @@ fn has_unique_revisions(place: &Path, catalog: &Catalog) -> bool {
 
 /// Returns the newest moment of a place with backups, that of each earlier history, its doubtful
 /// snapshots, and those that were saved there by hand. If the newest moment cannot be read, the newest
-/// whole snapshot follows it.
+/// whole snapshot follows it, with the whole pieces after it.
 fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Survivor> {
     let opened = Store::open(place, flags.identity.as_deref(), meter)
         .and_then(|store| Ok((Catalog::read(&store)?, store)));
@@ -292,6 +292,12 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
     let Replacements { accepted, went_back, .. } = Replacements::of(place);
     let read =
         |name: &BackupName| read_snapshot(store.describe(&name.to_string()).as_ref(), flags, meter);
+    let read_moment = |snapshot: BackupName, revision: i64| {
+        let path = PathBuf::from(store.describe(&snapshot.to_string()));
+        let moment = MomentFlags { to_revision: Some(revision), to_time: None };
+        let moment = source::open(&path, &moment, flags, meter);
+        of_moment(moment, &path, flags, NamedBy::SnapshotAndRevision)
+    };
     let mut survivors = Vec::new();
     if !catalog.snapshots.is_empty() || catalog.doubtful.is_empty() {
         let newest =
@@ -308,16 +314,18 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
                     .retain(|name| Some(*name) > known_end && Some(name.revision) > compacted);
                 last_of_another_history(facts, &comparable, &read)
             }
-            None => catalog.snapshots.iter().rev().map(read).find(is_verified_snapshot),
+            None => catalog.snapshots.iter().rev().find_map(|name| {
+                let snapshot = Some(read(name)).filter(is_verified_snapshot)?;
+                let later =
+                    catalog.last_readable(&store, *name).map(|last| read_moment(*name, last));
+                Some(later.filter(|later| later.snapshot().is_some()).unwrap_or(snapshot))
+            }),
         };
         survivors.push(if went_back > accepted { as_end_of_history(newest) } else { newest });
         survivors.extend(older);
     }
     for earlier in earlier_histories {
-        let path = PathBuf::from(store.describe(&earlier.snapshot.to_string()));
-        let moment = MomentFlags { to_revision: Some(earlier.revision), to_time: None };
-        let moment = source::open(&path, &moment, flags, meter);
-        survivors.push(as_end_of_history(of_moment(moment, &path, flags, named_by)));
+        survivors.push(as_end_of_history(read_moment(earlier.snapshot, earlier.revision)));
     }
     let doubtful = catalog.doubtful.iter().map(|name| store.describe(&format!("{name}{DOUBTFUL}")));
     survivors.extend(doubtful.map(|path| read_snapshot(path.as_ref(), flags, meter)));

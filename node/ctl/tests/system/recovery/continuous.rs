@@ -134,7 +134,18 @@ async fn a_time_is_restored_and_a_missing_or_changed_file_is_named() {
         .refuses(&format!("snapshot restore backups --to-time {}", times[1]), "piece 2 is missing");
     assert_has(&group.ctl("recover list backups"), "piece 2 is missing");
     assert!(!group.path("default.etcd").exists());
+    let plan = || group.json("recover plan backups")["commands"][0].to_string();
+    assert_has(&plan(), &format!("--to-revision {} ", newest - 2));
+    assert_ne!(plan(), plan(), "each plan has its own token");
     fs::write(piece, content).unwrap();
+    for (suffix, words) in [(".piece", "piece 1 is missing"), (".base", "its .base file")] {
+        let file = files(&group.path("backups"), suffix).remove(0);
+        fs::rename(&file, group.path("aside")).unwrap();
+        assert_has(&group.ctl("recover list backups"), words);
+        group.refuses("snapshot restore backups", words);
+        assert_has(&plan(), ".db --name");
+        fs::rename(group.path("aside"), file).unwrap();
+    }
 
     let _recorder = group.record("");
     wait_for("the second snapshot", || files(&group.path("backups"), ".base").len() == 2);

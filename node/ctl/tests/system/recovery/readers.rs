@@ -16,7 +16,7 @@ async fn an_emptied_cluster_is_not_the_newest_moment_in_silence() {
     group.start(1);
     group.put(1, "heartbeat", "1").await;
     let has_two_chains =
-        |place| group.ctl(&format!("recover list {place}")).matches("changes-").count() == 2;
+        |place| group.ctl(&format!("recover list {place}")).matches(": revisions ").count() == 2;
     testkit::wait_for("the second chain", || has_two_chains("far"));
     drop(recorder);
 
