@@ -351,6 +351,7 @@ impl JournalSession {
     /// Returns the error for a condition that did not hold in time.
     pub(crate) fn timeout_error(&self, condition: &Condition, within: Duration) -> ActionError {
         let waited = format!("waited {:.1} s for `{condition}`", within.as_secs_f64());
+        let waited = waited.replace('\n', "\\n");
         let mut cluster = format!("; then {}", convergence::describe(self.known_state()));
         if let (Condition::Acked(_), Some(error)) = (condition, &self.observed.write_error) {
             cluster += &format!("; the last write got `{error}`");

@@ -193,7 +193,7 @@ fn clock(drill: &DrillState, now_micros: u64) -> (String, &'static str) {
     let limit_seconds = drill.brief.millis / 1_000;
     let formatted = |seconds: u64| format!("{}:{:02}", seconds / 60, seconds % 60);
     match (drill.opened_at_micros, drill.finished_at_micros) {
-        (None, _) => (formatted(limit_seconds), "The failure is still happening."),
+        (None, _) => (formatted(limit_seconds), "Wait: the failure is still happening."),
         (Some(opened), end) => {
             let until = end.unwrap_or(now_micros);
             let used = until.saturating_sub(opened) / 1_000_000;

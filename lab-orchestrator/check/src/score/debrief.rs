@@ -118,7 +118,7 @@ impl Debrief {
             sentences.push(loss(state, lost, restored));
             sentences.extend(restored.and_then(|revision| self.better_source(revision)));
         } else if state.leader().is_some() && shows_no_loss(verdict) {
-            sentences.push(("No acknowledged write was lost.".to_owned(), None));
+            sentences.push(("The lab's clients lost no acknowledged write.".to_owned(), None));
         }
         sentences
     }

@@ -468,3 +468,15 @@ fn an_observed_cluster_is_not_called_new() {
     });
     assert_eq!(lab.tail(1), ["The lab observes a cluster: m1."]);
 }
+
+#[test]
+fn no_client_reconnects_to_a_member_that_is_down() {
+    let mut lab = TestLab::new();
+    let process = Process::Down { ended: Ended::Signal { number: 9 }, asked: true, wiped: false };
+    lab.event(Event::Process { member: MemberNo(2), process });
+    for (to, is_told) in [(2, false), (3, true)] {
+        let (client, before) = (lab_protocol::ClientNo(1), lab.state.story.clone());
+        lab.event(Event::Reconnected { client, from: MemberNo(1), to: MemberNo(to) });
+        assert_eq!(lab.state.story != before, is_told, "m{to}");
+    }
+}

@@ -73,7 +73,10 @@ pub(super) async fn drill(environment: &Environment) -> Result<()> {
         )
         .await?;
     let debrief = lab_page.tab.text(CARD).await?;
-    ensure!(debrief.contains("No acknowledged write was lost."), "see the debrief in {debrief}");
+    ensure!(
+        debrief.contains("The lab's clients lost no acknowledged write."),
+        "see the debrief in {debrief}"
+    );
     let end = "document.querySelector('.drill-end h2').getBoundingClientRect()";
     let seen = format!("(box => box.top >= 0 && box.bottom <= innerHeight)({end})");
     lab_page
