@@ -4,7 +4,7 @@
 use lab_protocol::{Integrity, MemberNo, Process, SnapshotFile};
 use lab_state::{
     LabState,
-    recovery::{ClusterRecord, Origin, WriteLoss},
+    recovery::{ClusterRecord, MemberRecord, Origin, WriteLoss},
 };
 use node_protocol::Role;
 
@@ -90,7 +90,7 @@ pub struct FileCard {
 pub struct LostCard {
     /// The heading.
     pub title: String,
-    /// There is at least one lost write.
+    /// A write is lost, or can be.
     pub any: bool,
     /// Revision, key, and time of the acknowledgement.
     pub rows: Vec<(String, String, String)>,
@@ -268,7 +268,9 @@ fn lost_card(state: &LabState, old: &ClusterRecord, revision: i64, used: Option<
         (count, false) => format!("{} writes", grouped(i64::try_from(count).unwrap_or(i64::MAX))),
         (count, true) => format!("at least {count} writes"),
     };
+    let is_doubtful = may_have_other_writes(&old.members, revision);
     let title = match (used, count) {
+        (_, 0) if is_doubtful => "Writes can be missing: members have other revisions".to_owned(),
         (Some(true), 0) => "Every acknowledged write was in the snapshot".to_owned(),
         (Some(true), _) => format!("Acknowledged after the snapshot, and lost: {number}"),
         (_, 0) => "Every acknowledged write is in this snapshot".to_owned(),
@@ -295,13 +297,20 @@ fn lost_card(state: &LabState, old: &ClusterRecord, revision: i64, used: Option<
         let percent = (at - first) * 100 / (last - first);
         RestoredMoment { percent, labels: [run_time(first), moment, run_time(last)] }
     });
-    LostCard { title, any: count > 0, rows, more, holder, moment }
+    LostCard { title, any: count > 0 || is_doubtful, rows, more, holder, moment }
+}
+
+/// Whether members can have writes that a snapshot lacks, and that the lab has not counted. A higher
+/// revision shows another client. A majority with lower ones can have begun again with empty disks.
+fn may_have_other_writes(members: &[MemberRecord], revision: i64) -> bool {
+    let behind = members.iter().filter(|member| !member.wiped && member.revision < revision);
+    behind.count() > members.len() / 2 || members.iter().any(|member| member.revision > revision)
 }
 
 /// Describes the running member of the old cluster that has the highest revision. Returns `None` if
 /// this revision is not higher than the snapshot's.
 fn find_holder(state: &LabState, old: &ClusterRecord, revision: i64) -> Option<(String, String)> {
-    let live = |member_record: &lab_state::recovery::MemberRecord| {
+    let live = |member_record: &MemberRecord| {
         let member = state.members.get(&member_record.no)?;
         let runs = matches!(member.process, Process::Up { .. });
         (runs && member.id == Some((member_record.id, old.cluster)))
@@ -473,5 +482,16 @@ mod tests {
         let lost = &seen.files[0].lost;
         assert_eq!(lost.title, "Acknowledged after the snapshot, and lost: 2 writes");
         assert_eq!(lost.holder, None);
+    }
+
+    #[test]
+    fn a_snapshot_is_doubted_beside_a_higher_revision_or_a_lower_majority() {
+        for (revisions, is_doubted) in
+            [([9, 9, 9], false), ([9, 9, 2], false), ([9, 9, 10], true), ([9, 2, 2], true)]
+        {
+            let (no, id) = (MemberNo(1), MemberId(1));
+            let members = revisions.map(|revision| MemberRecord { no, id, revision, wiped: false });
+            assert_eq!(may_have_other_writes(&members, 9), is_doubted, "{revisions:?}");
+        }
     }
 }
