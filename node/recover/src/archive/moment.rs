@@ -456,12 +456,15 @@ impl BackupMoment {
 
 /// Returns the warning for a time at which only a snapshot shows the keys.
 fn warning_without_pieces(snapshot: BackupName, at: Timestamp) -> String {
-    let warning = format!("no changes were recorded after {snapshot}");
+    let warning = format!(
+        "no changes were recorded after {snapshot}, so later writes are missing. A later snapshot \
+         can have them: use --to-revision"
+    );
     if at.duration_since(snapshot.at) >= NAME_TOLERANCE {
         return warning;
     }
     format!(
-        "{warning}. It was taken a moment after the time in its name, so it can have changes from \
+        "{warning}. This one was taken a moment after the time in its name, so it can have changes from \
          after {at}"
     )
 }
