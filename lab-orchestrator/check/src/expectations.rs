@@ -19,6 +19,7 @@ use lab_scenario::{
     ClusterSettings, Condition, Expectation, Owed, Quantity, Scenario, Span, TimeUnitLengths, When,
 };
 
+use crate::cluster::LATE_MICROS;
 use crate::condition::{are_faults_tolerable, holds, measure};
 use crate::counters::{Baseline, RunCounters};
 use crate::history::Moment;
@@ -72,6 +73,12 @@ struct ExpectationState {
     at_end: Option<(Option<bool>, Moment, String)>,
     /// The number of evaluations while the condition was owed.
     evaluations: u64,
+    /// The time of the last evaluation, if the condition was owed then.
+    owed_at_micros: Option<u64>,
+    /// Total time in which it was owed, until the last evaluation.
+    owed_micros: u64,
+    /// Whether `always` or `never` was broken while it was not owed.
+    was_excused: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -216,6 +223,9 @@ impl ExpectationState {
             tolerable_micros_before: 0,
             at_end: None,
             evaluations: 0,
+            owed_at_micros: None,
+            owed_micros: 0,
+            was_excused: false,
         })
     }
 
@@ -236,6 +246,9 @@ impl ExpectationState {
         let is_owed = self.is_owed_always || tolerable_for_micros.is_some_and(|time| time >= grace);
         let holds_now = holds(&self.condition, counters, baseline);
         self.evaluations += u64::from(is_owed);
+        self.owed_micros += self.owed_at_micros.map_or(0, |at| now.at_micros.saturating_sub(at));
+        self.owed_at_micros = is_owed.then_some(now.at_micros);
+        self.was_excused |= !is_owed && holds_now == (self.when == When::Never);
         if holds_now {
             if self.first_held.is_none() {
                 self.first_held = Some(now);
@@ -323,10 +336,17 @@ impl ExpectationState {
             return Finding::invalid(reason, [moment.seq]);
         }
         let period = seconds(*length);
+        // The moment between the start of a step and its fault proves nothing.
+        let is_unproven =
+            self.evaluations == 0 || self.was_excused && self.owed_micros < LATE_MICROS;
         match self.when {
-            When::Always | When::Never if self.evaluations == 0 => {
+            When::Always | When::Never if is_unproven => {
                 Finding::unknown(format!("in {period} it was never required"))
             }
+            When::Always | When::Never if self.was_excused => Finding::valid(format!(
+                "it held while it was required, for {} of {period}",
+                seconds(self.owed_micros)
+            )),
             When::Always => Finding::valid(format!("`{condition}` for {period}")),
             When::Never => Finding::valid(format!("never `{condition}` in {period}")),
             When::Eventually => match (self.first_held, self.within_micros) {
@@ -557,7 +577,9 @@ mod tests {
             |within: &str| format!("eventually = \"elections >= 1\"\nwithin = \"{within}\"{owed}");
         check(&soon("1ET"), &back, Valid, "after 0.8");
         check(&soon("500ms"), &back, Invalid, "only after 0.8");
-        check("always = \"up >= 2\"\nowed_when = \"tolerable\"", &back, Valid, "");
+        check("always = \"up >= 2\"\nowed_when = \"tolerable\"", &back, Valid, "for 0.8");
+        let outage = Script::new(3).up(&[1, 2, 3]).step(1).down(2).down(3).wait(5_000).step(4);
+        check(&format!("always = \"up >= 2\"{owed}"), &outage, Unknown, "never required");
         check("always = \"up >= 2\"", &back, Invalid, "up: 1");
         let never = Script::new(3).step(1).wait(100).step(4);
         check("always = \"up >= 2\"\nowed_when = \"tolerable\"", &never, Unknown, "never required");

@@ -127,7 +127,7 @@ pub(super) fn judge(
     if let (Some(Unanswered { write, key, .. }), None) = (never_settled, other_evidence) {
         return Finding::unknown(format!(
             "{} never found out whether its write to `{key:.100}` was applied. The calls cannot show \
-             more: let it print its results, or give --check",
+             more: let it print its results with their values, or give --check",
             write.copy
         ));
     }

@@ -1,6 +1,7 @@
 //! Tests of the rules, with short [stories](super::story_for_tests) of two copies.
 
 mod lines;
+mod queues;
 
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 use lab_protocol::{Call, MemberNo};

@@ -105,6 +105,14 @@ impl<'a> Fence<'a> {
     /// Describes a write that could have broken the rule at another time. `refusal` is a late write that
     /// was refused, with its key.
     fn doubt(&self, refusal: Option<(&'a Write, &str)>) -> Option<String> {
+        if let Some(Applied { write, key, .. }) = self.work_in_queue() {
+            return Some(format!(
+                "{} wrote `{key:.100}` while it only waited for the lock, and another copy writes this \
+                 key too. Its own key also exists while it waits, so it must first see that no older \
+                 one is left",
+                write.copy
+            ));
+        }
         if let Some((why, advice, _)) = self.late_write(Guard::Unclear) {
             return Some(format!(
                 "{why}; the calls do not show whether this key needs the lock. {advice}"
@@ -194,6 +202,23 @@ impl<'a> Fence<'a> {
         self.tenures.iter().copied().find(|tenure| {
             tenure.held.is_some_and(is_idle_since)
                 && tenure.end.is_none_or(|own| own.at.seq > end.seq)
+        })
+    }
+
+    /// Returns a change of a common key by a copy that waits in a queue, and compares its key there as
+    /// a holder would. A right semaphore makes the same calls, so this is no violation.
+    fn work_in_queue(&self) -> Option<&Applied<'a>> {
+        let locks = &self.facts.locks;
+        let of_waiting =
+            self.applied.iter().filter(|(_, standing)| matches!(standing, Standing::Free));
+        of_waiting.map(|(applied, _)| applied).find(|Applied { write, key, .. }| {
+            let is_own_place = |compare: &Compare| {
+                locks.queue_of(&compare.key).is_some() && self.names_holder(write.copy, compare)
+            };
+            self.writers[key].len() > 1
+                && !self.is_exempt(write.copy, key)
+                && write.compare().iter().any(is_own_place)
+                && !write.puts().any(|(other, ..)| locks.is_claimed(other))
         })
     }
 
