@@ -57,6 +57,8 @@ async fn a_shell_injects_faults_and_waits_for_their_effect() {
     expect("raft-lab do 'isolate clients'", 2, "cut clients<>all");
     expect("raft-lab do 'wait until not old lead'", 2, "nothing is named `old`");
     expect("raft-lab do 'wait until followers up'", 0, "");
+    expect("raft-lab do 'wait until followers voter and leader lead'", 0, "");
+    expect("raft-lab do 'wait until leader and followers down'", 2, "different members");
     // The members are still ending when the client gets its error.
     expect(
         r#"eval "$(raft-lab env)"

@@ -32,12 +32,9 @@ pub fn check_actions(actions: &[Action], programs: BTreeSet<String>) -> Result<(
     };
     for action in actions {
         let checked = match action.verb() {
-            // A condition takes a changing target, such as `followers`, for all members. If these
-            // two hold for all, they hold for the target.
-            Verb::WaitUntil {
-                condition: Condition::Up(target) | Condition::InSync(target),
-                ..
-            } => names.check_target(target, false),
+            Verb::WaitUntil { condition, .. } | Verb::WaitAtMost { condition, .. } => {
+                names.check_condition_outside_file(condition)
+            }
             verb => names.check_verb(verb),
         };
         checked.map_err(|why| format!("`{action}`: {why}"))?;
@@ -317,6 +314,26 @@ impl Names {
             | Verb::Workload { .. }
             | Verb::Backups(_)
             | Verb::Damage { .. } => Ok(()),
+        }
+    }
+
+    /// Like [`Self::check_condition`], but allows a changing target, such as `followers`, in some
+    /// conditions. It then means all members: what holds for all, also holds for the target.
+    fn check_condition_outside_file(&self, condition: &Condition) -> Result<(), String> {
+        match condition {
+            Condition::Up(target)
+            | Condition::InSync(target)
+            | Condition::Lead(target @ (Target::Leader | Target::Running)) => {
+                self.check_target(target, false)
+            }
+            Condition::Voter(target) => {
+                self.check_target(target, false).and(self.refuse_programs(target))
+            }
+            Condition::Both(one, other) => {
+                self.check_condition_outside_file(one)?;
+                self.check_condition_outside_file(other)
+            }
+            condition => self.check_condition(condition),
         }
     }
 
