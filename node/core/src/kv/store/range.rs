@@ -200,7 +200,7 @@ fn sort(request: &RangeRequest, kvs: &mut [KeyValue]) {
             SortTarget::Version => one.version.cmp(&other.version),
             SortTarget::Create => one.create_revision.cmp(&other.create_revision),
             SortTarget::Mod => one.mod_revision.cmp(&other.mod_revision),
-            SortTarget::Value => one.value.cmp(&other.value),
+            SortTarget::Value => compare_values(&one.value, &other.value),
         }
     };
     match SortOrder::try_from(request.sort_order) {
@@ -208,5 +208,32 @@ fn sort(request: &RangeRequest, kvs: &mut [KeyValue]) {
         Ok(SortOrder::None | SortOrder::Ascend) => kvs.sort_by(compare),
         Ok(SortOrder::Descend) => kvs.sort_by(|one, other| compare(other, one)),
         Err(_) => {}
+    }
+}
+
+/// Compares as `cmp` does, but skips an equal start in blocks. Writes wait for a sort, and `cmp`
+/// goes byte by byte in the static program, which has musl's `memcmp`.
+fn compare_values(one: &[u8], other: &[u8]) -> Ordering {
+    /// The compiler compares an array of this size without a call.
+    const BLOCK_BYTES: usize = 16;
+    let blocks = one.as_chunks::<BLOCK_BYTES>().0.iter().zip(other.as_chunks::<BLOCK_BYTES>().0);
+    let equal_bytes = blocks.take_while(|(one, other)| one == other).count() * BLOCK_BYTES;
+    one[equal_bytes..].cmp(&other[equal_bytes..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::compare_values;
+
+    #[test]
+    fn values_are_ordered_by_their_bytes_on_both_sides_of_a_block() {
+        let endings: [&[u8]; 4] = [b"", b"\0", b"az", b"\xffa"];
+        let with_start = |length| endings.map(|ending| [&vec![b'v'; length], ending].concat());
+        let values: Vec<_> = (0..35).flat_map(with_start).collect();
+        for one in &values {
+            for other in &values {
+                assert_eq!(compare_values(one, other), one.cmp(other), "{one:?} and {other:?}");
+            }
+        }
     }
 }
