@@ -291,7 +291,7 @@ impl BackupMoment {
                 break;
             }
         }
-        let (revision, end) = (self.revision, previous.unwrap_or(base).at);
+        let revision = self.revision;
         if result.is_ok() && matches!(when, When::Revision(wanted) if wanted > revision) {
             result = missing(format!("the piece with revision {}", revision + 1));
         }
@@ -302,12 +302,46 @@ impl BackupMoment {
                 "{error}. Get it from another copy, or choose revision {revision} or earlier, or a \
                  moment after a later snapshot"
             ),
-            (Ok(()), When::Time(at)) if end < at => self.warnings.push(format!(
-                "nothing was recorded from {end} to {at}: no key has changed, or no recorder ran"
-            )),
+            (Ok(()), When::Time(at)) => self.warn_of_gap(archive, catalog, base, at),
             (Ok(()), _) => {}
         }
         Ok(())
+    }
+
+    /// Warns unless the next change has arrived without delay. Only that proves that no key has
+    /// changed until `at`; a later piece with only leases does not.
+    fn warn_of_gap(
+        &mut self,
+        archive: &dyn Archive,
+        catalog: &Catalog,
+        base: ChainFile,
+        at: Timestamp,
+    ) {
+        let (revision, end) = (self.revision, self.recorded.unwrap_or(base.at));
+        let has_next_change =
+            |arrival: &Arrival| arrival.changes.iter().any(|it| it.mod_revision == revision + 1);
+        let next = catalog
+            .chain(base.chain)
+            .find(|file| file.number().is_some() && file.revision > revision)
+            .and_then(|file| archive.piece(file).ok())
+            .and_then(|piece| piece.arrivals.into_iter().find(has_next_change));
+        match next {
+            Some(arrival) if arrival.is_late => self.warnings.push(format!(
+                "the recorder was not connected before {}, so the times of the next changes are \
+                 unknown. They are left out; a revision can name them",
+                arrival.at()
+            )),
+            None if end < at => self.warnings.push(format!(
+                "nothing was recorded from {end} to {at}: no key has changed, or no recorder ran"
+            )),
+            Some(_) | None => return,
+        }
+        let is_in_gap =
+            |it: &&BackupName| it.revision > revision && (base.chain..=at).contains(&it.at);
+        self.warnings.extend(catalog.snapshots.iter().rfind(is_in_gap).map(|snapshot| {
+            let name = archive.describe(&snapshot.to_string());
+            format!("{name} was taken in that time, and has later changes")
+        }));
     }
 
     /// Returns false if revisions are missing before the piece.
@@ -319,13 +353,6 @@ impl BackupMoment {
         }
         for arrival in &piece.arrivals {
             if matches!(when, When::Time(at) if at < arrival.at()) {
-                self.warnings.extend(arrival.is_late.then(|| {
-                    format!(
-                        "the recorder was not connected before {}, so the times of the next \
-                         changes are unknown. They are left out; a revision can name them",
-                        arrival.at()
-                    )
-                }));
                 break;
             }
             if !self.add_arrival(arrival, when)? {
@@ -457,7 +484,7 @@ impl BackupMoment {
 /// Returns the warning for a time at which only a snapshot shows the keys.
 fn warning_without_pieces(snapshot: BackupName, at: Timestamp) -> String {
     let warning = format!(
-        "no changes were recorded after {snapshot}, so later writes are missing. A later snapshot \
+        "no changes were recorded after {snapshot}, so later writes can be missing. A later snapshot \
          can have them: use --to-revision"
     );
     if at.duration_since(snapshot.at) >= NAME_TOLERANCE {

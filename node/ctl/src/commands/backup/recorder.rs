@@ -129,11 +129,11 @@ impl<'a> Recorder<'a> {
         self.shared.snapshot_wanted.notify_one();
     }
 
-    /// Writes the changes that were received since the last piece.
+    /// Writes the changes that were received since the last piece. Leases alone are not written: the
+    /// time of their piece would say that the chain has followed the cluster until now.
     pub(super) async fn write_rest(&self) {
-        if self.has_chain
-            && let Err(error) = self.write_piece().await
-        {
+        let has_changes = self.has_chain && !self.chain.borrow().unwritten.is_empty();
+        if has_changes && let Err(error) = self.write_piece().await {
             self.shared.report_error(NOT_RECORDING, &format!("changes are not recorded: {error}"));
         }
     }

@@ -155,6 +155,30 @@ async fn a_time_is_restored_and_a_missing_or_changed_file_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_lease_does_not_hide_a_time_without_a_recorder() {
+    let group = Group::started(&ours(), 1, "").await;
+    let pieces = || files(&group.path("backups"), ".piece").len();
+    let value_at = |time| group.ctl(&format!("recover get backups a --to-time {time}"));
+    let recorder = group.record("");
+    recorder.wait_for_output("new chain");
+    let before_lease = Timestamp::now();
+    group.ctl("lease grant 5000");
+    wait_for("a piece with the lease", || pieces() == 1);
+    drop(recorder);
+    assert_has(&value_at(before_lease), "nothing was recorded from");
+
+    group.put(1, "a", "1").await;
+    let in_gap = Timestamp::now();
+    // The names of snapshots have whole seconds.
+    wait_for("the next second", || Timestamp::now().as_second() > in_gap.as_second());
+    let revision = group.put(1, "a", "2").await;
+    group.ctl(&format!("compaction {revision}"));
+    group.record("").wait_for_output("new chain");
+    assert_eq!(pieces(), 1, "the old chain ends before the gap");
+    assert_has(&value_at(in_gap), "nothing was recorded from");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_compaction_or_another_history_begins_a_new_chain() {
     let mut group = Group::started(&ours(), 1, "").await;
     group.record("").wait_for_output("new chain");
