@@ -4,7 +4,7 @@ use lab_protocol::{Command, Fault, LinkCondition, MemberNo, Process};
 use lab_state::story::join_names;
 use node_protocol::{Role, Term};
 
-use super::{Availability, Offer, OfferedAction, cluster::Cluster, writes::Writes};
+use super::{Availability, Offer, cluster::Cluster, writes::Writes};
 use crate::model::{quorum, step};
 
 /// A reason why no write can commit.
@@ -74,10 +74,9 @@ fn lost_disks(cluster: &Cluster<'_>) -> Option<(String, Vec<Offer>)> {
     }
     let survivor = cluster.voters.iter().copied().find(|no| !wiped.contains(no));
     let (way_out, offer) = match survivor {
-        _ if !state.snapshots.is_empty() => (
-            "A snapshot can start a new cluster.".to_owned(),
-            Offer { label: "Show the snapshots".to_owned(), action: OfferedAction::ShowRecovery },
-        ),
+        _ if !state.snapshots.is_empty() => {
+            ("A snapshot can start a new cluster.".to_owned(), Offer::show_snapshots())
+        }
         Some(no) => {
             (format!("A snapshot of {no} can start a new cluster."), Offer::save_data(cluster, no))
         }

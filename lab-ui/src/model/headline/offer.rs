@@ -60,6 +60,10 @@ impl Offer {
         Self::command(&label, Command::Lift { fault })
     }
 
+    pub(super) fn show_snapshots() -> Self {
+        Self { label: "Show the snapshots".to_owned(), action: OfferedAction::ShowRecovery }
+    }
+
     /// Takes a snapshot of a member, or first brings it back.
     pub(super) fn save_data(cluster: &Cluster<'_>, no: MemberNo) -> Self {
         Self::bring_back(cluster, no).unwrap_or_else(|| Self {

@@ -47,7 +47,11 @@ fn left_behind(cluster: &Cluster<'_>) -> Option<Remark> {
     let text = format!(
         "Wiped disks have started the cluster again. {no} has the old data, and cannot follow them."
     );
-    Some(Remark { text, offers: vec![Offer::save_data(cluster, no)] })
+    let mut offers = vec![Offer::save_data(cluster, no)];
+    if !cluster.state.snapshots.is_empty() {
+        offers.push(Offer::show_snapshots());
+    }
+    Some(Remark { text, offers })
 }
 
 /// Explains that writes wait at a member which cannot pass them on to the leader.

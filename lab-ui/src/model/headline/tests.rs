@@ -433,6 +433,9 @@ fn a_member_does_not_count_after_wiped_disks_have_begun_without_it() {
         "Clients can write | m2 leads in term 2. Wiped disks have started the cluster again. m3 has \
          the old data, and cannot follow them. | Take a snapshot of m3"
     );
+    assert!(
+        line(&Headline::of(&lab.event(snapshot()).state, false)).ends_with("Show the snapshots")
+    );
     assert_eq!(words(lab.elect(2, 2)), "3 of 3 up, 2 needed: one may fail");
 }
 
@@ -546,19 +549,20 @@ fn a_wiped_member_is_replaced_and_never_restarted() {
     assert_eq!(lab.wipe(3).headline().offers[0].action, remove);
 }
 
+fn snapshot() -> Event {
+    let (name, integrity) = ("a.db".into(), Integrity::Verified);
+    Event::Snapshots(vec![SnapshotFile {
+        name,
+        bytes: 1,
+        integrity,
+        hash: 1,
+        revision: 1,
+        keys: 1,
+    }])
+}
+
 #[test]
 fn a_lost_majority_of_disks_leads_to_a_snapshot() {
-    fn snapshot() -> Event {
-        let (name, integrity) = ("a.db".into(), Integrity::Verified);
-        Event::Snapshots(vec![SnapshotFile {
-            name,
-            bytes: 1,
-            integrity,
-            hash: 1,
-            revision: 1,
-            keys: 1,
-        }])
-    }
     check(
         false,
         &[

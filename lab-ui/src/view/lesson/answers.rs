@@ -100,7 +100,9 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
             (format!("Answer {} of {count}", at + 1), render_answer(props, reveal, at))
         }
         Page::Why => ("Why".to_owned(), render_why(reveal, &props.details)),
-        Page::Task => ("Your turn".to_owned(), task::render(props)),
+        Page::Task => {
+            (if is_led { "The task" } else { "Your turn" }.to_owned(), task::render(props))
+        }
         Page::Transfer(question) => {
             ("One more question".to_owned(), render_transfer(props, question, &transfer))
         }
