@@ -317,6 +317,8 @@ struct Order<'a> {
     /// The kind of each node that is not an operation. In the graph, these nodes come after the
     /// operations.
     moments: Vec<Moment>,
+    /// For the node at which a version begins, the smallest read that has this version's elements.
+    shown_by: BTreeMap<usize, usize>,
 }
 
 impl<'a> Order<'a> {
@@ -328,7 +330,13 @@ impl<'a> Order<'a> {
         let mut completed: Vec<usize> = (0..all.len()).collect();
         completed.retain(|operation| all[*operation].until != usize::MAX);
         let happened = completed.iter().copied().collect();
-        let mut order = Self { all, happened, graph: Graph::new(all.len()), moments: Vec::new() };
+        let mut order = Self {
+            all,
+            happened,
+            graph: Graph::new(all.len()),
+            moments: Vec::new(),
+            shown_by: BTreeMap::new(),
+        };
         completed.sort_by_key(|operation| all[*operation].until);
         let mut completed = completed.into_iter().peekable();
         let mut last_time = None;
@@ -384,6 +392,8 @@ impl<'a> Order<'a> {
         let mut last_end = None;
         for (position, version) in versions.iter().enumerate() {
             let begin = self.add_moment(Moment::Begin);
+            let reader = readers.range(version.length..).find_map(|(_, readers)| readers.first());
+            self.shown_by.extend(reader.map(|reader| (begin, *reader)));
             for &adder in &version.adders {
                 self.graph.add_arrow(adder, begin);
                 if let Some(last_end) = last_end {
@@ -419,13 +429,15 @@ impl<'a> Order<'a> {
         // Begin with the operation that was invoked first.
         let first = (0..cycle.len()).min_by_key(|position| cycle[*position])?;
         cycle.rotate_left(first);
-        let shown: Vec<usize> = cycle.iter().copied().filter(|node| *node < count).collect();
+        let mut shown: Vec<usize> = cycle.iter().copied().filter(|node| *node < count).collect();
         cycle.push(cycle[0]);
         let mut because = self.all[shown[0]].describe();
         let mut separator = "";
         let mut between = Vec::new();
+        let mut reader = None;
         for &node in &cycle[1..] {
             if node >= count {
+                reader = reader.or(self.shown_by.get(&node).copied());
                 between.push(self.moments[node - count]);
                 continue;
             }
@@ -440,6 +452,12 @@ impl<'a> Order<'a> {
             let name =
                 if node == shown[0] { "the first".into() } else { self.all[node].describe() };
             because.push_str(&format!("{separator} {relation} {name}"));
+            // Only a read shows the order of two additions.
+            let are_additions = matches!(between[..], [Moment::Begin, .., Moment::End]);
+            if let Some(reader) = reader.take().filter(|it| are_additions && !shown.contains(it)) {
+                because.push_str(&format!(" according to {}", self.all[reader].describe()));
+                shown.push(reader);
+            }
             separator = ", which";
             between.clear();
         }

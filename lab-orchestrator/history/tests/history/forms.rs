@@ -344,3 +344,14 @@ fn rarer_spellings_of_keys_and_values_are_read_as_meant() {
     check(&history(&[r#":put """#, r#":cas ["" 1]"#], ":get nil", ":get 1"), Valid, "", &[]);
     check(&history(&[":write [1 2 3]"], ":read nil", ":read (1 2 3)"), Valid, "", &[]);
 }
+
+#[test]
+fn a_wrong_order_of_two_additions_names_the_read_that_shows_it() {
+    let text = "{:process 2, :type :invoke, :f :read, :value nil}
+        {:process 0, :type :invoke, :f :add, :value 1}
+        {:process 0, :type :ok, :f :add, :value 1}
+        {:process 1, :type :invoke, :f :add, :value 2}
+        {:process 1, :type :ok, :f :add, :value 2}
+        {:process 2, :type :ok, :f :read, :value #{2}}";
+    check(text, Invalid, "before the first according to :read #{2}", &[1, 2, 3, 4, 5, 6]);
+}
