@@ -217,6 +217,12 @@ impl Check for LostWrites {
             } else {
                 let evidence: Vec<_> =
                     lost.iter().take(MAX_NAMED).flat_map(|one| one.evidence()).collect();
+                let description = match self.count_by_restores() {
+                    0 => description,
+                    _ => {
+                        format!("{description}. Keys that were put back later count as new writes")
+                    }
+                };
                 Finding::invalid(description, evidence)
             }
         };

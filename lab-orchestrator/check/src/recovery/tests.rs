@@ -35,6 +35,7 @@ fn writes_lost_by_a_restore_are_counted_and_named() {
     lost(0, two_members(), Valid, "none of 3");
     let script = restored().read_back(1, 3, &SNAPSHOT).read_back(2, 3, &SNAPSHOT);
     lost(0, script.clone(), Invalid, "1 of 3 acknowledged writes are lost: operation 3 (put i");
+    lost(0, script.clone(), Invalid, "Keys that were put back later count as new writes");
     lost(1, script, Valid, "1 of 3");
     lost(0, Script::new(2), Unknown, "no write");
 }
