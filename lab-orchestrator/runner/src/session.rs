@@ -241,20 +241,16 @@ impl JournalSession {
                 | Fault::ReadOnlyDisk { member } => Some(member),
                 _ => None,
             });
-        let may_end = Vec::from_iter(with_bad_disk.filter(|member| !self.is_down(*member)));
+        let may_end =
+            Vec::from_iter(with_bad_disk.filter(|member| !self.known_state().is_down(*member)));
         self.submit(Command::UndoFaults).await?;
         if !may_end.is_empty() {
             self.wait_for_new_statuses(status_age).await?;
         }
-        if may_end.iter().any(|member| self.is_down(*member)) {
+        if may_end.iter().any(|member| self.known_state().is_down(*member)) {
             self.submit(Command::UndoFaults).await?;
         }
         Ok(())
-    }
-
-    fn is_down(&self, member: MemberNo) -> bool {
-        let member = self.known_state().members.get(&member);
-        member.is_some_and(|member| matches!(member.process, Process::Down { .. }))
     }
 
     /// Waits for a condition. Counts in it, such as "three elections", begin now.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Command, MemberNo, Process};
+use lab_protocol::{Command, MemberNo};
 
 use crate::connection::LabFailure;
 use crate::session::{ActionError, JournalSession};
@@ -14,7 +14,7 @@ pub(crate) async fn stop_programs(
 ) -> Result<(), LabFailure> {
     for &member in copies {
         session.catch_up()?;
-        let has_ended = matches!(session.known_state().process(member), Some(Process::Down { .. }));
+        let has_ended = session.known_state().is_down(member);
         // The command is refused if the copy has just ended.
         if !has_ended
             && let Err(ActionError::Lab(error)) = session.submit(Command::Stop { member }).await

@@ -274,6 +274,11 @@ impl LabState {
         self.members.get(&no).map(|member| &member.process).or_else(of_program)
     }
 
+    /// Whether the process of a member, or of a copy of a program, has ended.
+    pub fn is_down(&self, no: MemberNo) -> bool {
+        matches!(self.process(no), Some(Process::Down { .. }))
+    }
+
     /// Returns the number of the member with this id.
     pub fn member_of(&self, id: MemberId) -> Option<MemberNo> {
         self.members.iter().find(|(_, m)| m.id.is_some_and(|(own, _)| own == id)).map(|(&no, _)| no)

@@ -77,10 +77,6 @@ impl TestCluster {
     }
 }
 
-fn is_down(state: &LabState, member: MemberNo) -> bool {
-    matches!(state.members[&member].process, Process::Down { .. })
-}
-
 /// Whether a member other than `old` leads.
 fn has_other_leader(state: &LabState, old: MemberNo) -> bool {
     state.leader().is_some_and(|leader| {
@@ -184,10 +180,10 @@ async fn disk_faults_work_on_etcd_members() {
     cluster.wait_until("a slow sync", |_| says("slow fdatasync")).await;
     cluster.run(Command::Lift { fault: slow }).await;
     cluster.run(Command::Inject { fault: Fault::FailingSync { member } }).await;
-    cluster.wait_until("its end", |state| is_down(state, member)).await;
+    cluster.wait_until("its end", |state| state.is_down(member)).await;
     // The disk is still faulty after the restart.
     cluster.run(Command::Restart { member }).await;
-    cluster.wait_until("its end again", |state| is_down(state, member)).await;
+    cluster.wait_until("its end again", |state| state.is_down(member)).await;
     cluster.run(Command::UndoFaults).await;
     cluster.wait_until_healthy().await;
 
@@ -196,7 +192,7 @@ async fn disk_faults_work_on_etcd_members() {
     cluster.run(Command::DamageMember { member, file, damage }).await;
     cluster.run(Command::Restart { member }).await;
     // If the bit is in the length of a record, etcd takes it for a torn write and cuts its log.
-    let has_noticed = |state: &LabState| is_down(state, member) || says("repaired WAL");
+    let has_noticed = |state: &LabState| state.is_down(member) || says("repaired WAL");
     cluster.wait_until("its end or its repair", has_noticed).await;
     cluster.lab.shutdown().await;
 }
@@ -219,7 +215,7 @@ async fn etcd_members_are_added_promoted_and_removed() {
     cluster.wait_until_healthy().await;
     cluster.run(Command::RemoveMember { member: added }).await;
     cluster.wait_until("three voters", |state| state.configuration.voters.len() == 3).await;
-    cluster.wait_until("its end", |state| is_down(state, added)).await;
+    cluster.wait_until("its end", |state| state.is_down(added)).await;
     cluster.wait_until_healthy().await;
     cluster.lab.shutdown().await;
 }

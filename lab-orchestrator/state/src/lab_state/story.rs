@@ -31,7 +31,7 @@ pub use wording::{format_duration, join_names};
 use crate::{LabState, tape::Gap};
 use lab_protocol::{
     Authentication, Command, CommandId, CommandSource, DrillEvent, EngineKind, Event, Link,
-    LinkCondition, MemberNo, MemberPlan, Process, WorkloadSpec,
+    LinkCondition, MemberNo, MemberPlan, WorkloadSpec,
 };
 
 /// Maximum number of lines. The oldest are dropped.
@@ -146,10 +146,6 @@ enum Kind {
     EmptyDisk(MemberNo),
 }
 
-fn is_down(state: &LabState, member: MemberNo) -> bool {
-    state.members.get(&member).is_some_and(|member| matches!(member.process, Process::Down { .. }))
-}
-
 impl Story {
     /// Applies an event. `state` is the state before it; `gap` is the pause in the acknowledged
     /// writes that the event ended.
@@ -236,7 +232,7 @@ impl Story {
                 }
             }
             // A client tries each member in turn, also those that are down.
-            Event::Reconnected { to, .. } if is_down(state, *to) => {}
+            Event::Reconnected { to, .. } if state.is_down(*to) => {}
             Event::Reconnected { from, .. } => {
                 self.combine(Kind::Reconnected(*from), None, at_micros, Tone::Seen, |merge| {
                     match merge.count {

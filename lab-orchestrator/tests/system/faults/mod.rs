@@ -128,10 +128,6 @@ fn found_a_peer(event: &Event, of: MemberNo) -> bool {
     is_trace(event, of, |trace| matches!(trace, TraceEvent::Peer { connected: true, .. }))
 }
 
-fn is_down(state: &LabState, member: MemberNo) -> bool {
-    matches!(state.members[&member].process, Process::Down { .. })
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_held_link_keeps_its_connections_and_delivers_late() {
     let mut cluster = TestCluster::steady().await;
@@ -562,7 +558,7 @@ async fn a_member_ends_if_its_disk_fails_is_full_or_is_read_only() {
         };
         cluster.wait_for_event(fault.kind(), ended).await;
         cluster.run(Command::Lift { fault }).await;
-        assert!(is_down(&cluster.state(), follower));
+        assert!(cluster.state().is_down(follower));
         cluster.run(Command::Restart { member: follower }).await;
         cluster.wait_until_healthy().await;
     }
@@ -597,7 +593,7 @@ async fn a_member_finds_a_damaged_file_at_its_next_start() {
         cluster.run(command).await;
         cluster.wait_for_event("damage", |event| matches!(event, Event::FileDamaged { .. })).await;
         cluster.run(Command::Restart { member: follower }).await;
-        cluster.wait_until("the end of the process", |state| is_down(state, follower)).await;
+        cluster.wait_until("the end of the process", |state| state.is_down(follower)).await;
         // The note with the member's last lines follows the event of its end.
         cluster.wait_for_event(&format!("the cause, after {file:?} {damage:?}"), |event| matches!(event, Event::Note { text } if text.contains("damaged") || text.contains("corrupt"))).await;
         cluster.run(Command::StartOver).await;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::change::{Change, possible_changes};
 use super::ledger::EndKind;
-use super::life::{JUDGE_EVERY, Life, RECOVERY_TIMEOUT, is_down};
+use super::life::{JUDGE_EVERY, Life, RECOVERY_TIMEOUT};
 
 /// Maximum number of changes for each cluster. It is small because a lab can have only few members,
 /// and removed members count, too.
@@ -167,13 +167,13 @@ impl Life<'_> {
     async fn wait_for_end(&mut self, victim: MemberNo) -> Result<bool, ActionError> {
         let mut may_be_down: Vec<MemberNo> = self.being_removed.iter().copied().collect();
         may_be_down.push(victim);
-        if !self.wait_until(END_TIMEOUT, &may_be_down, |state| is_down(state, victim)).await? {
+        if !self.wait_until(END_TIMEOUT, &may_be_down, |state| state.is_down(victim)).await? {
             // A member that does not reply has just reached the failpoint.
             if self.send_order(victim, &Order::Disarm).await.is_ok() {
                 self.session.catch_up()?;
                 return Ok(false);
             }
-            self.wait_until(END_TIMEOUT, &may_be_down, |state| is_down(state, victim)).await?;
+            self.wait_until(END_TIMEOUT, &may_be_down, |state| state.is_down(victim)).await?;
         }
         if self.was_rejected(victim) {
             return Ok(false);

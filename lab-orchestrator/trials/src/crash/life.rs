@@ -189,7 +189,7 @@ impl Life<'_> {
         within: Duration,
         may_be_down: &[MemberNo],
     ) -> Result<bool, ActionError> {
-        if !self.wait_until(within, may_be_down, |state| is_down(state, member)).await? {
+        if !self.wait_until(within, may_be_down, |state| state.is_down(member)).await? {
             return Ok(false);
         }
         let name = self.ledger.lock().point(point_index).name.clone();
@@ -250,7 +250,7 @@ impl Life<'_> {
     /// Members whose process has ended.
     pub(super) fn down(&self) -> BTreeSet<MemberNo> {
         let state = self.session.known_state();
-        state.members.keys().copied().filter(|member| is_down(state, *member)).collect()
+        state.members.keys().copied().filter(|member| state.is_down(*member)).collect()
     }
 
     pub(super) fn leader(&self) -> Option<MemberNo> {
@@ -303,10 +303,6 @@ impl Life<'_> {
             ))
         })
     }
-}
-
-pub(super) fn is_down(state: &LabState, member: MemberNo) -> bool {
-    state.members.get(&member).is_some_and(|member| matches!(member.process, Process::Down { .. }))
 }
 
 /// Returns a member that is down and is not in `may_be_down`.

@@ -11,7 +11,7 @@ use lab_state::LabState;
 use rand::Rng;
 
 use super::ledger::{EndKind, PlannedEnd};
-use super::life::{Life, is_down};
+use super::life::Life;
 use super::points::Stage;
 
 /// Maximum number of times that a member reaches a failpoint of [`Stage::Run`] until it ends there.
@@ -117,14 +117,14 @@ impl Life<'_> {
         self.send_order(leader, &self.order(point_index, EndKind::Crash, 1)).await?;
         let both = [leader, member];
         // Either member can end first, because an election can also begin without the crash.
-        let ended = |state: &LabState| both.iter().all(|member| is_down(state, *member));
+        let ended = |state: &LabState| both.iter().all(|member| state.is_down(*member));
         let both_ended = self.wait_until(REACH_TIMEOUT, &both, ended).await?;
-        if is_down(self.session.known_state(), leader) {
+        if self.session.known_state().is_down(leader) {
             let name = self.ledger.lock().point(point_index).name.clone();
             self.check_end(leader, &name)?;
             self.ledger.lock().count_extra_crash(point_index);
         }
-        if !is_down(self.session.known_state(), member) {
+        if !self.session.known_state().is_down(member) {
             return Ok(false);
         }
         let name = self.ledger.lock().point(planned.point_index).name.clone();
@@ -222,7 +222,7 @@ impl Life<'_> {
         for result in futures_util::future::join_all(sent).await {
             result?;
         }
-        let ended = |state: &LabState| all.iter().all(|member| is_down(state, *member));
+        let ended = |state: &LabState| all.iter().all(|member| state.is_down(*member));
         if !self.wait_until(REACH_TIMEOUT, &all, ended).await? {
             return Err(ActionError::Violated("a member that lost its power still runs".into()));
         }
