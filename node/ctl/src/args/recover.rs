@@ -199,6 +199,9 @@ pub(crate) struct TestRestore {
     /// The program that serves the restored data, such as your etcd; default: raft-node
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) server: Option<PathBuf>,
+    /// The quota of your members; default: what they report, or 2 GiB (etcd reports it since 3.6)
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true)]
+    pub(crate) quota_backend_bytes: Option<i64>,
     /// Write NAME.json and NAME.html; default: restore-test-TIME
     #[arg(long, value_name = "NAME")]
     pub(crate) record: Option<PathBuf>,

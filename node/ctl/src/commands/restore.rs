@@ -15,6 +15,9 @@ use crate::failure::{Failure, print_error};
 use crate::quote::human_bytes;
 use crate::show::SnapshotStatusOutput;
 
+/// A restore of more bytes than this mentions the quota.
+const SMALL_DATABASE_BYTES: u64 = 8_000_000;
+
 /// Prints the status of a snapshot file. `copy` replaces a pipe.
 pub(crate) fn status(
     context: &Context,
@@ -98,6 +101,12 @@ pub(crate) fn restore(
         args.name,
         human_bytes(image_bytes)
     ));
+    if image_bytes > SMALL_DATABASE_BYTES {
+        print_error(
+            "if that is more than the members' --quota-backend-bytes (default: 2 GiB), they refuse \
+             puts: start them with a higher quota, then run `compaction` and `defrag`",
+        );
+    }
     Alarm::warning(&alarms).iter().for_each(|warning| print_error(&format!("Warning: {warning}")));
     Ok(())
 }

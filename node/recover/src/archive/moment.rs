@@ -230,7 +230,8 @@ impl BackupMoment {
         let last = if let When::Revision(revision) = when { revision } else { i64::MAX };
         if let Some(compacted) = database.meta.compacted().filter(|compacted| last < *compacted) {
             refuse!(
-                "{name} lacks {when}: it is compacted up to {compacted}; choose another moment"
+                "{name} lacks {when}: it is compacted up to {compacted}; choose another moment, or name an \
+                 older snapshot"
             );
         }
         let known = database.leases()?;

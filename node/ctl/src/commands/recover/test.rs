@@ -38,6 +38,9 @@ const PEER_URL: &str = "unix://localhost:2";
 /// A member with many gigabytes needs minutes for its first start.
 const START_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
+/// The quota of a member without `--quota-backend-bytes`.
+const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+
 pub(super) async fn run(
     context: &Context,
     args: &TestRestore,
@@ -120,7 +123,10 @@ async fn test(
         return Err(Failure::error(warning));
     }
 
-    let mut member = start(&program, folder.path()).at(program.display())?;
+    record.add("restoredBytes", "Bytes of the restored database", restored.image_bytes);
+    let quota_bytes = choose_quota(&context.client, args, record).await;
+
+    let mut member = start(&program, folder.path(), quota_bytes).at(program.display())?;
     let result = async {
         let restored = connect(context, &mut member, folder.path(), work).await?;
         record.add_seconds("servingSeconds", "Seconds until the first answer", since);
@@ -133,6 +139,39 @@ async fn test(
     result
 }
 
+/// Returns the quota that a real restore would meet. A negative one means no limit.
+async fn choose_quota(cluster: &Client, args: &TestRestore, record: &mut Record) -> i64 {
+    let (bytes, source) = match args.quota_backend_bytes.filter(|bytes| *bytes != 0) {
+        Some(bytes) => (bytes, "--quota-backend-bytes"),
+        None => match reported_quota(cluster).await {
+            Some(bytes) => (bytes, "the cluster"),
+            None => (
+                DEFAULT_QUOTA_BYTES,
+                "the default. If your members have another one, give --quota-backend-bytes",
+            ),
+        },
+    };
+    record.add("quotaBytes", "Quota in bytes", bytes);
+    record.add("quotaFrom", "Source of the quota", source);
+    bytes
+}
+
+/// Returns the smallest quota that a member reports.
+async fn reported_quota(cluster: &Client) -> Option<i64> {
+    let mut quotas = Vec::new();
+    for endpoint in cluster.endpoints() {
+        let member = cluster.for_endpoint(endpoint);
+        // The comparison names the members that do not answer.
+        if member.connect_once().await.is_ok()
+            && let Ok(status) = member.status(Timeout::Command, pb::StatusRequest {}).await
+            && status.db_size_quota != 0
+        {
+            quotas.push(status.db_size_quota);
+        }
+    }
+    quotas.into_iter().min_by_key(|bytes| (bytes.is_negative(), *bytes))
+}
+
 /// Without the user's variables, which could give the member the data or addresses of a real one.
 fn command(program: &Path) -> Command {
     let mut command = Command::new(program);
@@ -142,7 +181,7 @@ fn command(program: &Path) -> Command {
     command
 }
 
-fn start(program: &Path, folder: &Path) -> std::io::Result<Child> {
+fn start(program: &Path, folder: &Path, quota_bytes: i64) -> std::io::Result<Child> {
     let (log, url) = (File::create(folder.join("log"))?, format!("unix://{CLIENT_SOCKET}"));
     command(program)
         .current_dir(folder)
@@ -150,6 +189,7 @@ fn start(program: &Path, folder: &Path) -> std::io::Result<Child> {
             "--name=test",
             "--data-dir=test.etcd",
             &format!("--initial-cluster=test={PEER_URL}"),
+            &format!("--quota-backend-bytes={quota_bytes}"),
         ])
         .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
         .args(["--listen-peer-urls", PEER_URL, "--initial-advertise-peer-urls", PEER_URL])
@@ -288,6 +328,14 @@ async fn compare_with_member(
 async fn take_a_write(restored: &Client) -> Result<(), Failure> {
     let put = pb::PutRequest { key: "raft-ctl/restore-test".into(), ..Default::default() };
     restored.put(Timeout::Command, put).await.map(drop).map_err(|status| {
-        Failure::error(format!("the restored member refuses a put: {}", Failure::from(status).text))
+        let advice = match status.code() {
+            tonic::Code::ResourceExhausted => {
+                ". A moment has all versions since its snapshot: take snapshots more often, or \
+                 raise the quota"
+            }
+            _ => "",
+        };
+        let why = Failure::from(status).text;
+        Failure::error(format!("the restored member refuses a put: {why}{advice}"))
     })
 }

@@ -91,6 +91,32 @@ async fn leases_users_and_the_record(program: &Path) {
     assert_has(&fs::read_to_string(other.path("bad.html")).unwrap(), "&lt;b&gt;");
 }
 
+/// The cluster stays below its quota by compactions, and the moment does not. `flags` are those of
+/// the test.
+async fn a_moment_above_the_quota(program: &Path, flags: &str) {
+    let group = Group::started(program, 1, "--quota-backend-bytes=8000000").await;
+    let (_recorder, value) = (group.record(""), "v".repeat(500_000));
+    let mut revision = group.wait_until_recorded("backups").await;
+    for _ in 0..4 {
+        group.compact(&format!("--physical {revision}"));
+        group.ctl("defrag");
+        for _ in 0..5 {
+            group.put(1, "key", &value).await;
+        }
+        revision = group.wait_until_recorded("backups").await;
+    }
+    let test = |flags: &str| format!("recover test backups --server {} {flags}", program.display());
+    group.refuses(test(&format!("--record low {flags}")).trim_end(), "raise the quota");
+    let record = group.json(&test("--record high --quota-backend-bytes 20000000"));
+    assert!(record["passed"] == true && record["quotaBytes"] == 20_000_000, "{record}");
+    assert_has(&group.ctl("snapshot restore backups"), "start them with a higher quota");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_is_tested_with_the_quota_of_the_cluster() {
+    a_moment_above_the_quota(&ours(), "").await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn random_revisions_are_restored() {
     restore_revisions(&ours(), 4).await;
@@ -209,6 +235,11 @@ async fn a_compaction_or_another_history_begins_a_new_chain() {
 
 mod with_etcd {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restore_is_tested_with_the_given_quota() {
+        a_moment_above_the_quota(&etcd(), "--quota-backend-bytes 8000000").await;
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn random_revisions_are_restored() {
