@@ -3,7 +3,7 @@
 //! Each key is written by its own transaction, which holds only if the key is still as it was read.
 //! No lease is ever granted. An interrupted command can be repeated.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -36,6 +36,12 @@ enum Outcome {
 
 const ENDED_LEASE: Outcome = Outcome::Skipped("its lease has ended; see --without-ended-leases");
 
+const TOO_LARGE: Outcome =
+    Outcome::Skipped("the cluster refuses its size; see the members' --max-request-bytes");
+
+/// etcd has no code for this error alone.
+const TOO_LARGE_MESSAGE: &str = "etcdserver: request is too large";
+
 struct Undoing<'a> {
     client: &'a Client,
     args: &'a Undo,
@@ -60,20 +66,26 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
     let comparison =
         Comparison::new(compare::of_backup(&keys), compare::of_cluster(client, prefix, 0));
     let undoing = &Undoing { client, args, leases: RefCell::default() };
+    let first_error = &OnceCell::new();
     let all = stream::try_unfold(comparison, |mut it| async {
-        // After a signal no write begins, and those in progress are still reported.
-        let next = if work.meter.is_stopped() { None } else { it.next().await? };
+        // After a signal or an error no write begins, and those in progress are still reported.
+        let has_ended = work.meter.is_stopped() || first_error.get().is_some();
+        let next = if has_ended { None } else { it.next().await? };
         Ok::<_, Failure>(next.map(|both| (both, it)))
     });
-    let results = all.map_ok(|both| async move {
-        let outcome = undoing.undo(&both).await.map_err(|Failure { text, .. }| {
-            Failure::error(format!("{}: {text}. Repeat the command to go on", quote(both.key())))
-        });
-        Ok((outcome?, both))
-    });
+    let results = all.map_ok(|both| async move { Ok((undoing.undo(&both).await, both)) });
     let mut results = Box::pin(results.try_buffered(CONCURRENT_WRITES));
     let (mut written, mut skipped, mut equal) = (0_u64, 0_u64, 0_u64);
+    let mut too_large = 0_u64;
     while let Some((outcome, both)) = results.try_next().await? {
+        let outcome = match outcome {
+            Ok(outcome) => outcome,
+            Err(Failure { text, .. }) => {
+                first_error.get_or_init(|| format!("{}: {text}", quote(both.key())));
+                continue;
+            }
+        };
+        too_large += u64::from(outcome == TOO_LARGE);
         let (count, action, reason) = match outcome {
             Outcome::Equal => (&mut equal, None, None),
             Outcome::Written(action) => (&mut written, Some(action), None),
@@ -89,8 +101,16 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
             .style
             .print(&TextOrJson(format!("{action} {}{reason}", quote(both.key())), json))?;
     }
+    if let Some(error) = first_error.get() {
+        return Err(Failure::error(format!("{error}. Repeat the command to go on")));
+    }
     work.check()?;
     let others = format!("skipped: {skipped}, equal: {equal}");
+    if too_large > 0 {
+        let text =
+            format!("keys that are too large: {too_large}; keys written: {written}, {others}");
+        return Err(Failure::error(text));
+    }
     let revision = moment.revision;
     // Another history in the same place can have this revision too.
     let snapshot = match kind {
@@ -168,6 +188,7 @@ impl Undoing<'_> {
             Ok(response) if response.succeeded => Ok(Outcome::Written(action)),
             Ok(_) => Ok(Outcome::Skipped("it has changed while this command ran")),
             Err(status) if status.code() == tonic::Code::NotFound => Ok(ENDED_LEASE),
+            Err(status) if status.message() == TOO_LARGE_MESSAGE => Ok(TOO_LARGE),
             Err(status) => Err(status.into()),
         }
     }

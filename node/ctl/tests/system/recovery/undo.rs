@@ -45,3 +45,19 @@ async fn an_undo_writes_only_what_was_asked_for() {
     assert_has(&run("Test a restore"), "Restore test passed");
     group.refuses("recover test backups --to-revision 41", "restored, but not compared");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_is_too_large_does_not_stop_the_other_keys() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.put(1, "o/big", &"v".repeat(5_000)).await;
+    for number in 0..40 {
+        group.put(1, &format!("o/z{number}"), "1").await;
+    }
+    group.ctl("snapshot save old.db");
+    group.ctl(&Group::restore_line("old.db", "small".as_ref()));
+    group.start_with(1, &group.path("small"), "--max-request-bytes=4000");
+    group.put(1, "started", "1").await;
+    group.ctl("del o/ --prefix");
+    group.refuses("recover undo old.db o/ --apply", "too large: 1; keys written: 40");
+    assert_has(&group.ctl("get o/z9"), "o/z9\n1");
+}
