@@ -59,9 +59,13 @@ impl Story {
                 let word = if *ticks == 1 { "tick" } else { "ticks" };
                 (Tone::Asked, format!("{member}'s clock advances by {ticks} {word}."))
             }
-            Event::TimersSet { member, ticks } => {
-                (Tone::Asked, format!("{member} campaigns after {ticks} ticks without a leader."))
+            Event::TimersSet { member, ticks: 0 } => {
+                (Tone::Asked, format!("{member}'s timer is random again."))
             }
+            Event::TimersSet { member, ticks } => (
+                Tone::Asked,
+                format!("{member} will campaign after {ticks} ticks without a leader."),
+            ),
             Event::FileDamaged { member, file, damage, path } => {
                 let file = match file {
                     MemberFile::Log => "log",
