@@ -8,7 +8,7 @@ mod debrief;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::node_protocol::{ClusterId, MemberId, Role};
 use lab_protocol::{DrillEvent, Event, Judgement, MemberNo, Numbered, Score, THE_END, Verdict};
 use lab_scenario::{CHECK_NAMES, Deductions, Drill, Scenario, WrongSolution};
 use lab_state::LabState;
@@ -26,14 +26,40 @@ pub struct Scorer {
     drill: Drill,
     lost: LostWrites,
     identity: IdentityKept,
-    /// The last known number of voters of each cluster.
-    voters: BTreeMap<ClusterId, usize>,
-    of_member: BTreeMap<MemberNo, ClusterId>,
-    /// Members that reported to be the only voter directly after a configuration with more than two
-    /// voters.
-    forced: BTreeSet<MemberNo>,
+    forced: ForcedCluster,
     hints: u32,
     debrief: Debrief,
+}
+
+/// Finds a member that has made itself the whole cluster.
+#[derive(Clone, Debug, Default)]
+struct ForcedCluster {
+    /// The voters that a leader of each cluster has reported last.
+    voters: BTreeMap<ClusterId, Vec<MemberId>>,
+    of_member: BTreeMap<MemberNo, ClusterId>,
+    is_seen: bool,
+}
+
+impl ForcedCluster {
+    fn observe(&mut self, event: &Event) {
+        match event {
+            Event::Identified { member, cluster, .. } => {
+                self.of_member.insert(*member, *cluster);
+            }
+            Event::Status { member, status }
+                if status.role == Role::Leader && !status.voters.is_empty() =>
+            {
+                let Some(cluster) = self.of_member.get(member) else { return };
+                let before =
+                    self.voters.insert(*cluster, status.voters.clone()).unwrap_or_default();
+                // A leader removes one member at a time. A forced member removes all others before it
+                // leads, and can have added a new one before its next status.
+                let kept = before.iter().filter(|id| status.voters.contains(id)).count();
+                self.is_seen |= kept == 1 && before.len() > 2;
+            }
+            _ => {}
+        }
+    }
 }
 
 impl Scorer {
@@ -43,9 +69,7 @@ impl Scorer {
             drill: drill.clone(),
             lost: LostWrites::new(0).in_scenario(scenario),
             identity: IdentityKept::default(),
-            voters: BTreeMap::new(),
-            of_member: BTreeMap::new(),
-            forced: BTreeSet::new(),
+            forced: ForcedCluster::default(),
             hints: 0,
             debrief: Debrief::default(),
         }
@@ -56,21 +80,7 @@ impl Scorer {
         self.lost.observe(numbered);
         self.identity.observe(numbered);
         self.debrief.observe(numbered);
-        match &numbered.event {
-            Event::Identified { member, cluster, .. } => {
-                self.of_member.insert(*member, *cluster);
-            }
-            Event::Status { member, status } if !status.voters.is_empty() => {
-                let Some(cluster) = self.of_member.get(member) else { return };
-                let before = self.voters.insert(*cluster, status.voters.len());
-                // A regular change removes one member at a time, so a step from three voters to one
-                // was forced.
-                if status.voters.len() == 1 && before.is_some_and(|before| before > 2) {
-                    self.forced.insert(*member);
-                }
-            }
-            _ => {}
-        }
+        self.forced.observe(&numbered.event);
     }
 
     /// Counts a hint that the reader asked for.
@@ -113,7 +123,7 @@ impl Scorer {
             ("another cluster than before".to_owned(), u32::from(was_restored) * restored),
             (
                 "a member made itself the whole cluster".to_owned(),
-                u32::from(!self.forced.is_empty()) * forced,
+                u32::from(self.forced.is_seen) * forced,
             ),
         ];
         harm.into_iter().filter(|(_, points)| *points > 0).collect()
@@ -149,4 +159,29 @@ impl Scorer {
 /// Formats a count with its noun: `1 hint`, `2 hints`.
 fn counted(count: u32, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use lab_protocol::node_protocol::Status;
+
+    use super::*;
+    use crate::script::Script;
+
+    #[test]
+    fn a_forced_cluster_is_seen_whichever_statuses_arrive() {
+        let is_forced = |later: &[(Role, &[u64])]| {
+            let mut script = Script::new(3).identified(1, 1, 1);
+            for &(role, voters) in [(Role::Leader, &[1, 2, 3][..])].iter().chain(later) {
+                let voters = voters.iter().copied().map(MemberId).collect();
+                script = script.status(1, Status { role, voters, ..Status::default_at(0) });
+            }
+            let mut forced = ForcedCluster::default();
+            script.events.iter().for_each(|numbered| forced.observe(&numbered.event));
+            forced.is_seen
+        };
+        assert!(is_forced(&[(Role::Follower, &[1, 2]), (Role::Leader, &[1])]));
+        assert!(is_forced(&[(Role::Leader, &[1, 9])]));
+        assert!(!is_forced(&[(Role::Leader, &[1, 2]), (Role::Leader, &[1])]));
+    }
 }
