@@ -49,9 +49,8 @@ pub fn holds(condition: &Condition, counters: &RunCounters, since: &Baseline) ->
         | Condition::Expired(target)
         | Condition::Outlasted(target) => of_programs(target),
         Condition::Leader => followed_leader(counters).is_some(),
-        Condition::NewLeader => {
-            followed_leader(counters).is_some_and(|(_, term)| term > since.leader_term())
-        }
+        Condition::NewLeader => followed_leader(counters)
+            .is_some_and(|(no, term)| counters.is_new_leader(since, no, term)),
         Condition::NoLeader => {
             state.current_members().map(|(_, m)| m).filter(|m| is_up(m)).all(knows_no_leader)
         }
@@ -155,8 +154,7 @@ pub fn measure(quantity: &Quantity, counters: &RunCounters, since: &Baseline) ->
         Quantity::Up => Some(state.current_members().filter(|(_, m)| is_up(m)).count() as u64),
         Quantity::Voters => Some(state.configuration.voters.len() as u64),
         Quantity::Lag(target) => {
-            let behind = |applied: u64| counters.commit().0.saturating_sub(applied);
-            status(target).iter().map(|status| behind(status.applied.0)).max()
+            counters.members_of(target).into_iter().filter_map(|no| counters.lag(no)).max()
         }
         Quantity::Tail(target) => {
             let tails = status(target);

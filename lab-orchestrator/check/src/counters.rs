@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use lab_protocol::node_protocol::{ClusterId, Index, Role, Term, TraceEvent};
+use lab_protocol::node_protocol::{ClusterId, Role, Status, Term, TraceEvent};
 use lab_protocol::{
     Call, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, ProgramEvent, TxnOp,
     WatchContent,
 };
 use lab_scenario::{Operations, Quantile, Scenario, Target, TimeUnitLengths};
-use lab_state::LabState;
+use lab_state::{DiskOrigin, LabState};
 
 use crate::printed::PrintedLines;
 use crate::programs::ProgramFacts;
+use crate::progress::{Position, Progress};
 
 /// An operation without an answer counts as unsuccessful after this time. Even a healthy cluster
 /// always has some younger ones.
@@ -38,12 +39,9 @@ pub struct RunCounters {
     paused: BTreeSet<MemberNo>,
     /// The last role that each member reported in a trace event.
     roles: BTreeMap<MemberNo, Role>,
-    /// The terms that had a leader, each with its cluster.
-    leader_terms: BTreeSet<(ClusterId, Term)>,
-    /// The highest reported term.
-    term: Term,
-    /// The highest reported commit index.
-    commit: Index,
+    /// The terms that had a leader, each with its cluster and the time of the first report.
+    leader_terms: Vec<(ClusterId, Term, u64)>,
+    progress: Progress,
     /// Operations that have not returned.
     open: HashMap<OpId, OpenOperation>,
     /// Values of the open puts, and of those with an unknown outcome.
@@ -115,9 +113,8 @@ pub struct Baseline {
     counts: ClusterCounters,
     members: BTreeMap<MemberNo, MemberCounters>,
     links: BTreeMap<Link, (u64, u64)>,
-    term: Term,
     leader_term: Term,
-    commit: Index,
+    risen: Position,
     /// Number of operations that had returned.
     done: usize,
     /// Number of acknowledged writes.
@@ -163,12 +160,8 @@ impl RunCounters {
                 counters.paused.insert(no);
             }
             let Some(status) = member.status else { continue };
-            counters.term = counters.term.max(status.term);
-            counters.commit = counters.commit.max(status.commit);
             counters.roles.insert(no, status.role);
-            if status.role == Role::Leader {
-                counters.record_leader(no, status.term);
-            }
+            counters.observe_status(no, &status);
         }
         counters
     }
@@ -190,9 +183,8 @@ impl RunCounters {
             links: BTreeMap::new(),
             paused: BTreeSet::new(),
             roles: BTreeMap::new(),
-            leader_terms: BTreeSet::new(),
-            term: Term::default(),
-            commit: Index::default(),
+            leader_terms: Vec::new(),
+            progress: Progress::default(),
             open: HashMap::new(),
             done: Vec::new(),
             acked: Vec::new(),
@@ -221,7 +213,8 @@ impl RunCounters {
                 // A new cluster starts its terms and revisions again.
                 self.open.clear();
                 self.leader_terms.clear();
-                (self.term, self.commit, self.revision) = Default::default();
+                self.progress.start_over();
+                self.revision = 0;
             }
             Event::Named { name, members } => {
                 self.names.insert(name.clone(), members.iter().copied().collect());
@@ -237,13 +230,7 @@ impl RunCounters {
                     Process::Down { .. } | Process::Planned => {}
                 }
             }
-            Event::Status { member, status } => {
-                self.term = self.term.max(status.term);
-                self.commit = self.commit.max(status.commit);
-                if status.role == Role::Leader {
-                    self.record_leader(*member, status.term);
-                }
-            }
+            Event::Status { member, status } => self.observe_status(*member, status),
             Event::Trace { member, traced } => self.observe_trace(*member, &traced.event),
             Event::Message(Message { link, .. }) => self.links.entry(*link).or_default().0 += 1,
             Event::Invoked { op, client, member, call } => {
@@ -325,12 +312,45 @@ impl RunCounters {
         self.members_of(target).into_iter().find_map(line_of)
     }
 
+    fn cluster_of(&self, member: MemberNo) -> ClusterId {
+        let ids = self.state.members.get(&member).and_then(|member| member.id);
+        ids.map(|(_, cluster)| cluster).unwrap_or_default()
+    }
+
+    fn observe_status(&mut self, no: MemberNo, status: &Status) {
+        let cluster = self.cluster_of(no);
+        if let Some(member) = self.state.members.get(&no)
+            && member.disk_origin != DiskOrigin::Earlier
+            && self.progress.observe(no, cluster, status)
+        {
+            let started = member.process_since_micros;
+            self.leader_terms.retain(|(other, _, at)| *other != cluster || *at >= started);
+        }
+        if status.role == Role::Leader {
+            self.record_leader(no, status.term);
+        }
+    }
+
+    /// Returns the time at which a term of a member's cluster was first known to have a leader.
+    fn elected_at_micros(&self, member: MemberNo, term: Term) -> Option<u64> {
+        let wanted = (self.cluster_of(member), term);
+        let found =
+            self.leader_terms.iter().rfind(|(cluster, term, _)| (*cluster, *term) == wanted);
+        found.map(|(_, _, at)| *at)
+    }
+
     fn record_leader(&mut self, member: MemberNo, term: Term) {
-        let cluster = self.state.members.get(&member).and_then(|member| member.id);
-        let cluster = cluster.map(|(_, cluster)| cluster).unwrap_or_default();
-        if self.leader_terms.insert((cluster, term)) {
+        if self.elected_at_micros(member, term).is_none() {
+            self.leader_terms.push((self.cluster_of(member), term, self.state.at_micros));
             self.counts.elections += 1;
         }
+    }
+
+    /// Whether a leader is a later one than that of the baseline. After a restore it can have a
+    /// lower term.
+    pub(crate) fn is_new_leader(&self, baseline: &Baseline, member: MemberNo, term: Term) -> bool {
+        term > baseline.leader_term
+            || self.elected_at_micros(member, term) > Some(baseline.at_micros)
     }
 
     fn observe_trace(&mut self, no: MemberNo, event: &TraceEvent) {
@@ -417,9 +437,8 @@ impl RunCounters {
             counts: self.counts,
             members: self.members.clone(),
             links: self.links.clone(),
-            term: self.term,
             leader_term: self.highest_leader_term(),
-            commit: self.commit,
+            risen: self.progress.risen,
             done: self.done.len(),
             acked: self.acked.len(),
             leaderless_micros: self.leaderless_micros(),
@@ -500,22 +519,26 @@ impl RunCounters {
 
     /// The number of new terms since the baseline.
     pub(crate) fn terms(&self, baseline: &Baseline) -> u64 {
-        self.term.0.saturating_sub(baseline.term.0)
+        self.progress.risen.term - baseline.risen.term
     }
 
-    /// The highest reported term.
+    /// The highest term of a running member; if none runs, of any member.
     pub(crate) fn term(&self) -> Term {
-        self.term
+        let terms = self.state.members.iter().filter_map(|(no, member)| {
+            Some((!self.state.is_down(*no), member.status.as_ref()?.term))
+        });
+        terms.max().map(|(_, term)| term).unwrap_or_default()
     }
 
     /// Entries committed since the baseline.
     pub(crate) fn committed(&self, baseline: &Baseline) -> u64 {
-        self.commit.0.saturating_sub(baseline.commit.0)
+        self.progress.risen.commit - baseline.risen.commit
     }
 
-    /// The highest commit index that any member reported.
-    pub(crate) fn commit(&self) -> Index {
-        self.commit
+    /// The entries that a member's cluster has committed, and that it has not applied.
+    pub(crate) fn lag(&self, member: MemberNo) -> Option<u64> {
+        let applied = self.state.members.get(&member)?.status.as_ref()?.applied;
+        Some(self.progress.highest(self.cluster_of(member)).commit.saturating_sub(applied.0))
     }
 
     /// Operations that have not returned.
@@ -605,13 +628,6 @@ impl RunCounters {
     /// Backups verified by a test restore since the baseline.
     pub(crate) fn backups(&self, baseline: &Baseline) -> u32 {
         self.state.backups.verified.saturating_sub(baseline.backups)
-    }
-}
-
-impl Baseline {
-    /// The highest term with a leader at the time of the baseline.
-    pub(crate) fn leader_term(&self) -> Term {
-        self.leader_term
     }
 }
 

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::{Role, Term, TraceEvent};
-use lab_protocol::{CheckResult, Event, MemberNo, Numbered, ReportKind};
+use lab_protocol::{CheckResult, Event, MemberNo, Numbered, Process, ReportKind};
 
 use crate::cluster::{Cluster, Election};
 use crate::logs::ByCluster;
@@ -80,6 +80,8 @@ pub struct NoTermChange {
     cluster: Cluster,
     /// The time at which the leader of a term reported that it had stepped down, microseconds.
     stepped_down: BTreeMap<Term, u64>,
+    /// The last term whose leader's process has ended while it led.
+    ended_term: Option<Term>,
     /// A violation found in an earlier cluster of the same run.
     violation: Option<Violation>,
 }
@@ -105,6 +107,9 @@ impl NoTermChange {
             return Ok(Finding::unknown("no fault happened while there was a leader"));
         };
         match after.last() {
+            None if self.ended_term == Some(*term) => {
+                Ok(Finding::unknown(format!("{leader} has ended as the leader of term {term}")))
+            }
             None => {
                 Ok(Finding::valid(format!("{leader} led in term {term} from the first fault on")))
             }
@@ -142,6 +147,11 @@ impl Check for NoTermChange {
             && let Some(term) = self.cluster.leading_term(*member)
         {
             self.stepped_down.insert(term, traced.at_micros);
+        }
+        if let Event::Process { member, process: Process::Down { .. } } = numbered.event
+            && !self.cluster.is_ending()
+        {
+            self.ended_term = self.cluster.leading_term(member).or(self.ended_term);
         }
         self.cluster.observe(numbered);
     }
@@ -184,6 +194,7 @@ mod tests {
         check(&mut NoTermChange::default(), quiet.clone(), Unknown, "no fault");
         let undisturbed = quiet.clone().down(3).up(&[3]);
         check(&mut NoTermChange::default(), undisturbed, Valid, "term 2");
+        check(&mut NoTermChange::default(), quiet.clone().down(1), Unknown, "m1 has ended");
         let disturbed = quiet.clone().down(3).leads(2, 3);
         check(&mut NoTermChange::default(), disturbed.clone(), Invalid, "then m2 in term 3");
         // A new cluster has its own terms. A violation in an earlier cluster remains.

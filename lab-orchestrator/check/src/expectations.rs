@@ -58,11 +58,14 @@ struct ExpectationState {
     period: Period,
     /// The first moment at which the condition held.
     first_held: Option<Moment>,
+    /// For `eventually`, during the first step: whether the condition holds since before the step's
+    /// actions. If they end it, it must come true again.
+    is_from_before: bool,
     /// Time since which the condition holds without interruption. Interruptions are ignored after
     /// the condition has held for the time `lasts_micros`.
     holds_since: Option<Moment>,
-    /// Time from the start of the period until the condition first held, in microseconds. With
-    /// `owed_when = "tolerable"`, only the time with tolerable faults counts.
+    /// Time from the start of the period until the condition first held, or until now, in
+    /// microseconds. With `owed_when = "tolerable"`, only the time with tolerable faults counts.
     waited_micros: u64,
     /// The first violation, with the measured values.
     violation: Option<(Moment, String)>,
@@ -79,6 +82,8 @@ struct ExpectationState {
     owed_micros: u64,
     /// Whether `always` or `never` was broken while it was not owed.
     was_excused: bool,
+    /// Whether the faults were tolerable at the end of the period.
+    ended_tolerable: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -149,12 +154,17 @@ impl Expectations {
         let tolerable_micros = self.tolerable_micros_until(now.at_micros);
         for expected in &mut self.all {
             let (first, end_step) = expected.steps;
+            expected.is_from_before = false;
             if matches!(expected.period, Period::Running(_)) && number >= end_step {
+                expected.count_wait(now, tolerable_micros);
                 expected.end(now, &self.counters);
             }
             if matches!(expected.period, Period::NotStarted) && (first..end_step).contains(&number)
             {
-                expected.period = Period::Running(Box::new(self.counters.baseline()));
+                let baseline = self.counters.baseline();
+                expected.is_from_before = expected.when == When::Eventually
+                    && holds(&expected.condition, &self.counters, &baseline);
+                expected.period = Period::Running(Box::new(baseline));
                 expected.tolerable_micros_before = tolerable_micros;
                 if expected.when == When::AtStart {
                     expected.end(now, &self.counters);
@@ -217,6 +227,7 @@ impl ExpectationState {
             steps,
             period: Period::NotStarted,
             first_held: None,
+            is_from_before: false,
             holds_since: None,
             waited_micros: 0,
             violation: None,
@@ -226,7 +237,32 @@ impl ExpectationState {
             owed_at_micros: None,
             owed_micros: 0,
             was_excused: false,
+            ended_tolerable: true,
         })
+    }
+
+    /// Updates `waited_micros`, unless the condition has held.
+    fn count_wait(&mut self, now: Moment, tolerable_micros_now: u64) {
+        if let (Period::Running(baseline), None) = (&self.period, self.first_held) {
+            self.waited_micros = match self.is_owed_always {
+                true => now.at_micros.saturating_sub(baseline.at_micros),
+                false => tolerable_micros_now.saturating_sub(self.tolerable_micros_before),
+            };
+        }
+    }
+
+    /// Whether `owed_when` excuses that the condition does not hold at the end.
+    fn is_excused_at_end(&self) -> bool {
+        let had_no_time = self.waited_micros <= self.within_micros.unwrap_or(LATE_MICROS);
+        let is_excused = match self.when {
+            When::Eventually => self.first_held.is_none() && had_no_time,
+            When::Stays => self.holds_since.is_none() && !self.ended_tolerable,
+            When::AtStart | When::AtEnd => {
+                matches!(self.at_end, Some((Some(false), ..))) && !self.ended_tolerable
+            }
+            When::Always | When::Never | When::Sometimes => false,
+        };
+        is_excused && !self.is_owed_always
     }
 
     /// Evaluates the condition after an event.
@@ -237,6 +273,7 @@ impl ExpectationState {
         tolerable_micros_now: u64,
         tolerable_for_micros: Option<u64>,
     ) {
+        self.count_wait(now, tolerable_micros_now);
         let Period::Running(baseline) = &self.period else { return };
         if matches!(self.when, When::AtStart | When::AtEnd) || self.violation.is_some() {
             return;
@@ -250,19 +287,16 @@ impl ExpectationState {
         self.owed_at_micros = is_owed.then_some(now.at_micros);
         self.was_excused |= !is_owed && holds_now == (self.when == When::Never);
         if holds_now {
-            if self.first_held.is_none() {
-                self.first_held = Some(now);
-                self.waited_micros = match self.is_owed_always {
-                    true => now.at_micros.saturating_sub(baseline.at_micros),
-                    false => tolerable_micros_now.saturating_sub(self.tolerable_micros_before),
-                };
-            }
+            self.first_held.get_or_insert(now);
             self.holds_since.get_or_insert(now);
+        } else if self.is_from_before {
+            (self.first_held, self.is_from_before) = (None, false);
         }
         let lasted = |since: Moment, at: Moment| at.at_micros.saturating_sub(since.at_micros);
         let is_violated = match self.when {
             When::Always => !holds_now && is_owed,
             When::Never => holds_now && is_owed,
+            When::Stays if !is_owed => false,
             When::Stays => match (holds_now, self.holds_since, self.lasts_micros) {
                 (true, ..) | (false, None, _) => false,
                 (false, Some(since), Some(lasts)) => lasted(since, now) < lasts,
@@ -291,6 +325,7 @@ impl ExpectationState {
             false => None,
         };
         self.at_end = Some((holds_now, now, measured_values(&self.condition, counters, baseline)));
+        self.ended_tolerable = are_faults_tolerable(counters);
         self.period = Period::Ended(now.at_micros.saturating_sub(baseline.at_micros));
     }
 
@@ -334,6 +369,11 @@ impl ExpectationState {
                 _ => format!("not `{condition}` at {at}{values}"),
             };
             return Finding::invalid(reason, [moment.seq]);
+        }
+        if self.is_excused_at_end() {
+            return Finding::unknown(format!(
+                "`{condition}` was not required: the cluster could not work"
+            ));
         }
         let period = seconds(*length);
         // The moment between the start of a step and its fault proves nothing.
@@ -479,7 +519,7 @@ mod tests {
     use lab_protocol::Judgement::{Invalid, Unknown, Valid};
 
     use super::*;
-    use crate::script::Script;
+    use crate::script::{Script, log_status};
 
     /// A scenario with the steps `calm`, `cut` and `healed`, and one expectation.
     fn scenario(expectation: &str) -> Scenario {
@@ -580,9 +620,48 @@ mod tests {
         check("always = \"up >= 2\"\nowed_when = \"tolerable\"", &back, Valid, "for 0.8");
         let outage = Script::new(3).up(&[1, 2, 3]).step(1).down(2).down(3).wait(5_000).step(4);
         check(&format!("always = \"up >= 2\"{owed}"), &outage, Unknown, "never required");
+        check(&soon("1ET"), &outage, Unknown, "could not work");
+        for kind in ["stays", "at_end"] {
+            check(&format!("{kind} = \"up >= 2\"{owed}"), &outage, Unknown, "could not work");
+            check(&format!("{kind} = \"up >= 2\"{owed}"), &back, Valid, "");
+            check(&format!("{kind} = \"up = 9\"{owed}"), &back, Invalid, "");
+        }
+        let idle = Script::new(3).up(&[1, 2, 3]).step(1).wait(5_000).step(4);
+        check(&soon("1ET"), &idle, Invalid, "never");
         check("always = \"up >= 2\"", &back, Invalid, "up: 1");
         let never = Script::new(3).step(1).wait(100).step(4);
         check("always = \"up >= 2\"\nowed_when = \"tolerable\"", &never, Unknown, "never required");
+    }
+
+    #[test]
+    fn terms_and_commits_begin_again_after_a_restore_with_any_cluster_id() {
+        let leads = |script, member, term, index| {
+            let leader = lab_protocol::node_protocol::Role::Leader;
+            log_status(script, member, leader, term, &[], (index, index, index))
+        };
+        for cluster in [1, 2] {
+            let old = Script::new(3).up(&[1, 2]).identified(1, 1, 1).identified(2, 2, 1).step(1);
+            let lost = leads(leads(old, 1, 3, 200), 2, 4, 300).down(1).down(2).wait(100);
+            let restored = leads(lost.up(&[1]).restored(1, (1, cluster), 9), 1, 2, 5);
+            let script = leads(restored.step(2), 1, 3, 45).step(3);
+            for fact in
+                ["committed = 40", "terms = 1", "term = 3", "lag of m1 = 0", "elections = 1"]
+            {
+                check(&format!("at_end = \"{fact}\"\nduring = \"cut\""), &script, Valid, "");
+            }
+        }
+    }
+
+    #[test]
+    fn the_moment_before_the_fault_of_a_step_does_not_fulfil_eventually() {
+        let outage = Script::new(3).up(&[1, 2, 3]).step(1).step(2).down(2).down(3).wait(3_000);
+        let soon =
+            |time: &str| format!("eventually = \"up >= 2\"\nduring = \"cut\"\nwithin = \"{time}\"");
+        check(&soon("5s"), &outage.clone().step(3), Invalid, "never");
+        let back = outage.up(&[2]).step(3);
+        check(&soon("5s"), &back, Valid, "after 3.");
+        check(&soon("2s"), &back, Invalid, "only after 3.");
+        check("eventually = \"up = 3\"", &back, Valid, "after 0.");
     }
 
     #[test]

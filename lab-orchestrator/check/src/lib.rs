@@ -84,6 +84,7 @@ mod other_clients;
 mod partition;
 mod printed;
 mod programs;
+mod progress;
 mod quorum;
 mod recovery;
 mod score;

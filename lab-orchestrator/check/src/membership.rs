@@ -145,7 +145,14 @@ impl Check for ToleranceKept {
     fn observe(&mut self, numbered: &Numbered) {
         self.cluster.observe(numbered);
         self.has_uncounted_fault |= match numbered.event {
-            Event::FaultBegan { fault, .. } => matches!(fault, Fault::StuckSync { .. }),
+            Event::FaultBegan { fault, .. } => matches!(
+                fault,
+                Fault::StuckSync { .. }
+                    | Fault::SlowSync { .. }
+                    | Fault::Starved { .. }
+                    | Fault::FewFiles { .. }
+                    | Fault::FrozenClock { .. }
+            ),
             Event::LinkChanged { condition, .. } => {
                 condition.always_dropped().is_some_and(|kinds| kinds != MessageKinds::Any)
             }
@@ -199,9 +206,9 @@ impl Check for ToleranceKept {
                 Finding::invalid(description, [seq])
             }
             (None, None) => Finding::unknown("there never were enough members that run"),
-            (None, Some(_)) if self.has_uncounted_fault => {
-                Finding::unknown("a disk was stuck, or all messages of one kind were lost")
-            }
+            (None, Some(_)) if self.has_uncounted_fault => Finding::unknown(
+                "a member was slow or stuck, or all messages of one kind were lost",
+            ),
             (None, Some(0)) => Finding::valid("a quorum was never missing"),
             (None, Some(lowest)) => {
                 Finding::valid(format!("{lowest} voters could have failed at any time"))
@@ -440,6 +447,17 @@ mod tests {
         };
         judge(1, dropping(MessageKinds::Any), Invalid, "no further voter");
         judge(1, dropping(MessageKinds::Appends), Unknown, "of one kind");
+    }
+
+    #[test]
+    fn the_tolerance_beside_a_slow_member_is_unknown() {
+        let member = MemberNo(2);
+        for fault in
+            [Fault::SlowSync { member, millis: 30_000 }, Fault::Starved { member, percent: 1 }]
+        {
+            let began = Event::FaultBegan { fault, until_micros: None };
+            judge(1, three_voters().then(began), Unknown, "slow or stuck");
+        }
     }
 
     #[test]

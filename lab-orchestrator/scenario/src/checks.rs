@@ -214,7 +214,7 @@ checks! {
     /// No process ended without a command.
     nobody_ended_by_itself: NoParameters = "{}",
     /// After a total loss, the cluster was restored from the last good backup, and the lab reported
-    /// it.
+    /// it. It is unknown unless the run has also damaged a backup.
     backups_bound_loss: AtLeast = "{ at_least = 1 }",
     /// At the end the cluster has this number of voters, and all of them run.
     voters: VotersAtEnd = "{ exactly = 3 }",
