@@ -21,7 +21,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-use crate::cli::Outcome;
+use crate::cli::{Outcome, numeric_flag};
 use crate::engine::control::{connect, short_path};
 use crate::handle::LabHandle;
 use crate::lab::{Lab, LabPlan};
@@ -74,11 +74,8 @@ pub async fn send(dir: Option<&Path>, actions: &[Action]) -> Result<Outcome> {
 
 /// Reads the lengths of `ET` and of a heartbeat from the members' flags.
 pub(crate) fn unit_lengths(plan: &LabPlan) -> TimeUnitLengths {
-    let args = plan.node_args.iter().filter_map(|arg| arg.to_str());
-    let words: Vec<_> = args.flat_map(|arg| arg.splitn(2, '=')).collect();
     let flag = |name: &str, default| {
-        let given = words.windows(2).rfind(|pair| pair[0].trim_start_matches('-') == name);
-        Duration::from_millis(given.and_then(|pair| pair[1].parse().ok()).unwrap_or(default))
+        Duration::from_millis(numeric_flag(&plan.node_args, name).unwrap_or(default))
     };
     TimeUnitLengths {
         election_timeout: flag("election-timeout", 1000),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
+use clap::builder::ArgPredicate;
 
 use crate::engine::EngineName;
 
@@ -13,9 +14,14 @@ use crate::engine::EngineName;
 pub struct NodeChoice {
     /// Program of the members: `raft-node`, or real etcd. With etcd, faults that it does not
     /// support are refused, and checks that need reports of raft-node are *unknown*.
-    #[arg(long, value_enum, default_value_t)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        default_value_if("etcd", ArgPredicate::IsPresent, "etcd")
+    )]
     pub engine: EngineName,
-    /// The etcd program for --engine etcd: a path, or a name on the search path.
+    /// The etcd program: a path, or a name on the search path. It makes etcd the default of --engine.
     #[arg(long, value_name = "PATH", default_value = "etcd")]
     pub etcd: PathBuf,
     /// The node program; by default `raft-node` beside this program.
@@ -72,6 +78,13 @@ impl NodeChoice {
         );
         Ok(training)
     }
+}
+
+/// Returns the last value of a member's flag, if it is a number. `name` has no dashes before it.
+pub(crate) fn numeric_flag(node_args: &[OsString], name: &str) -> Option<u64> {
+    let args = node_args.iter().filter_map(|arg| arg.to_str());
+    let words: Vec<_> = args.flat_map(|arg| arg.splitn(2, '=')).collect();
+    words.windows(2).rfind(|pair| pair[0].trim_start_matches('-') == name)?[1].parse().ok()
 }
 
 /// Returns the advice that puts the missing training program at this path.

@@ -9,7 +9,7 @@ use lab_scenario::{Scenario, Span};
 use super::grade::Grader;
 use super::performance::{Performance, variants};
 use super::programs::ProgramArgs;
-use crate::cli::{NodeChoice, draw_seed};
+use crate::cli::{NodeChoice, draw_seed, numeric_flag};
 use crate::engine::EngineName;
 use crate::scenario::{BuiltIn, Play, read_scenario};
 use crate::security::SecurityArgs;
@@ -203,6 +203,12 @@ pub(super) fn runs_of(args: &RunArgs, file: &Path) -> Result<Vec<Performance>> {
     } else if let Some(option) = args.option_for_processes() {
         anyhow::bail!("use {option} in a simulation: leave out --simulated to run real processes");
     }
+    // The timers go into the scenario, because its times in `ET` and its checks depend on them.
+    let given = |flag| numeric_flag(&args.node.node_args, flag);
+    let cluster = &mut scenario.cluster;
+    cluster.election_timeout =
+        given("election-timeout").map_or(cluster.election_timeout, Span::Millis);
+    cluster.heartbeat = given("heartbeat-interval").map_or(cluster.heartbeat, Span::Millis);
     args.security.add_to(&mut scenario.cluster);
     scenario.cluster.passwords |= args.programs.passwords;
     let mut chosen = variants(&name, &scenario);

@@ -234,6 +234,23 @@ mod tests {
     }
 
     #[test]
+    fn a_path_of_etcd_chooses_etcd_unless_an_engine_is_named() {
+        let is_etcd = |line: &str| args(line).node.engine == EngineName::Etcd;
+        assert!(is_etcd("run a --etcd x"));
+        assert!(!is_etcd("run a") && !is_etcd("run a --etcd x --engine raft-node"));
+    }
+
+    #[test]
+    fn the_timers_of_the_command_line_replace_those_of_the_scenario() {
+        let args = args(
+            "run a --node-arg=--election-timeout=5000 --node-arg -heartbeat-interval --node-arg 250",
+        );
+        let runs = runs_of(&args, "leader-failure".as_ref()).expect("a run");
+        let units = runs[0].scenario.cluster.unit_lengths();
+        assert_eq!((units.election_timeout.as_millis(), units.heartbeat.as_millis()), (5000, 250));
+    }
+
+    #[test]
     fn a_missing_folder_with_a_dot_never_means_the_built_in_scenarios() {
         assert!(files(&args("run scenarios")).expect("built in").len() > 1);
         let own = args("run ./scenarios");
