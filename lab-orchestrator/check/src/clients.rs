@@ -382,7 +382,9 @@ impl Check for LoadPerSurvivor {
             Event::RunStarted { .. } => {
                 *self = Self { cluster: self.cluster.clone(), ..Self::new(self.at_least) }
             }
-            Event::Process { member, process: Process::Down { .. } } if self.cluster.in_fault() => {
+            Event::Process { member, process: Process::Down { .. } }
+                if self.cluster.in_first_fault() =>
+            {
                 self.dead.insert(*member);
             }
             Event::WorkloadChanged { .. } => {
@@ -392,7 +394,7 @@ impl Check for LoadPerSurvivor {
             Event::Returned { op, .. } => {
                 if let Some((client, member)) = self.sent_to_dead.remove(op)
                     && self.connected_to.get(&client) == Some(&member)
-                    && self.cluster.in_fault()
+                    && self.cluster.in_first_fault()
                 {
                     self.stayed.insert(client, member);
                 }
@@ -404,7 +406,7 @@ impl Check for LoadPerSurvivor {
                 }
                 if is_before_fault {
                     self.before_fault.count_request(Moment::of(numbered), *member);
-                } else if self.cluster.in_fault() {
+                } else if self.cluster.in_first_fault() {
                     self.during_fault.count_request(Moment::of(numbered), *member);
                     self.during_fault.clients = self.clients_by_member();
                 }
@@ -412,7 +414,7 @@ impl Check for LoadPerSurvivor {
             Event::Reconnected { client, to, .. } => {
                 self.connected_to.insert(*client, *to);
                 self.stayed.remove(client);
-                if self.cluster.in_fault() {
+                if self.cluster.in_first_fault() {
                     self.during_fault.clients = self.clients_by_member();
                 }
             }
@@ -510,6 +512,9 @@ mod tests {
         check(&mut ReconnectsAtMost::new(1, 1), script.clone(), Valid, "1 clients");
         check(&mut ReconnectsAtMost::new(9, 1), script.clone(), Unknown, "at least 9");
         check(&mut ReconnectsAtMost::new(1, 1), read(m3_dies(), 10, 1), Unknown, "no client");
+        let undone = script.clone().asked(lab_protocol::Command::UndoFaults);
+        let second_round = undone.down(1).reconnected(3, 1, 2);
+        check(&mut ReconnectsAtMost::new(1, 1), second_round, Invalid, "client 3 turned");
         let twice = script.reconnected(3, 1, 2);
         check(&mut ReconnectsAtMost::new(1, 1), twice.clone(), Invalid, "client 3 turned");
         check(&mut ReconnectsAtMost::new(1, 1), twice.started_over(3), Invalid, "client 3");

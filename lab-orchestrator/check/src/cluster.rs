@@ -50,6 +50,8 @@ pub(crate) struct Cluster {
     first_fault: Option<Moment>,
     /// The last command to undo all faults.
     faults_undone: Option<Moment>,
+    /// Whether a fault has begun since that command.
+    has_fault: bool,
     /// Whether all members have been up at the same time.
     was_complete: bool,
     /// Whether the lab ends all processes to start over.
@@ -87,7 +89,7 @@ impl Cluster {
                 }
                 self.was_complete |= self.members.values().all(|up| *up);
                 if !up && self.was_complete && self.standing(*member) != Standing::Removed {
-                    self.first_fault.get_or_insert(moment);
+                    self.add_fault(moment);
                 }
             }
             Event::LinkChanged { link, condition } => {
@@ -98,13 +100,15 @@ impl Cluster {
                     self.cut_links.remove(link);
                 }
                 if *condition != LinkCondition::Open {
-                    self.first_fault.get_or_insert(moment);
+                    self.add_fault(moment);
                 }
             }
             Event::FaultBegan { .. } => {
-                self.first_fault.get_or_insert(moment);
+                self.add_fault(moment);
             }
-            Event::Asked { command: Command::UndoFaults, .. } => self.faults_undone = Some(moment),
+            Event::Asked { command: Command::UndoFaults, .. } => {
+                (self.faults_undone, self.has_fault) = (Some(moment), false);
+            }
             Event::Asked { command: Command::StartOver, .. } => self.is_ending = true,
             Event::Trace { member, traced } => {
                 if let TraceEvent::Became { role, term, .. } = &traced.event {
@@ -119,6 +123,11 @@ impl Cluster {
             }
             _ => {}
         }
+    }
+
+    fn add_fault(&mut self, moment: Moment) {
+        self.first_fault.get_or_insert(moment);
+        self.has_fault = true;
     }
 
     fn set_role(
@@ -252,8 +261,13 @@ impl Cluster {
     }
 
     /// Returns whether a fault has happened and no command has undone the faults yet.
-    pub(crate) fn in_fault(&self) -> bool {
+    pub(crate) fn in_first_fault(&self) -> bool {
         self.first_fault.is_some() && self.faults_undone.is_none()
+    }
+
+    /// Returns whether a fault has begun since the faults were last undone.
+    pub(crate) fn in_fault(&self) -> bool {
+        self.has_fault
     }
 
     /// The first leader of each term, ascending by term.

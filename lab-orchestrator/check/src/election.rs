@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::{Role, Term, TraceEvent};
-use lab_protocol::{CheckResult, Event, MemberNo, Numbered, Process, ReportKind};
+use lab_protocol::{CheckResult, Command, Event, MemberNo, Numbered, Process, ReportKind};
 
 use crate::cluster::{Cluster, Election};
 use crate::logs::ByCluster;
@@ -82,8 +82,17 @@ pub struct NoTermChange {
     stepped_down: BTreeMap<Term, u64>,
     /// The last term whose leader's process has ended while it led.
     ended_term: Option<Term>,
+    /// The time of the first command to stop a member. A leader hands over before its process ends.
+    first_stop_micros: Option<u64>,
     /// A violation found in an earlier cluster of the same run.
     violation: Option<Violation>,
+}
+
+fn is_stop(command: &Command) -> bool {
+    match command {
+        Command::For { command, .. } => is_stop(command),
+        command => matches!(command, Command::Stop { .. }),
+    }
 }
 
 impl NoTermChange {
@@ -94,14 +103,15 @@ impl NoTermChange {
         let Some(fault) = self.cluster.first_fault() else {
             return Ok(Finding::unknown("no fault happened in this run"));
         };
+        let fault_micros = fault.at_micros.min(self.first_stop_micros.unwrap_or(u64::MAX));
         // Compare times, not journal order: an election before the fault can be reported after it.
         let (before, after): (Vec<_>, Vec<_>) = self
             .cluster
             .elections()
-            .partition(|election| election.moment.at_micros <= fault.at_micros);
+            .partition(|election| election.moment.at_micros <= fault_micros);
         let still_led = |election: &&Election| {
             let stepped_down = self.stepped_down.get(&election.term);
-            stepped_down.is_none_or(|at| *at > fault.at_micros)
+            stepped_down.is_none_or(|at| *at > fault_micros)
         };
         let Some(Election { leader, term, .. }) = before.last().filter(still_led) else {
             return Ok(Finding::unknown("no fault happened while there was a leader"));
@@ -147,6 +157,11 @@ impl Check for NoTermChange {
             && let Some(term) = self.cluster.leading_term(*member)
         {
             self.stepped_down.insert(term, traced.at_micros);
+        }
+        if let Event::Asked { command, .. } = &numbered.event
+            && is_stop(command)
+        {
+            self.first_stop_micros.get_or_insert(numbered.at_micros);
         }
         if let Event::Process { member, process: Process::Down { .. } } = numbered.event
             && !self.cluster.is_ending()
@@ -195,6 +210,8 @@ mod tests {
         let undisturbed = quiet.clone().down(3).up(&[3]);
         check(&mut NoTermChange::default(), undisturbed, Valid, "term 2");
         check(&mut NoTermChange::default(), quiet.clone().down(1), Unknown, "m1 has ended");
+        let stopping = quiet.clone().asked(Command::Stop { member: MemberNo(1) }).wait(10);
+        check(&mut NoTermChange::default(), stopping.leads(2, 3).down(1), Invalid, "then m2");
         let disturbed = quiet.clone().down(3).leads(2, 3);
         check(&mut NoTermChange::default(), disturbed.clone(), Invalid, "then m2 in term 3");
         // A new cluster has its own terms. A violation in an earlier cluster remains.

@@ -37,8 +37,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use lab_protocol::{
-    CheckResult, Command, CommandId, Ended, Event, KeyRange, MemberNo, Numbered, OpId, Process,
-    ReportKind, WatchContent, WatchId,
+    CheckResult, Command, CommandId, Ended, Event, Fault, KeyRange, MemberNo, Numbered, OpId,
+    Process, ReportKind, WatchContent, WatchId,
 };
 
 use crate::cluster::{Cluster, LATE_MICROS, REMOVAL_MICROS};
@@ -174,6 +174,8 @@ pub struct WritesResumed {
     sent: u32,
     /// Whether a process ended or paused after all members had been up, or links ended the quorum.
     had_fault: bool,
+    /// The members whose disk is stuck.
+    stuck: BTreeSet<MemberNo>,
 }
 
 impl WritesResumed {
@@ -187,6 +189,7 @@ impl WritesResumed {
             open: BTreeSet::new(),
             sent: 0,
             had_fault: false,
+            stuck: BTreeSet::new(),
         }
     }
 }
@@ -199,14 +202,28 @@ impl Check for WritesResumed {
     fn observe(&mut self, numbered: &Numbered) {
         self.history.observe(numbered);
         self.cluster.observe(numbered);
+        if let Event::FaultBegan { fault: Fault::StuckSync { member }, .. } = numbered.event {
+            self.stuck.insert(member);
+        }
         match &numbered.event {
             Event::RunStarted { .. } => *self = Self::new(self.at_least),
+            Event::FaultEnded { fault: Fault::StuckSync { member } } => {
+                _ = self.stuck.remove(member)
+            }
             // Writes that were acknowledged before a loss of the quorum do not show that the
             // cluster works again after it.
-            Event::Process { .. } | Event::LinkChanged { .. }
+            Event::Process { .. } | Event::LinkChanged { .. } | Event::FaultBegan { .. }
                 if self.cluster.first_fault().is_some() =>
             {
-                let is_connected = self.cluster.members().any(|no| self.cluster.reaches_quorum(no));
+                let has_quorum = |no| {
+                    let working = self
+                        .cluster
+                        .reachable(no)
+                        .into_iter()
+                        .filter(|it| !self.stuck.contains(it));
+                    self.cluster.is_up(no) && working.count() > self.cluster.members().count() / 2
+                };
+                let is_connected = self.cluster.members().any(has_quorum);
                 self.had_fault |= !is_connected || matches!(numbered.event, Event::Process { .. });
                 if !self.cluster.majority_is_up() || !is_connected {
                     (self.acknowledged, self.sent) = (0, 0);

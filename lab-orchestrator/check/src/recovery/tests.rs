@@ -291,6 +291,9 @@ fn a_new_cluster_may_repeat_terms() {
 fn writes_before_the_last_loss_of_a_quorum_do_not_count() {
     check(&mut WritesResumed::new(1), two_members(), Unknown, "nothing ever failed");
     check(&mut WritesResumed::new(1), restored(), Unknown, "0 writes sent");
+    let fault = lab_protocol::Fault::StuckSync { member: MemberNo(1) };
+    let stuck = two_members().then(Event::FaultBegan { fault, until_micros: None });
+    check(&mut WritesResumed::new(1), stuck, Unknown, "0 writes sent");
     let sent = restored().put(4, 1, "k", "new");
     check(&mut WritesResumed::new(1), sent.clone(), Unknown, "have not ended");
     check(&mut WritesResumed::new(1), sent.info(4), Invalid, "0 writes");
