@@ -140,7 +140,7 @@ fn apply_for_a_time(
         return inject(state, *fault, Some(millis));
     }
     let mut effects = decide(state, command)?;
-    let undo: Option<Vec<_>> = effects.iter().map(undo_command).collect();
+    let undo: Option<Vec<_>> = effects.iter().map(|effect| undo_command(state, effect)).collect();
     let commands = undo.ok_or("this cannot be undone after a time; nothing was done")?;
     if !commands.is_empty() {
         effects.push(Effect::Later { millis, commands });
@@ -149,10 +149,14 @@ fn apply_for_a_time(
 }
 
 /// Returns the command that undoes an effect, if there is one.
-fn undo_command(effect: &Effect) -> Option<Command> {
+fn undo_command(state: &LabState, effect: &Effect) -> Option<Command> {
     match effect {
         Effect::Set(link, condition) if *condition != LinkCondition::Open => {
-            Some(Command::SetLink { link: *link, condition: LinkCondition::Open })
+            let condition = match state.usual_delay_millis.filter(|_| !link.is_of_clients()) {
+                Some(millis) => LinkCondition::Delayed { millis, jitter_millis: 0 },
+                None => LinkCondition::Open,
+            };
+            Some(Command::SetLink { link: *link, condition })
         }
         Effect::Pause(member) => Some(Command::Resume { member: *member }),
         Effect::Crash(member) | Effect::Stop(member) => Some(Command::Restart { member: *member }),

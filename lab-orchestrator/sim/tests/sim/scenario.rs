@@ -1,6 +1,6 @@
 //! Scenarios and drills in the lab of a page.
 
-use lab_protocol::{Command, DrillEvent, Event, Judgement, MemberNo, Numbered};
+use lab_protocol::{Command, DrillEvent, Event, Judgement, LinkCondition, MemberNo, Numbered};
 use lab_sim::FramedLab;
 use lab_state::{ClientFrame, ServerFrame};
 use serde_json::json;
@@ -104,4 +104,27 @@ fn the_page_gets_the_reason_and_no_verdict_if_a_scenario_cannot_run() {
         lab.run_for(8_000_000);
         assert_eq!(is_won(&events(&mut lab)), None);
     }
+}
+
+#[test]
+fn a_link_has_its_round_trip_again_after_a_fault_for_a_time() {
+    let scenario = json!({
+        "title": "t",
+        "about": "a",
+        "cluster": { "round_trip": "40ms" },
+        "step": [{ "say": "s", "do": ["cut m1>m2 for 100ms"] }],
+        "drill": { "id": "D-1", "brief": "b", "debrief": "d", "solution": [] },
+    });
+    let file = json!({ "name": "d", "file": "d.toml", "scenario": scenario });
+    let mut lab = FramedLab::open_with_scenario("scenario=d", 1, &file.to_string());
+    let mut conditions = Vec::new();
+    for _ in 0..50 {
+        lab.run_for(100_000);
+        conditions.extend(events(&mut lab).into_iter().filter_map(|it| match it.event {
+            Event::LinkChanged { condition, .. } => Some(condition),
+            _ => None,
+        }));
+    }
+    let usual = LinkCondition::Delayed { millis: 20, jitter_millis: 0 };
+    assert!(conditions.ends_with(&[LinkCondition::Cut, usual]), "{conditions:?}");
 }
