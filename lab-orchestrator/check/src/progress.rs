@@ -30,6 +30,8 @@ fn set<K: PartialEq>(list: &mut Vec<(K, Position)>, key: K, position: Position) 
     list.push((key, position));
 }
 
+/// The positions of all clusters and members.
+///
 /// It has lists, because each new kind of map makes the page's workers larger.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
@@ -47,6 +49,7 @@ impl Progress {
         *self = Self { risen: self.risen, ..Self::default() };
     }
 
+    /// Returns the highest position of a cluster since it last began.
     pub(crate) fn highest(&self, cluster: ClusterId) -> Position {
         get(&self.highest, &cluster)
     }

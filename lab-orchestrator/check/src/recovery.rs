@@ -172,7 +172,8 @@ pub struct WritesResumed {
     open: BTreeSet<OpId>,
     /// Number of writes that were sent since the last loss of the quorum.
     sent: u32,
-    /// Whether a process ended or paused after all members had been up, or links ended the quorum.
+    /// Whether a process ended or paused after all members had been up, or links or stuck disks
+    /// ended the quorum.
     had_fault: bool,
     /// The members whose disk is stuck.
     stuck: BTreeSet<MemberNo>,

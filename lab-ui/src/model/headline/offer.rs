@@ -60,6 +60,7 @@ impl Offer {
         Self::command(&label, Command::Lift { fault })
     }
 
+    /// Opens the list of snapshots.
     pub(super) fn show_snapshots() -> Self {
         Self { label: "Show the snapshots".to_owned(), action: OfferedAction::ShowRecovery }
     }
