@@ -15,7 +15,7 @@ use node_core::member::MemberParts;
 use node_core::request::Request;
 use node_ctl::{Rpc, RpcAnswer};
 use node_restore::files::{Files, Readers};
-use node_service::api::{ApiState, ClientError, Credentials, LeaseService};
+use node_service::api::{ApiState, ClientError, Credentials, LeaseService, Limits};
 use node_service::config::Config;
 use node_service::image::{ImageError, StateImage};
 use node_service::{compactor, copy, publish::publish};
@@ -82,6 +82,11 @@ impl Service {
     pub(crate) fn poll(&mut self) {
         self.tasks.retain_mut(|task| task.poll().is_none());
         self.calls.retain_mut(|call| call.poll().is_none());
+    }
+
+    /// The limits of a request, from the member's flags.
+    pub(crate) fn limits(&self) -> &Limits {
+        &self.api.limits
     }
 
     pub(crate) fn has_calls(&self) -> bool {

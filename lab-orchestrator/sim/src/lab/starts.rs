@@ -146,10 +146,6 @@ impl LabSettings {
     }
 }
 
-/// The default limits of a request. The lab's simulated clients would not meet lower ones.
-const USUAL_REQUEST_BYTES: usize = 1_572_864;
-const USUAL_TXN_OPS: usize = 128;
-
 /// Refuses the flags that would have no effect in a simulated lab.
 fn check_simulated(member: MemberNo, config: &Config) -> Result<(), SimulationError> {
     if let Some(flag) = config.tls_flag() {
@@ -167,8 +163,6 @@ fn check_simulated(member: MemberNo, config: &Config) -> Result<(), SimulationEr
     let flags = [
         (!config.listen_metrics_urls.is_empty(), "--listen-metrics-urls"),
         (config.wal_dir.is_some(), "--wal-dir"),
-        (config.max_request_bytes < USUAL_REQUEST_BYTES, "--max-request-bytes"),
-        (config.max_txn_ops < USUAL_TXN_OPS, "--max-txn-ops"),
         (config.initial_corrupt_check, "--experimental-initial-corrupt-check"),
         (config.corrupt_check_interval.is_some(), "--experimental-corrupt-check-time"),
         (config.compact_hash_check_interval.is_some(), "--experimental-compact-hash-check-enabled"),

@@ -236,7 +236,6 @@ fn a_member_that_is_started_by_hand_makes_the_checks_of_raft_node() {
         &[
             ("raft-node --name m1 --colour", "flag provided but not defined: -colour"),
             ("raft-node --name m1 --listen-peer-urls $M2_LISTEN", "not simulated"),
-            ("raft-node --name m1 --max-request-bytes 10000", "not simulated"),
             ("raft-node --name m1 --data-dir m2.etcd", "another process uses the data directory"),
             ("raft-node --name m1 --force-new-cluster", "--force-new-cluster is refused"),
             ("cp -r m1.etcd kept; rm -r m1.etcd; ls kept/member", "state.redb"),

@@ -19,6 +19,7 @@ use node_core::handle::{Handle, LeaseRequest};
 use node_core::kv::{self, Op};
 use node_core::request::Request;
 use node_core::training::PlantedBug;
+use node_service::api::ClientError;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
@@ -287,7 +288,10 @@ pub(super) fn send_call(member: &Member, op: OpId, call: &Call) -> CallState {
             let request = lab_core::wire::txn_request(compare, then, otherwise);
             match kv::txn_writes(&request) {
                 true => propose(running, Op::Txn(request)),
-                false => read(running, Read::Txn(request)),
+                false => match kv::check_txn(&request, max_txn_ops(running)) {
+                    Ok(()) => read(running, Read::Txn(request)),
+                    Err(refused) => CallState::Done(Outcome::Fail { error: refused.to_string() }),
+                },
             }
         }
         Call::Compact { revision } => {
@@ -308,9 +312,21 @@ pub(super) fn send_call(member: &Member, op: OpId, call: &Call) -> CallState {
     }
 }
 
+/// The member's `--max-txn-ops`. Only the members of a simulated lab have flags.
+fn max_txn_ops(running: &Running) -> usize {
+    running.service.as_ref().map_or(MAX_TXN_OPS, |service| service.limits().max_txn_ops)
+}
+
 fn propose(running: &Running, op: Op) -> CallState {
-    if let Err(refused) = kv::check_op(&op, MAX_TXN_OPS) {
+    if let Err(refused) = kv::check_op(&op, max_txn_ops(running)) {
         return CallState::Done(Outcome::Fail { error: refused.to_string() });
+    }
+    // The first byte is the kind of the operation, and no part of the request.
+    if let Some(service) = &running.service
+        && op.encoded_bytes() - 1 > service.limits().max_request_bytes
+    {
+        let (_, text) = ClientError::TooLarge.client_error();
+        return CallState::Done(Outcome::Fail { error: text.into() });
     }
     // These clients have no tokens. They write with the rights of the member.
     let propose = |handle: Handle| async move { handle.propose(handle.shared().own(op)).await };
