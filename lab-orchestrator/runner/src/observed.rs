@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use lab_check::RunCounters;
-use lab_protocol::{Call, Command, CommandId, Event, MemberNo, Numbered, OpId, Outcome};
+use lab_protocol::{
+    Call, Command, CommandId, Event, Fault, LinkCondition, MemberNo, Numbered, OpId, Outcome,
+};
 
 /// Everything that a session has read in the journal so far.
 #[derive(Debug)]
@@ -26,6 +28,9 @@ pub struct Observed {
     pub(crate) hints: usize,
     /// Whether the user has finished the drill.
     pub(crate) is_done: bool,
+    /// The longest delay of a link or of a sync so far. A repair does not shorten a delay that has
+    /// begun.
+    pub(crate) longest_delay_millis: u32,
     /// Revision and hash of each member at the last read-back.
     pub hashes: BTreeMap<MemberNo, (i64, u32)>,
 }
@@ -42,6 +47,7 @@ impl Observed {
             asked: BTreeMap::new(),
             hints: 0,
             is_done: false,
+            longest_delay_millis: 0,
             hashes: BTreeMap::new(),
         }
     }
@@ -82,6 +88,15 @@ impl Observed {
                 id, command: command @ (Command::Hint | Command::FinishDrill), ..
             } => {
                 self.asked.insert(*id, command.clone());
+            }
+            Event::LinkChanged {
+                condition: LinkCondition::Delayed { millis, jitter_millis },
+                ..
+            } => {
+                self.longest_delay_millis = self.longest_delay_millis.max(millis + jitter_millis);
+            }
+            Event::FaultBegan { fault: Fault::SlowSync { millis, .. }, .. } => {
+                self.longest_delay_millis = self.longest_delay_millis.max(*millis);
             }
             Event::ReadBack(read) => {
                 self.hashes.insert(read.member, read.hash);

@@ -400,7 +400,8 @@ impl<'a> Runner<'a> {
             End::AsLeft => (DRILL_CONVERGE_TIMEOUT, "as it was left, the cluster converges"),
         };
         self.say(&format!("     {guards}, and is read back"));
-        let within = converge + self.session.unit_lengths().election_timeout * 10;
+        let delay = Duration::from_millis(self.session.observed.longest_delay_millis.into());
+        let within = converge + delay + self.session.unit_lengths().election_timeout * 10;
         let (session, copies) = (&mut self.session, &self.copies);
         let result = async {
             if end == End::Healed {

@@ -198,6 +198,8 @@ pub(crate) struct World {
     cut_links: BTreeSet<(usize, usize)>,
     /// Conditions of single links. The cut links are in `cut_links`.
     link_conditions: BTreeMap<(usize, usize), LinkCondition>,
+    /// Links on which a throttle has set the arrival times of the messages on their way.
+    throttled_links: BTreeSet<(usize, usize)>,
     /// Messages that links hold, by number.
     held_messages: BTreeMap<u64, HeldMessage>,
     /// Conditions of the links between clients and members, except open links.
@@ -397,6 +399,7 @@ impl World {
             link_conditions: BTreeMap::new(),
             held_messages: BTreeMap::new(),
             client_links: BTreeMap::new(),
+            throttled_links: BTreeSet::new(),
             last_arrivals: settings.is_lab.then(BTreeMap::new),
             round_trip_micros: 0,
             pace: 1,

@@ -51,6 +51,8 @@ pub(super) struct Flow {
     /// Delivery time of the last chunk that was queued in order. No later chunk is delivered
     /// earlier. A reordered message does not change this time.
     last_lands: u64,
+    /// The throttle that has set the times in the queue, if there is one.
+    throttle: Option<LinkCondition>,
     /// Whether the input begins with data that must wait until the link is healed.
     is_blocked: bool,
     /// The condition that was last applied.
@@ -99,6 +101,7 @@ impl Flow {
             queued_bytes: 0,
             written: 0,
             last_lands: 0,
+            throttle: None,
             is_blocked: false,
             condition: LinkCondition::Open,
             held_messages: VecDeque::new(),
@@ -129,6 +132,9 @@ impl Flow {
             self.lose_messages(LossReason::Cut);
         }
         self.condition = *condition;
+        if !condition.blocks() && self.throttle.take_if(|old| *old != *condition).is_some() {
+            self.reschedule_queue(now);
+        }
         if self.condition != LinkCondition::Held {
             self.release_all(now);
         }
@@ -137,6 +143,19 @@ impl Flow {
         match self.calls.clone() {
             Some((calls, side)) if !self.receiver_gone => self.pass_calls(&calls, side, now),
             Some(_) | None => while !self.is_blocked && self.handle_next(now) {},
+        }
+    }
+
+    /// Sends the data that waits for an earlier throttle at the link's present speed.
+    fn reschedule_queue(&mut self, now: u64) {
+        self.last_lands = now;
+        let first_waiting = self.queue.partition_point(|chunk| chunk.lands_at <= now);
+        for mut chunk in self.queue.split_off(first_waiting) {
+            chunk.lands_at = self.next_landing(chunk.bytes.len(), chunk.message, now);
+            if let Some(number) = chunk.message {
+                self.table.report(LinkEvent::Released { number, at_micros: chunk.lands_at });
+            }
+            self.queue.push_back(chunk);
         }
     }
 
@@ -359,11 +378,19 @@ impl Flow {
 
     /// Queues bytes; returns the time at which they land.
     fn queue_in_order(&mut self, bytes: Bytes, message: Option<u64>, now: u64) -> u64 {
+        let lands_at = self.next_landing(bytes.len(), message, now);
+        self.enqueue(Chunk { bytes, lands_at, message });
+        lands_at
+    }
+
+    /// Reserves the link for `length` bytes behind all earlier ones; returns when they land.
+    fn next_landing(&mut self, length: usize, message: Option<u64>, now: u64) -> u64 {
         let number = message.unwrap_or(NO_MESSAGE);
         let delay = delay_micros(self.condition, self.table.seed, self.link.id, number);
         let passed_at = match self.condition {
             LinkCondition::Throttled { bytes_per_second } => {
-                self.link.passed_at(now, bytes.len(), bytes_per_second)
+                self.throttle = Some(self.condition);
+                self.link.passed_at(now, length, bytes_per_second)
             }
             _ => now,
         };
@@ -371,10 +398,8 @@ impl Flow {
             true => 0,
             false => self.table.distance_micros.load(Ordering::Relaxed),
         };
-        let lands_at = (passed_at + distance + delay).max(self.last_lands);
-        self.last_lands = lands_at;
-        self.enqueue(Chunk { bytes, lands_at, message });
-        lands_at
+        self.last_lands = (passed_at + distance + delay).max(self.last_lands);
+        self.last_lands
     }
 
     /// Inserts a chunk by its time, after those of the same time.

@@ -37,7 +37,7 @@ pub enum LinkEvent {
         /// The new condition.
         condition: LinkCondition,
     },
-    /// A held message lands at this time.
+    /// A message that was held, or that waited for a throttle, lands at this time.
     Released {
         /// The message.
         number: u64,
@@ -149,6 +149,7 @@ impl LinkTable {
                 return false;
             }
             *present = condition;
+            link.busy_until.store(0, Ordering::Release);
             // There is always room: reports of messages leave `ROOM_FOR_CHANGES`, and the lab's
             // loop empties the channel between commands.
             let changed = LinkEvent::Changed { link: link.id, condition };

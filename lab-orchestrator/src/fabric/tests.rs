@@ -308,6 +308,23 @@ async fn a_delayed_link_keeps_the_order_and_a_cut_loses_messages_in_flight() {
 }
 
 #[tokio::test]
+async fn the_backlog_of_a_throttle_arrives_when_the_link_is_healed() {
+    let mut pair = Pair::new().await;
+    let (mut m1, mut m2) = pair.connect().await;
+    pair.fabric.set_condition(M1_TO_M2, LinkCondition::Throttled { bytes_per_second: 1 });
+    for seq in 1..=5 {
+        m1.write_all(&frame(FrameKind::Append, seq, 1_000)).await.expect("written");
+    }
+    pair.wait_for_counts((5, 0, 0)).await;
+    pair.fabric.set_condition(M1_TO_M2, LinkCondition::Open);
+    m1.write_all(&frame(FrameKind::Append, 6, 10)).await.expect("written");
+    pair.wait_for_counts((6, 6, 0)).await;
+    for seq in 1..=6 {
+        assert_eq!(read_frame(&mut m2).await.seq, seq, "in order");
+    }
+}
+
+#[tokio::test]
 async fn messages_in_flight_are_lost_with_their_process_but_faults_stay() {
     let mut pair = Pair::new().await;
     let slow = LinkCondition::Delayed { millis: 30_000, jitter_millis: 0 };

@@ -98,6 +98,12 @@ impl World {
             }
         }
         self.link_changed(link.0, link.1, condition);
+        if condition != LinkCondition::Held && self.throttled_links.remove(&link) {
+            self.reschedule_backlog(link);
+        }
+        if matches!(condition, LinkCondition::Throttled { .. }) {
+            self.throttled_links.insert(link);
+        }
         match condition {
             LinkCondition::Held => {}
             LinkCondition::Refused => drop(self.reset_peer_link(link)),
@@ -108,6 +114,33 @@ impl World {
                     self.release(number);
                 }
             }
+        }
+    }
+
+    /// Sends the data that waits for an earlier throttle at the link's present speed.
+    fn reschedule_backlog(&mut self, link: (usize, usize)) {
+        if let Some(arrivals) = &mut self.last_arrivals {
+            arrivals.insert(link, 0);
+        }
+        let receiver = self.members[link.1].id.0;
+        let backlog = self.queue.extract(|event| match event {
+            ScheduledEvent::Deliver { from, to, .. } => (*from, *to) == link,
+            ScheduledEvent::Snapshot { from, message, .. } => {
+                *from == link.0 && message.to == receiver
+            }
+            _ => false,
+        });
+        for mut event in backlog {
+            let mut at_micros = self.now();
+            if let ScheduledEvent::Deliver { packet, number, .. } = &event {
+                self.encode(link, packet);
+                at_micros = self.arrival_time_on(link);
+                self.record(Event::MessageReleased { number: *number, at_micros });
+            } else if let ScheduledEvent::Snapshot { content, .. } = &mut event {
+                // Its transfer begins again.
+                *content = None;
+            }
+            self.schedule(at_micros, event);
         }
     }
 

@@ -29,6 +29,16 @@ impl<T> Queue<T> {
         self.order.push(Reverse((at, self.last_number, index)));
     }
 
+    /// Removes the selected items, and returns them in their order.
+    pub(super) fn extract(&mut self, selects: impl Fn(&T) -> bool) -> Vec<T> {
+        let mut all = std::mem::replace(self, Self::new());
+        let mut selected = Vec::new();
+        while let Some((at, item)) = all.pop_until(u64::MAX) {
+            if selects(&item) { selected.push(item) } else { self.push(at, item) }
+        }
+        selected
+    }
+
     /// The time of the first item.
     pub(super) fn next_at(&self) -> Option<u64> {
         self.order.peek().map(|Reverse((at, ..))| *at)
