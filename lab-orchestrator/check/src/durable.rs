@@ -312,11 +312,17 @@ impl Check for MembersEqual {
     }
 
     fn verdict(&self) -> CheckResult {
-        let rounds: BTreeSet<_> =
-            self.last.values().map(|last| (last.round, last.read.hash.0)).collect();
+        // A member of an earlier round can have been removed since.
+        let is_voter = |last: &LastRead| self.cluster.members().any(|no| no == last.read.member);
+        let reads: Vec<_> =
+            self.last.values().filter(|last| last.round == self.round || is_voter(last)).collect();
+        // A learner can have no hash. Its keys are compared with those of the same revision.
+        let compared_at = |last: &LastRead| match last.read.hash {
+            (0, _) if !is_voter(last) => (last.round, last.read.revision),
+            (revision, _) => (last.round, revision),
+        };
         let missing = self.cluster.members().find(|member| !self.last.contains_key(member));
-        let mut reads = self.last.values().map(|last| &last.read);
-        let failed = reads.find(|read| !read.failed.is_empty());
+        let failed = reads.iter().map(|last| &last.read).find(|read| !read.failed.is_empty());
         let finding = if let Some((why, evidence)) = &self.violation {
             Finding::invalid(why.clone(), evidence.as_slice())
         } else if let Some(why) = self.different_clusters() {
@@ -325,15 +331,16 @@ impl Check for MembersEqual {
             Finding::unknown(format!("{} was not read back: {}", read.member, read.failed))
         } else if let Some(member) = missing {
             Finding::unknown(format!("{member} was not read back"))
-        } else if self.last.len() < 2 {
+        } else if reads.len() < 2 {
             Finding::unknown("a single member cannot be compared")
-        } else if rounds.len() != 1 {
+        } else if reads.iter().any(|last| compared_at(last) != compared_at(reads[0])) {
             Finding::unknown("the members were not read back at one revision")
         } else {
-            let LastRead { read, .. } = self.last.values().next().expect("more than one");
+            let LastRead { read, .. } =
+                reads.iter().find(|last| is_voter(last)).unwrap_or(&reads[0]);
             Finding::valid(format!(
                 "{} members hold the same {} keys at revision {}, hash {:08x}",
-                self.last.len(),
+                reads.len(),
                 read.rows.len(),
                 read.hash.0,
                 read.hash.1

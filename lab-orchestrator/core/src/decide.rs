@@ -114,6 +114,24 @@ pub enum Effect {
     Check(MemberNo, Box<CheckVariables>),
 }
 
+impl Effect {
+    /// Whether the planned end of a fault for a time is dropped at this effect. The effect ends or
+    /// replaces that fault, so the command `end` could only hit a later one.
+    pub fn cancels(&self, end: &Command) -> bool {
+        match (self, end) {
+            (Self::Set(changed, _), Command::SetLink { link, .. }) => changed == link,
+            (
+                Self::Start(changed) | Self::Resume(changed),
+                Command::Restart { member } | Command::Resume { member },
+            ) => changed == member,
+            (Self::Inject { fault: new, .. } | Self::Lift(new), Command::Lift { fault }) => {
+                new.replaces(*fault)
+            }
+            _ => false,
+        }
+    }
+}
+
 /// Returns the effects of a command in this state.
 ///
 /// A link that already has the requested condition gets no effect. So the list can be empty.
@@ -216,11 +234,10 @@ pub fn decide(state: &LabState, command: &Command) -> Result<Vec<Effect>, String
             Ok(vec![Effect::Invoke { member, call, deadline_millis }])
         }
         Command::ReadBack => {
-            // Learners do not answer linearizable reads, and members of another cluster have other
-            // keys.
+            // Members of another cluster have other keys.
             let can_be_read = |member: &MemberState| {
                 matches!(member.process, Process::Up { .. })
-                    && !matches!(member.standing, Standing::Learner | Standing::Elsewhere)
+                    && member.standing != Standing::Elsewhere
             };
             let members: Vec<_> =
                 state.current_members().filter(|(_, m)| can_be_read(m)).map(|(no, _)| no).collect();

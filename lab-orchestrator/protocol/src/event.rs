@@ -167,7 +167,7 @@ pub enum Event {
     FaultBegan { fault: Fault, until_micros: Option<u64> },
     /// A fault ended.
     FaultEnded { fault: Fault },
-    /// A link released a held message. The message arrives at `at_micros`.
+    /// A link released a message that it had held or throttled. The message arrives at `at_micros`.
     MessageReleased { number: u64, at_micros: u64 },
     /// All connections of a link were reset.
     LinkReset { link: Link, connections: u32 },
@@ -291,8 +291,8 @@ pub struct ReadBack {
     /// Each key with its value and the revision of its last write, in the order of the keys.
     pub rows: Vec<(String, String, i64)>,
     /// Revision and result of a HashKV call. Hashes of the same revision can be compared. The
-    /// revision is 0 if the member had compacted less of its history than the others. Then its hash
-    /// cannot be compared.
+    /// revision is 0 if the member had compacted less of its history than the others, or is a
+    /// learner that gives no hash. Then its hash cannot be compared.
     pub hash: (i64, u32),
     /// The reason if the member could not be read, else empty. After a failure `rows` is empty and
     /// `revision` is 0.

@@ -10,6 +10,8 @@ pub enum EtcdError {
     AlreadyExists,
     /// The requested revision was compacted.
     Compacted,
+    /// The member is a learner, which answers only serializable reads.
+    Learner,
     /// The lease has ended, or was never granted.
     LeaseNotFound,
     /// The member knows no leader.
@@ -27,9 +29,10 @@ pub enum EtcdError {
 impl EtcdError {
     /// Reads the message of a member; `None` for any other error.
     pub fn of(message: &str) -> Option<Self> {
-        const TEXTS: [(&str, EtcdError); 10] = [
+        const TEXTS: [(&str, EtcdError); 11] = [
             ("already exists", EtcdError::AlreadyExists),
             ("has been compacted", EtcdError::Compacted),
+            ("not supported for learner", EtcdError::Learner),
             ("lease not found", EtcdError::LeaseNotFound),
             ("no leader", EtcdError::NoLeader),
             ("space exceeded", EtcdError::NoSpace),

@@ -33,17 +33,30 @@ const MAX_ANSWER_BYTES: usize = 256 * 1024 * 1024;
 type HashAndCompaction = (u32, i64);
 
 /// A member's answer to the request for its keys.
-type ReadMember = (MemberNo, Uri, Result<ReadKeys, String>);
+type ReadMember = (MemberNo, Uri, Result<ReadKeys, ReadError>);
 
-/// The reason why a member gave no hash.
+/// The reason why a member gave no keys or no hash.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum HashError {
+enum ReadError {
     /// The revision was compacted after the keys were read.
     #[error("the revision was compacted")]
     Compacted,
+    /// The member is a learner, and no voter has answered with a revision for it.
+    #[error("it is a learner, and no voter has answered")]
+    Learner,
     /// The member did not answer in time; the last error.
     #[error("{0}")]
     Failed(String),
+}
+
+impl From<tonic::Status> for ReadError {
+    fn from(status: tonic::Status) -> Self {
+        match EtcdError::of(status.message()) {
+            Some(EtcdError::Compacted) => Self::Compacted,
+            Some(EtcdError::Learner) => Self::Learner,
+            _ => Self::Failed(classify(&status).to_string()),
+        }
+    }
 }
 
 /// Reads the keys of all members, then their hashes at the lowest revision that any member
@@ -55,6 +68,8 @@ enum HashError {
 /// depends on how far the member has compacted its history, so the hashes are read again until all
 /// members have compacted equally. If a client outside the lab has compacted the lowest revision by
 /// then, keys and hashes are read again.
+///
+/// A learner refuses linearizable reads and hashes. Its keys are read at that lowest revision.
 pub(super) async fn read_back(
     members: Vec<(MemberNo, Uri)>,
     dialler: &Dialler,
@@ -62,14 +77,22 @@ pub(super) async fn read_back(
     all_keys: &AllKeys,
 ) {
     let deadline = Instant::now() + DEADLINE;
-    let (read, lowest, hashes) = loop {
-        let read = read_all_keys(&members, dialler).await;
+    let (read, learners, lowest, hashes) = loop {
+        let mut read = read_all_keys(&members, dialler).await;
         let answered = read.iter().filter_map(|(_, _, read)| read.as_ref().ok());
         let lowest = answered.map(|read| read.revision).min().unwrap_or(0);
         let hashes = read_hashes(&read, dialler, lowest, deadline).await;
-        let is_compacted = hashes.values().any(|hash| *hash == Err(HashError::Compacted));
+        let mut is_compacted = hashes.values().any(|hash| *hash == Err(ReadError::Compacted));
+        let mut learners = BTreeSet::new();
+        for (member, origin, keys) in &mut read {
+            if lowest > 0 && matches!(keys, Err(ReadError::Learner)) {
+                *keys = until_answered(|| read_keys(dialler, origin, Some(lowest))).await;
+                is_compacted |= matches!(keys, Err(ReadError::Compacted));
+                learners.insert(*member);
+            }
+        }
         if !is_compacted || Instant::now() >= deadline {
-            break (read, lowest, hashes);
+            break (read, learners, lowest, hashes);
         }
     };
     // The writes of clients outside the lab come first: the checks need them to judge the keys.
@@ -89,6 +112,9 @@ pub(super) async fn read_back(
             (Ok(ReadKeys { revision, rows, .. }), Some(Ok((hash, _)))) => {
                 (report.revision, report.rows, report.hash.1) = (revision, rows, *hash);
             }
+            (Ok(ReadKeys { revision, rows, .. }), None) if learners.contains(&member) => {
+                (report.revision, report.rows, report.hash) = (revision, rows, (0, 0));
+            }
             (Ok(_), Some(Err(why))) => report.failed = format!("its hash could not be read: {why}"),
             (Ok(_), None) => report.failed = "its hash was not read".into(),
             (Err(why), _) => report.failed = format!("its keys could not be read: {why}"),
@@ -104,7 +130,7 @@ async fn read_all_keys(members: &[(MemberNo, Uri)], dialler: &Dialler) -> Vec<Re
     for (member, origin) in members.iter().cloned() {
         let dialler = dialler.clone();
         reads.spawn(async move {
-            let read = until_answered(|| read_keys(&dialler, &origin)).await;
+            let read = until_answered(|| read_keys(&dialler, &origin, None)).await;
             (member, origin, read)
         });
     }
@@ -120,14 +146,14 @@ async fn read_hashes(
     dialler: &Dialler,
     revision: i64,
     deadline: Instant,
-) -> BTreeMap<MemberNo, Result<HashAndCompaction, HashError>> {
+) -> BTreeMap<MemberNo, Result<HashAndCompaction, ReadError>> {
     loop {
         let mut hashes = BTreeMap::new();
         for (member, origin, _) in read.iter().filter(|(.., read)| read.is_ok()) {
             let hash = until_answered(|| read_hash(dialler, origin, revision)).await;
-            hashes.insert(*member, hash.map_err(HashError::Failed).flatten());
+            hashes.insert(*member, hash);
         }
-        let is_compacted = hashes.values().any(|hash| *hash == Err(HashError::Compacted));
+        let is_compacted = hashes.values().any(|hash| *hash == Err(ReadError::Compacted));
         if is_compacted || members_behind(&hashes).is_empty() || Instant::now() >= deadline {
             return hashes;
         }
@@ -139,7 +165,7 @@ async fn read_hashes(
 /// compaction of any member.
 async fn report_changes(
     read: &[ReadMember],
-    hashes: &BTreeMap<MemberNo, Result<HashAndCompaction, HashError>>,
+    hashes: &BTreeMap<MemberNo, Result<HashAndCompaction, ReadError>>,
     events: &mpsc::Sender<Event>,
     all_keys: &AllKeys,
 ) {
@@ -164,26 +190,27 @@ async fn report_changes(
 /// The members that have compacted less of their history than another one. Their hashes cannot be
 /// compared with the others.
 fn members_behind(
-    hashes: &BTreeMap<MemberNo, Result<HashAndCompaction, HashError>>,
+    hashes: &BTreeMap<MemberNo, Result<HashAndCompaction, ReadError>>,
 ) -> BTreeSet<MemberNo> {
     let compacted =
-        |hash: &Result<HashAndCompaction, HashError>| hash.as_ref().ok().map(|(_, at)| *at);
+        |hash: &Result<HashAndCompaction, ReadError>| hash.as_ref().ok().map(|(_, at)| *at);
     let most = hashes.values().filter_map(compacted).max();
     let is_behind = |hash| compacted(hash).is_some_and(|at| Some(at) < most);
     hashes.iter().filter(|(_, hash)| is_behind(hash)).map(|(member, _)| *member).collect()
 }
 
-/// Repeats a request until it succeeds. After [`DEADLINE`], returns the last error.
-async fn until_answered<T, F>(mut ask: impl FnMut() -> F) -> Result<T, String>
+/// Repeats a request while it ends with [`ReadError::Failed`]. After [`DEADLINE`], returns the last
+/// error.
+async fn until_answered<T, F>(mut ask: impl FnMut() -> F) -> Result<T, ReadError>
 where
-    F: Future<Output = Result<T, String>>,
+    F: Future<Output = Result<T, ReadError>>,
 {
     let deadline = Instant::now() + DEADLINE;
-    let mut last = "no answer in time".to_owned();
+    let mut last = ReadError::Failed("no answer in time".to_owned());
     loop {
         match tokio::time::timeout_at(deadline, ask()).await {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(why)) => last = why,
+            Ok(Err(error @ ReadError::Failed(_))) => last = error,
+            Ok(result) => return result,
             Err(_) => return Err(last),
         }
         if tokio::time::timeout_at(deadline, tokio::time::sleep(PAUSE)).await.is_err() {
@@ -192,8 +219,8 @@ where
     }
 }
 
-async fn connect(dialler: &Dialler, origin: &Uri) -> Result<Connection, String> {
-    dialler.dial(origin).await.map_err(|error| error.to_string())
+async fn connect(dialler: &Dialler, origin: &Uri) -> Result<Connection, ReadError> {
+    dialler.dial(origin).await.map_err(|error| ReadError::Failed(error.to_string()))
 }
 
 /// All keys of a member.
@@ -204,39 +231,40 @@ struct ReadKeys {
     rows: Vec<(String, String, i64)>,
 }
 
-async fn read_keys(dialler: &Dialler, origin: &Uri) -> Result<ReadKeys, String> {
+/// Reads all keys: linearizably, or from the member alone at a revision. A member refuses a revision
+/// that it has not reached.
+async fn read_keys(
+    dialler: &Dialler,
+    origin: &Uri,
+    revision: Option<i64>,
+) -> Result<ReadKeys, ReadError> {
     let everything = RangeRequest {
         key: Bytes::from_static(&[0]),
         range_end: Bytes::from_static(&[0]),
+        revision: revision.unwrap_or(0),
+        serializable: revision.is_some(),
         ..RangeRequest::default()
     };
     let mut kv = connect(dialler, origin).await?.kv().max_decoding_message_size(MAX_ANSWER_BYTES);
-    let answer = kv.range(everything).await.map_err(|status| classify(&status).to_string())?;
-    let answer = answer.into_inner();
+    let answer = kv.range(everything).await?.into_inner();
     let rows =
         answer.kvs.iter().map(|row| (text(&row.key), text(&row.value), row.mod_revision)).collect();
     let header = answer.header.unwrap_or_default();
-    Ok(ReadKeys { cluster: ClusterId(header.cluster_id), revision: header.revision, rows })
+    Ok(ReadKeys {
+        cluster: ClusterId(header.cluster_id),
+        revision: revision.unwrap_or(header.revision),
+        rows,
+    })
 }
 
-/// Reads a hash. The outer error asks for a retry. The inner error is final: a retry would find the
-/// same revision compacted.
 async fn read_hash(
     dialler: &Dialler,
     origin: &Uri,
     revision: i64,
-) -> Result<Result<HashAndCompaction, HashError>, String> {
+) -> Result<HashAndCompaction, ReadError> {
     let mut maintenance = connect(dialler, origin).await?.maintenance();
-    match maintenance.hash_kv(HashKvRequest { revision }).await {
-        Ok(answer) => {
-            let answer = answer.into_inner();
-            Ok(Ok((answer.hash, answer.compact_revision)))
-        }
-        Err(status) if EtcdError::of(status.message()) == Some(EtcdError::Compacted) => {
-            Ok(Err(HashError::Compacted))
-        }
-        Err(status) => Err(classify(&status).to_string()),
-    }
+    let answer = maintenance.hash_kv(HashKvRequest { revision }).await?.into_inner();
+    Ok((answer.hash, answer.compact_revision))
 }
 
 #[cfg(test)]
@@ -247,7 +275,7 @@ mod tests {
     fn a_member_that_has_compacted_less_is_behind() {
         let members_behind = |compacted: [Result<i64, ()>; 3]| {
             let hash = |at: Result<i64, ()>| {
-                at.map(|at| (7, at)).map_err(|()| HashError::Failed("down".into()))
+                at.map(|at| (7, at)).map_err(|()| ReadError::Failed("down".into()))
             };
             let members = (1..).map(MemberNo).zip(compacted.map(hash));
             super::members_behind(&members.collect())

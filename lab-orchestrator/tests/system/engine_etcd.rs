@@ -210,6 +210,10 @@ async fn etcd_members_are_added_promoted_and_removed() {
         state.leader().is_some_and(|leader| applied(added) >= applied(leader).map(|at| at - 1))
     };
     cluster.wait_until("a learner in sync", in_sync).await;
+    cluster.run(Command::ReadBack).await;
+    let is_read = |event: &Event| matches!(event, Event::ReadBack(read) if read.member == added && read.failed.is_empty());
+    let events = cluster.lab.handle().journal().follow(0).take(100_000).expect("kept");
+    assert!(events.iter().any(|numbered| is_read(&numbered.event)), "the learner was not read");
     cluster.run(Command::PromoteMember { member: added }).await;
     cluster.wait_until("four voters", |state| state.configuration.voters.len() == 4).await;
     cluster.wait_until_healthy().await;

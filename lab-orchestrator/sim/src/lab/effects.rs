@@ -36,6 +36,7 @@ impl SimulatedLab {
         id: CommandId,
         effect: Effect,
     ) -> Result<Done, SimulationError> {
+        self.cancel_timers(&effect);
         match effect {
             Effect::Start(member) => self.start_member(member)?,
             Effect::Crash(member) => {

@@ -1,5 +1,6 @@
 //! The lasting faults of a simulated lab.
 
+use lab_core::Effect;
 use lab_protocol::{Command, Ended, Event, Fault, LinkCondition};
 
 use super::{SimulatedLab, SimulationError, Timer, index_of, not_simulated};
@@ -50,6 +51,19 @@ impl SimulatedLab {
             self.start_timer(until, Timer::Submit(vec![Command::Lift { fault }]));
         }
         Ok(())
+    }
+
+    /// Stops the timers of the faults that an effect ends or replaces.
+    pub(super) fn cancel_timers(&mut self, effect: &Effect) {
+        for timer in self.timers.values_mut() {
+            match timer {
+                Timer::Submit(ends) => ends.retain(|end| !effect.cancels(end)),
+                Timer::Switch(fault) if effect.cancels(&Command::Lift { fault: *fault }) => {
+                    *timer = Timer::Submit(Vec::new());
+                }
+                _ => {}
+            }
+        }
     }
 
     /// Ends a fault.

@@ -70,6 +70,7 @@ impl Loop {
         id: CommandId,
         effect: Effect,
     ) -> Result<Option<Await>, String> {
+        self.faults.cancel_ends(&effect);
         if let Some(result) = self.programs.perform(&mut self.lab, &effect) {
             return result;
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use lab_core::Effect;
 use lab_protocol::{
     CallFault, ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, LinkCondition,
     MemberFile, MemberNo, Process,
@@ -236,6 +237,11 @@ impl Faults {
     pub(super) fn schedule(&mut self, millis: u64, commands: Vec<Command>) {
         let at = Instant::now() + Duration::from_millis(millis);
         self.scheduled.extend(commands.into_iter().map(|command| (at, command)));
+    }
+
+    /// Drops the scheduled commands that an effect [cancels](Effect::cancels).
+    pub(super) fn cancel_ends(&mut self, effect: &Effect) {
+        self.scheduled.retain(|(_, command)| !effect.cancels(command));
     }
 
     /// Gives a member an order at its control socket. The event `then` is appended after the reply
