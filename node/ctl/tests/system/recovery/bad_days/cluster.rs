@@ -195,7 +195,13 @@ impl Cluster {
         let before = acknowledged();
         let mut writers = JoinSet::new();
         for member in 1..=count {
-            let (client, writes) = (self.client(member).await, self.writes.clone());
+            // A writer keeps its token, so it needs a login that has succeeded.
+            let client = eventually("a login", async || {
+                let client = self.client(member).await;
+                (client.token.is_some() || !self.settings.has_users).then_some(client)
+            })
+            .await;
+            let writes = self.writes.clone();
             writers.spawn(async move {
                 loop {
                     client.write(&writes).await;
