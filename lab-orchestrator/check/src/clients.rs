@@ -401,7 +401,7 @@ impl Check for LoadPerSurvivor {
             }
             Event::Invoked { op, client, member, .. } if !client.is_pinned() => {
                 self.connected_to.insert(*client, *member);
-                if self.dead.contains(member) {
+                if self.dead.contains(member) && !self.cluster.is_up(*member) {
                     self.sent_to_dead.insert(*op, (*client, *member));
                 }
                 if is_before_fault {

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{Role, Term, TraceEvent};
-use lab_protocol::{
-    Command, Event, Link, LinkCondition, MemberNo, MessageKinds, Numbered, Process,
-};
+use lab_protocol::{Command, Event, Fault, Link, MemberNo, MessageKinds, Numbered, Process};
 use lab_state::{LabState, MemberState, Standing, tolerated_failures};
 
 use crate::convergence;
@@ -39,13 +37,16 @@ pub(crate) struct Cluster {
     members: BTreeMap<MemberNo, bool>,
     /// The members at the start of the run.
     initial_members: BTreeSet<MemberNo>,
-    /// The lab state, fed only with events about members, their status and the configuration.
+    /// The lab state, fed only with events about members, their status, the configuration and
+    /// the usual delay of the links.
     lab_state: LabState,
     cut_links: BTreeSet<Link>,
+    /// The members whose disk is stuck.
+    stuck: BTreeSet<MemberNo>,
     /// Members that report to be leader, with their term. Cleared when the process ends.
     leaders: BTreeMap<MemberNo, Term>,
     elections: BTreeMap<Term, Election>,
-    /// The first fault: a link that is not open, a fault of another kind that began, or a process
+    /// The first fault: a link with a fault, a fault of another kind that began, or a process
     /// that ended or paused after all members had been up.
     first_fault: Option<Moment>,
     /// The last command to undo all faults.
@@ -69,6 +70,8 @@ impl Cluster {
                 | Event::Process { .. }
                 | Event::Identified { .. }
                 | Event::Status { .. }
+                | Event::Step { .. }
+                | Event::Asked { command: Command::SetLink { .. }, .. }
         ) {
             self.lab_state.apply(numbered, false);
         }
@@ -99,12 +102,18 @@ impl Cluster {
                 } else {
                     self.cut_links.remove(link);
                 }
-                if *condition != LinkCondition::Open {
+                if !self.lab_state.is_link_usual(*condition) {
                     self.add_fault(moment);
                 }
             }
-            Event::FaultBegan { .. } => {
+            Event::FaultBegan { fault, .. } => {
+                if let Fault::StuckSync { member } = fault {
+                    self.stuck.insert(*member);
+                }
                 self.add_fault(moment);
+            }
+            Event::FaultEnded { fault: Fault::StuckSync { member } } => {
+                self.stuck.remove(member);
             }
             Event::Asked { command: Command::UndoFaults, .. } => {
                 (self.faults_undone, self.has_fault) = (Some(moment), false);
@@ -242,6 +251,13 @@ impl Cluster {
     /// Returns whether a member is up and can reach a majority, including itself.
     pub(crate) fn reaches_quorum(&self, member: MemberNo) -> bool {
         self.is_up(member) && self.reachable(member).len() > self.members().count() / 2
+    }
+
+    /// Returns whether a member could commit as the leader: it reaches a majority without a stuck
+    /// disk.
+    pub(crate) fn can_commit(&self, member: MemberNo) -> bool {
+        let working = self.reachable(member).difference(&self.stuck).count();
+        self.is_up(member) && self.majority_is_up() && working > self.members().count() / 2
     }
 
     /// The first fault of the run, if there was one.

@@ -140,11 +140,11 @@ pub fn measure(quantity: &Quantity, counters: &RunCounters, since: &Baseline) ->
     let growth = |target: &Option<Target>, count: fn(&crate::counters::MemberCounters) -> u64| {
         Some(counters.member_growth(since, target.as_ref(), count))
     };
-    let messages = |target: &LinkTarget| {
-        links(counters, target)
-            .into_iter()
-            .map(|link| counters.messages(since, link))
-            .collect::<Vec<_>>()
+    // The links of clients carry calls, which are not counted.
+    let messages = |target: &LinkTarget, count: fn((u64, u64)) -> u64| {
+        let of_link =
+            |link: Link| (!link.is_of_clients()).then(|| count(counters.messages(since, link)));
+        links(counters, target).into_iter().map(of_link).sum()
     };
     match quantity {
         Quantity::Leaders => {
@@ -188,8 +188,8 @@ pub fn measure(quantity: &Quantity, counters: &RunCounters, since: &Baseline) ->
         Quantity::Turns => Some(counters.cluster_growth(since, |counts| counts.turns)),
         Quantity::Events => Some(counters.cluster_growth(since, |counts| counts.events)),
         Quantity::Cancelled => Some(counters.cluster_growth(since, |counts| counts.cancelled)),
-        Quantity::Messages(target) => Some(messages(target).iter().map(|(sent, _)| sent).sum()),
-        Quantity::Lost(target) => Some(messages(target).iter().map(|(_, lost)| lost).sum()),
+        Quantity::Messages(target) => messages(target, |(sent, _)| sent),
+        Quantity::Lost(target) => messages(target, |(_, lost)| lost),
         Quantity::Gap => Some(counters.gap(since)),
         Quantity::Leaderless => Some(counters.leaderless(since)),
         Quantity::Availability(kind) => counters.availability(since, *kind),
@@ -322,7 +322,11 @@ pub(crate) fn are_faults_tolerable(counters: &RunCounters) -> bool {
         let place = FaultPlace::Link(Link { from, to });
         let has_fault = state.faults.iter().any(|active| active.fault.place() == place);
         let condition = condition.unwrap_or(LinkCondition::Open);
-        !has_fault && matches!(condition, LinkCondition::Open | LinkCondition::Delayed { .. })
+        // A vote must be back before the next election begins.
+        let timeout_millis = counters.unit_lengths.election_timeout.as_millis();
+        let is_short_delay = matches!(condition, LinkCondition::Delayed { millis, .. }
+            if 2 * u128::from(millis) < timeout_millis);
+        !has_fault && (state.is_link_usual(condition) || is_short_delay)
     };
     let connected = |one: MemberNo, other: MemberNo| delivers(one, other) && delivers(other, one);
     // There are at most nine members, so all groups can be tried. Each bit of `set` selects one

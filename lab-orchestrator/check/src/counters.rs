@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use lab_protocol::node_protocol::{ClusterId, Role, Status, Term, TraceEvent};
 use lab_protocol::{
-    Call, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, ProgramEvent, TxnOp,
-    WatchContent,
+    Call, ClientNo, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, ProgramEvent,
+    TxnOp, WatchContent,
 };
 use lab_scenario::{Operations, Quantile, Scenario, Target, TimeUnitLengths};
 use lab_state::{DiskOrigin, LabState};
@@ -128,9 +128,10 @@ pub struct Baseline {
 
 #[derive(Clone, Copy, Debug)]
 struct OpenOperation {
+    client: ClientNo,
     member: MemberNo,
-    /// Whether a step of the scenario made the call, not the workload.
-    is_step_call: bool,
+    /// The member to which the client has changed since. It sends the operation there again.
+    next_member: Option<MemberNo>,
     since_micros: u64,
     is_write: bool,
     is_read: bool,
@@ -222,10 +223,12 @@ impl RunCounters {
             Event::Process { member, process } => {
                 let was_paused = self.paused.remove(member);
                 match process {
-                    Process::Up { .. } => {
-                        self.member(*member).starts += u64::from(!was_paused);
+                    Process::Up { .. } if was_paused => {}
+                    Process::Up { .. } => self.observe_start(*member),
+                    // A wipe repeats the event of the end.
+                    Process::Down { asked: false, wiped: false, .. } => {
+                        self.member(*member).deaths += 1
                     }
-                    Process::Down { asked: false, .. } => self.member(*member).deaths += 1,
                     Process::Paused { .. } => _ = self.paused.insert(*member),
                     Process::Down { .. } | Process::Planned => {}
                 }
@@ -239,7 +242,8 @@ impl RunCounters {
                 }
                 let open = OpenOperation {
                     member: *member,
-                    is_step_call: client.is_pinned(),
+                    client: *client,
+                    next_member: None,
                     since_micros: now,
                     is_write: call.is_write(),
                     is_read: is_read(call),
@@ -249,7 +253,12 @@ impl RunCounters {
             }
             Event::Returned { op, outcome } => self.observe_return(now, *op, outcome),
             Event::Program { copy, event } => self.observe_program(*copy, event),
-            Event::Reconnected { .. } => self.counts.turns += 1,
+            Event::Reconnected { client, to, .. } => {
+                self.counts.turns += 1;
+                for open in self.open.values_mut().filter(|open| open.client == *client) {
+                    open.next_member = Some(*to);
+                }
+            }
             Event::WatchHeard { response, .. } => match &response.content {
                 WatchContent::Events(events) => self.counts.events += events.len() as u64,
                 WatchContent::Canceled { .. } | WatchContent::Compacted { .. } => {
@@ -283,6 +292,17 @@ impl RunCounters {
 
     fn member(&mut self, member: MemberNo) -> &mut MemberCounters {
         self.members.entry(member).or_default()
+    }
+
+    /// Counts a new process. It does not have the role that the last process has reported.
+    fn observe_start(&mut self, no: MemberNo) {
+        self.member(no).starts += 1;
+        if let Some(status) =
+            self.state.members.get_mut(&no).and_then(|member| member.status.as_mut())
+            && status.role != Role::Learner
+        {
+            status.role = Role::Follower;
+        }
     }
 
     fn observe_program(&mut self, copy: MemberNo, event: &ProgramEvent) {
@@ -379,7 +399,8 @@ impl RunCounters {
         let Some(open) = self.open.remove(&op) else { return };
         let OpenOperation {
             member,
-            is_step_call: _,
+            client: _,
+            next_member,
             since_micros,
             is_write,
             is_read,
@@ -393,6 +414,7 @@ impl RunCounters {
             _ => {}
         }
         let is_ok = outcome.is_ok();
+        let member = next_member.filter(|_| is_ok).unwrap_or(member);
         let took_micros = now.saturating_sub(since_micros);
         self.done.push(FinishedOperation { took_micros, is_write, is_read, is_ok });
         let revision = match outcome {
@@ -548,7 +570,7 @@ impl RunCounters {
 
     /// Calls of scenario steps that have not returned.
     pub(crate) fn open_calls(&self) -> usize {
-        self.open.values().filter(|open| open.is_step_call).count()
+        self.open.values().filter(|open| open.client.is_pinned()).count()
     }
 
     /// Writes acknowledged since the baseline.

@@ -82,6 +82,8 @@ struct ExpectationState {
     owed_micros: u64,
     /// Whether `always` or `never` was broken while it was not owed.
     was_excused: bool,
+    /// Whether all quantities of the condition had a value at some evaluation.
+    was_measurable: bool,
     /// Whether the faults were tolerable at the end of the period.
     ended_tolerable: bool,
 }
@@ -237,6 +239,7 @@ impl ExpectationState {
             owed_at_micros: None,
             owed_micros: 0,
             was_excused: false,
+            was_measurable: false,
             ended_tolerable: true,
         })
     }
@@ -281,6 +284,8 @@ impl ExpectationState {
         // After the faults become tolerable again, the cluster has the time `within` to recover.
         let grace = self.within_micros.unwrap_or_default();
         let is_owed = self.is_owed_always || tolerable_for_micros.is_some_and(|time| time >= grace);
+        self.was_measurable =
+            self.was_measurable || measurable(&self.condition, counters, baseline);
         let holds_now = holds(&self.condition, counters, baseline);
         self.evaluations += u64::from(is_owed);
         self.owed_micros += self.owed_at_micros.map_or(0, |at| now.at_micros.saturating_sub(at));
@@ -294,6 +299,11 @@ impl ExpectationState {
         }
         let lasted = |since: Moment, at: Moment| at.at_micros.saturating_sub(since.at_micros);
         let is_violated = match self.when {
+            When::Always
+                if !self.was_measurable && matches!(self.condition, Condition::Compare(_)) =>
+            {
+                false
+            }
             When::Always => !holds_now && is_owed,
             When::Never => holds_now && is_owed,
             When::Stays if !is_owed => false,
@@ -382,6 +392,9 @@ impl ExpectationState {
         match self.when {
             When::Always | When::Never if is_unproven => {
                 Finding::unknown(format!("in {period} it was never required"))
+            }
+            When::Always | When::Never if !self.was_measurable => {
+                Finding::unknown(format!("`{condition}`: nothing was there to measure"))
             }
             When::Always | When::Never if self.was_excused => Finding::valid(format!(
                 "it held while it was required, for {} of {period}",
@@ -598,6 +611,8 @@ mod tests {
             ),
             ("eventually = \"elections >= 9\"", Invalid, "never"),
             ("sometimes = \"refused >= 1\"", Unknown, "proves nothing"),
+            ("never = \"messages clients>m1 > 0\"", Unknown, "nothing was there"),
+            ("always = \"lag of m3 < 9\"", Unknown, "nothing was there"),
             ("sometimes = \"unknown >= 1\"", Valid, "at 2."),
             ("stays = \"elections = 1\"", Invalid, "not any more"),
             ("stays = \"elections >= 1\"\nduring = \"cut\"\nfor = \"900ms\"", Valid, "for 1."),
@@ -662,6 +677,16 @@ mod tests {
         check(&soon("5s"), &back, Valid, "after 3.");
         check(&soon("2s"), &back, Invalid, "only after 3.");
         check("eventually = \"up = 3\"", &back, Valid, "after 0.");
+    }
+
+    #[test]
+    fn a_restarted_leader_does_not_lead_before_its_first_report() {
+        let leads = |script, member, term| {
+            let leader = lab_protocol::node_protocol::Role::Leader;
+            log_status(script, member, leader, term, &[], (5, 5, 5))
+        };
+        let crashed = leads(Script::new(3).up(&[1, 2, 3]), 1, 2).step(1).down(1);
+        check("always = \"leaders <= 1\"", &leads(crashed, 2, 3).up(&[1]).step(4), Valid, "");
     }
 
     #[test]

@@ -15,8 +15,9 @@
 //!   acknowledged.
 //! - *unknown* if:
 //!   - nothing failed;
-//!   - too few writes were sent; or
-//!   - too many have not ended.
+//!   - too few writes were sent since a leader has had a quorum again;
+//!   - too many have not ended; or
+//!   - writes have stopped again for another reason.
 //!
 //! `nobody_ended_by_itself` says:
 //! - *invalid* if a process exited or crashed without a command, and its member was not removed.
@@ -37,8 +38,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use lab_protocol::{
-    CheckResult, Command, CommandId, Ended, Event, Fault, KeyRange, MemberNo, Numbered, OpId,
-    Process, ReportKind, WatchContent, WatchId,
+    CheckResult, Command, CommandId, Ended, Event, KeyRange, MemberNo, Numbered, OpId, Process,
+    ReportKind, WatchContent, WatchId,
 };
 
 use crate::cluster::{Cluster, LATE_MICROS, REMOVAL_MICROS};
@@ -170,13 +171,13 @@ pub struct WritesResumed {
     acknowledged: u32,
     /// The writes that were sent since the last loss of the quorum and have not ended.
     open: BTreeSet<OpId>,
-    /// Number of writes that were sent since the last loss of the quorum.
+    /// Number of writes that were sent since the last loss of the quorum, or since its return.
     sent: u32,
     /// Whether a process ended or paused after all members had been up, or links or stuck disks
     /// ended the quorum.
     had_fault: bool,
-    /// The members whose disk is stuck.
-    stuck: BTreeSet<MemberNo>,
+    /// Whether no leader has had a quorum since its last loss.
+    is_in_outage: bool,
 }
 
 impl WritesResumed {
@@ -190,8 +191,15 @@ impl WritesResumed {
             open: BTreeSet::new(),
             sent: 0,
             had_fault: false,
-            stuck: BTreeSet::new(),
+            is_in_outage: false,
         }
+    }
+
+    /// The number of writes that were sent after the newest acknowledged one, and have failed.
+    fn failures_at_end(&self) -> u32 {
+        let writes = self.history.iter().filter(|operation| operation.call.is_write());
+        let ended = writes.filter(|write| write.returned.is_some());
+        ended.fold(0, |failures, write| if write.happened() { 0 } else { failures + 1 })
     }
 }
 
@@ -203,30 +211,27 @@ impl Check for WritesResumed {
     fn observe(&mut self, numbered: &Numbered) {
         self.history.observe(numbered);
         self.cluster.observe(numbered);
-        if let Event::FaultBegan { fault: Fault::StuckSync { member }, .. } = numbered.event {
-            self.stuck.insert(member);
+        // Writes that were sent during the outage do not show that the cluster fails after it.
+        if self.is_in_outage
+            && self.cluster.leader().is_some_and(|(leader, _)| self.cluster.can_commit(leader))
+        {
+            self.is_in_outage = false;
+            self.sent = 0;
         }
         match &numbered.event {
-            Event::RunStarted { .. } => *self = Self::new(self.at_least),
-            Event::FaultEnded { fault: Fault::StuckSync { member } } => {
-                _ = self.stuck.remove(member)
+            Event::RunStarted { .. } => {
+                *self = Self { cluster: self.cluster.clone(), ..Self::new(self.at_least) }
             }
             // Writes that were acknowledged before a loss of the quorum do not show that the
             // cluster works again after it.
             Event::Process { .. } | Event::LinkChanged { .. } | Event::FaultBegan { .. }
                 if self.cluster.first_fault().is_some() =>
             {
-                let has_quorum = |no| {
-                    let working = self
-                        .cluster
-                        .reachable(no)
-                        .into_iter()
-                        .filter(|it| !self.stuck.contains(it));
-                    self.cluster.is_up(no) && working.count() > self.cluster.members().count() / 2
-                };
-                let is_connected = self.cluster.members().any(has_quorum);
-                self.had_fault |= !is_connected || matches!(numbered.event, Event::Process { .. });
-                if !self.cluster.majority_is_up() || !is_connected {
+                let is_lost = !self.cluster.members().any(|no| self.cluster.can_commit(no));
+                let is_first = !self.had_fault && matches!(numbered.event, Event::Process { .. });
+                if is_lost || is_first {
+                    self.had_fault = true;
+                    self.is_in_outage = true;
                     (self.acknowledged, self.sent) = (0, 0);
                     self.open.clear();
                 }
@@ -262,6 +267,10 @@ impl Check for WritesResumed {
                 ),
                 [],
             )
+        } else if let failures = self.failures_at_end()
+            && failures > *at_least
+        {
+            Finding::unknown(format!("the last {failures} writes were not acknowledged"))
         } else {
             Finding::valid(format!(
                 "{acknowledged} writes acknowledged after the last loss of the quorum"

@@ -81,6 +81,9 @@ impl Runner<'_> {
         }
         self.delay_links().await?;
         if let Some(workload) = &scenario.workload {
+            if let Some(setting) = workload.unused_setting() {
+                self.say(&format!("     note: `{setting}` has no effect without `rate`"));
+            }
             let unit_lengths = self.session.unit_lengths();
             self.submit(Command::SetWorkload { spec: workload.spec(unit_lengths) }).await?;
             if workload.watches > 0 {

@@ -247,6 +247,11 @@ impl Runner<'_> {
     ) -> Result<(), ActionError> {
         let (commands, name): (Vec<_>, _) = match change {
             MemberVerb::Add { learner, name } => {
+                if self.session.known_state().links.values().any(|link| link.condition.blocks()) {
+                    self.say(
+                        "     note: a new member has open links to all others, across any cut",
+                    );
+                }
                 (vec![Command::AddMember { learner: *learner }], name)
             }
             MemberVerb::Promote { target } => {

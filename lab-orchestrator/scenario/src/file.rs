@@ -312,6 +312,15 @@ acked_not_lost = { at_least = 20 }
     }
 
     #[test]
+    fn a_setting_that_needs_a_rate_gives_a_warning_without_one() {
+        for (settings, warns) in [("retries = 2", true), ("retries = 2\nrate = 9", false)] {
+            let text = VALID.replace("[checks]", &format!("[workload]\n{settings}\n[checks]"));
+            let warnings = check_file(Path::new("a.toml"), text.as_bytes()).expect("fine").warnings;
+            assert_eq!(warnings.iter().any(|(_, why)| why.contains("no effect")), warns);
+        }
+    }
+
+    #[test]
     fn an_invalid_expectation_is_reported() {
         for (expectation, needle) in [
             ("always = \"leader\"\nnever = \"leader\"", "exactly one of"),

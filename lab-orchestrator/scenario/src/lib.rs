@@ -295,7 +295,8 @@ pub struct WorkloadSettings {
     pub clients: u32,
     /// Number of retries for each operation of an errand.
     pub retries: u32,
-    /// The members that the clients of errands connect to.
+    /// The members that the clients of errands connect to. Without `rate`, a list applies to the
+    /// puts and reads.
     #[serde(with = "endpoints")]
     #[cfg_attr(feature = "schema", schemars(with = "endpoints::Shape"))]
     pub endpoints: Endpoints,
@@ -321,6 +322,18 @@ impl Default for WorkloadSettings {
 }
 
 impl WorkloadSettings {
+    /// Returns the first setting that is given, but has no effect because there is no `rate`.
+    pub fn unused_setting(&self) -> Option<&'static str> {
+        let default = Self::default();
+        let settings = [
+            ("endpoints", self.endpoints == Endpoints::OneEach),
+            ("mix", self.mix.is_some()),
+            ("clients", self.clients != default.clients),
+            ("retries", self.retries != default.retries),
+        ];
+        settings.into_iter().find(|(_, is_given)| *is_given && self.rate == 0).map(|(name, _)| name)
+    }
+
     /// Returns the workload, with its times converted to milliseconds by `unit_lengths`.
     pub fn spec(&self, unit_lengths: TimeUnitLengths) -> WorkloadSpec {
         let default_rate = if self.rate == 0 { 50 } else { 0 };
@@ -331,7 +344,10 @@ impl WorkloadSettings {
             keys: self.keys,
             value_bytes: self.value_bytes,
             deadline_millis: self.deadline.millis(unit_lengths),
-            members: BTreeSet::new(),
+            members: match &self.endpoints {
+                Endpoints::These(members) if self.rate == 0 => members.clone(),
+                Endpoints::These(_) | Endpoints::All | Endpoints::OneEach => BTreeSet::new(),
+            },
             errands: MixSpec {
                 rate: self.rate,
                 shares: self.mix.unwrap_or(Shares::EVERYTHING),

@@ -301,3 +301,16 @@ fn writes_before_the_last_loss_of_a_quorum_do_not_count() {
     check(&mut WritesResumed::new(1), served.clone(), Valid, "1 writes");
     check(&mut WritesResumed::new(1), served.cut(1, 2), Unknown, "0 writes sent");
 }
+
+#[test]
+fn only_writes_after_the_outage_show_whether_writes_have_resumed() {
+    let led = || Script::new(3).up(&[1, 2, 3]).leads(1, 2).put(1, 1, "k", "a").ok(1, 2, None);
+    check(&mut WritesResumed::new(1), led().down(1), Unknown, "0 writes sent");
+    let outage = led().down(2).down(3).put(2, 1, "k", "b").info(2);
+    check(&mut WritesResumed::new(1), outage.clone(), Invalid, "0 writes");
+    let back = outage.up(&[2]);
+    check(&mut WritesResumed::new(1), back.clone(), Unknown, "0 writes sent");
+    let resumed = back.put(3, 1, "k", "c").ok(3, 3, None);
+    let stopped = resumed.put(4, 1, "k", "d").info(4).put(5, 1, "k", "e").info(5);
+    check(&mut WritesResumed::new(1), stopped, Unknown, "the last 2 writes");
+}

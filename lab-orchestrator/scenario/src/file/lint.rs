@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     Action, Choice, Condition, Expectation, FaultVerb, Learn, MemberFault, Program, Scenario, Span,
-    Step, Target, Template, TemplatePart, Verb, When, usual_spelling,
+    Step, Target, Template, TemplatePart, Verb, When, WorkloadSettings, usual_spelling,
 };
 use lab_protocol::{Shares, WorkloadSpec};
 
@@ -16,13 +16,14 @@ pub(super) struct Lint {
 }
 
 /// Kinds of warnings; a scenario may allow them.
-pub(super) const KINDS: [&str; 5] =
-    ["unhealed", "unused-name", "cannot-fail", "cannot-hold", "too-short"];
+pub(super) const KINDS: [&str; 6] =
+    ["unhealed", "unused-name", "unused-setting", "cannot-fail", "cannot-hold", "too-short"];
 
 /// Returns all warnings that the scenario does not allow.
 pub(super) fn lints(scenario: &Scenario) -> Vec<Lint> {
     let mut found = unhealed(scenario);
     found.extend(unused_names(scenario));
+    found.extend(unused_settings(scenario));
     found.extend(cannot_fail(scenario));
     found.extend(cannot_hold(scenario));
     found.extend(too_short(scenario));
@@ -153,6 +154,17 @@ fn unused_names(scenario: &Scenario) -> Vec<Lint> {
         why: format!("`{name}` is never used; leave ` as {name}` out"),
     };
     named.filter(unused).map(lint).collect()
+}
+
+fn unused_settings(scenario: &Scenario) -> Vec<Lint> {
+    let variants = scenario.variants.iter().filter_map(|variant| variant.workload.as_ref());
+    let lint = |setting: &str| Lint {
+        kind: "unused-setting",
+        words: format!("{setting} ="),
+        why: format!("`{setting}` has no effect without `rate`; add `rate = 50`, or leave it out"),
+    };
+    let workloads = scenario.workload.iter().chain(variants);
+    workloads.filter_map(WorkloadSettings::unused_setting).map(lint).collect()
 }
 
 /// Returns the conditions, targets and texts of a lesson that can contain names.

@@ -1,4 +1,4 @@
-//! Actions that depend on those before them, each in a scenario of one step.
+//! Actions that depend on those before them, each in a small scenario.
 
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 use lab_runner::Play;
@@ -7,7 +7,23 @@ use libtest_mimic::{Failed, Trial};
 use crate::files::{describe, perform};
 
 /// The name of each test, its actions, and the expected judgement.
-const CASES: [(&str, &str, Judgement); 6] = [
+const CASES: [(&str, &str, Judgement); 10] = [
+    (
+        "a_long_delay_ends_the_quorum",
+        "'delay all<>all 5s', 'wait until not quorum within 1s'",
+        Valid,
+    ),
+    (
+        "a_repair_cancels_the_end_of_a_crash",
+        "'crash m1 for 3s', 'undo faults', 'crash m1', 'wait 4s', 'wait until m1 down within 1s'",
+        Valid,
+    ),
+    (
+        "a_new_fault_cancels_the_end_of_the_old_one",
+        "'slow disk all by 1ms for 1s', 'slow disk all by 2ms', 'wait 2s', 'lift all'",
+        Valid,
+    ),
+    ("the_end_waits_for_delayed_messages", "'delay all<>m3 60s', 'put m1', 'wait 1s'", Valid),
     ("two_muted_members", "'mute m1', 'deafen m2', 'wait until not quorum within 1s'", Valid),
     (
         "all_commands_of_a_line_end_before_the_next_action",
@@ -20,16 +36,65 @@ const CASES: [(&str, &str, Judgement); 6] = [
     ("no_command_fails", "'type in vain put a 1 && put b 1'", Invalid),
 ];
 
+/// Cases with more tables in the file: the name, the tables, the actions, and the judgement.
+const WITH_TABLES: [(&str, &str, &str, Judgement); 7] = [
+    (
+        "the_backlog_of_a_throttle_ends_with_it",
+        "[workload]",
+        "'throttle all<>m3 to 100 bytes', 'wait 3s', 'undo faults', 'wait until m3 in sync within 5s'",
+        Valid,
+    ),
+    (
+        "clients_meet_the_limit_of_a_request",
+        "[cluster]\nflags = ['--max-request-bytes=1000']\n[workload]\nvalue_bytes = 2000",
+        "'wait until refused > 5 and acked = 0 within 1s'",
+        Valid,
+    ),
+    (
+        "puts_go_only_to_the_endpoints",
+        "[workload]\nendpoints = ['m1']",
+        "'wait until acked of m1 > 20 and acked of m2 = 0 within 1s'",
+        Valid,
+    ),
+    (
+        "a_dead_member_acknowledges_nothing",
+        "[workload]\n[[step]]\nsay = 'c'\ndo = ['crash a_follower as dead']",
+        "'wait 2s', 'wait until acked of dead = 0 and reads of dead = 0 within 1s'",
+        Valid,
+    ),
+    (
+        "a_learner_is_read_back",
+        "members_equal = {}\n[cluster]\nmembers = 1\n[workload]",
+        "'add learner', 'wait 1s'",
+        Valid,
+    ),
+    (
+        "a_removed_member_is_not_compared",
+        "members_equal = {}\n[cluster]\nstrict_reconfig_check = false",
+        "'read back', 'remove a_follower', 'wait until voters 2'",
+        Valid,
+    ),
+    (
+        "the_round_trip_is_no_fault",
+        "no_term_change = {}\n[cluster]\nround_trip = '40ms'",
+        "'wait 1s'",
+        Unknown,
+    ),
+];
+
 /// Returns a test for each case.
 pub(crate) fn tests() -> Vec<Trial> {
-    Vec::from(CASES.map(|(name, actions, expected)| {
-        Trial::test(format!("actions::{name}"), move || check(actions, expected))
-    }))
+    let plain = CASES.map(|(name, actions, expected)| (name, "", actions, expected));
+    let test =
+        |(name, tables, actions, expected): (&str, &'static str, &'static str, Judgement)| {
+            Trial::test(format!("actions::{name}"), move || check(tables, actions, expected))
+        };
+    plain.into_iter().chain(WITH_TABLES).map(test).collect()
 }
 
-fn check(actions: &str, expected: Judgement) -> Result<(), Failed> {
+fn check(tables: &str, actions: &str, expected: Judgement) -> Result<(), Failed> {
     let text = format!(
-        "title = 't'\nabout = 'a'\n[checks]\nelection_safety = {{}}\n\
+        "title = 't'\nabout = 'a'\n[checks]\nelection_safety = {{}}\n{tables}\n\
          [[step]]\nsay = 's'\ndo = ['wait until leader', {actions}]"
     );
     let scenario = lab_scenario::check_file("a.toml".as_ref(), text.as_bytes())?.scenario;
