@@ -6,18 +6,17 @@ use node_recover::archive::{
     Archive as _, BackupMoment, BackupName, Catalog, DOUBTFUL, EarlierHistory, LocalFile, When,
 };
 use node_recover::{At as _, Meter, SnapshotFacts};
-use node_restore::OtherFile;
-use node_restore::files::{Files as _, RealFiles};
 use node_restore::report::Agreement;
 use tempfile::NamedTempFile;
 
+use super::folder;
 use crate::args::{BackupSource, DirectoryFlags, MomentFlags};
 use crate::commands::backup::Replacements;
 use crate::commands::clock::{is_relative, now, parse_time};
 use crate::commands::stopped_member::{Reading, StoppedMember, member_dir};
 use crate::failure::{Failure, print_error};
 use crate::quote::shell_word;
-use crate::store::{Store, is_zip};
+use crate::store::Store;
 
 pub(super) const BUMP_FLAGS: &str = "--bump-revision 1000000000 --mark-compacted";
 
@@ -63,11 +62,7 @@ impl SourceKind {
         if Catalog::read(&Store::directory(path)).is_ok_and(has_backups) {
             return Ok(Self::Backups);
         }
-        let mut files = RealFiles.list(path).unwrap_or_default();
-        files.retain(|file| {
-            file.is_file()
-                && (is_zip(file) || matches!(OtherFile::recognize(&RealFiles, file), Ok(None)))
-        });
+        let files = folder::snapshots(path);
         Ok(if files.is_empty() { Self::Nothing } else { Self::Folder(files) })
     }
 }
@@ -107,8 +102,8 @@ pub(super) fn open(
             let catalog = Catalog::read(&store)?;
             let warnings = match when {
                 When::Newest => warnings(path, &catalog),
-                When::Revision(_) => doubtful_warnings(path, &catalog),
-                When::Time(_) => Vec::new(),
+                When::Revision(_) => unused_files(path, &catalog),
+                When::Time(_) => Vec::from_iter(other_snapshots(path)),
             };
             let opened = BackupMoment::open(&store, &catalog, when, meter);
             let mut moment = opened.map_err(|error| {
@@ -329,11 +324,11 @@ pub(super) fn warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
             earlier.revision
         )
     });
-    earlier.chain(doubtful_warnings(place, catalog)).collect()
+    earlier.chain(unused_files(place, catalog)).collect()
 }
 
-/// Names the doubtful snapshots that are newer than the last good one.
-fn doubtful_warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
+/// Names the doubtful snapshots that are newer than the last good one, and those of other tools.
+fn unused_files(place: &Path, catalog: &Catalog) -> Vec<String> {
     let is_newer = |name: &&BackupName| catalog.snapshots.last().is_none_or(|good| *name > good);
     let doubtful = catalog.doubtful.iter().filter(is_newer).map(|name| {
         format!(
@@ -343,7 +338,16 @@ fn doubtful_warnings(place: &Path, catalog: &Catalog) -> Vec<String> {
             name.revision
         )
     });
-    doubtful.collect()
+    doubtful.chain(other_snapshots(place)).collect()
+}
+
+/// Returns a warning if a place with backups also has snapshots of another tool.
+fn other_snapshots(place: &Path) -> Option<String> {
+    Some(format!(
+        "only the files of `raft-ctl backup` are read, and no other snapshot, such as {}. \
+         `raft-ctl recover plan` compares all",
+        folder::other_snapshots(place).last()?.display()
+    ))
 }
 
 /// Returns the path of a file of a place as one word of a command.

@@ -11,6 +11,7 @@ use node_recover::plan::{
 use node_recover::{At as _, Meter, SnapshotFacts};
 use node_restore::report::{Agreement, Report, Trust};
 
+use super::folder;
 use super::source::{self, SourceKind};
 use crate::args::{DirectoryFlags, MomentFlags};
 use crate::commands::backup::Replacements;
@@ -22,8 +23,8 @@ use crate::store::Store;
 /// A larger file is not a report.
 const MAX_REPORT_BYTES: u64 = 4 << 20;
 
-/// The extensions of snapshots and of archives.
-const FILES_OF_KEYS: [&str; 7] = ["db", "gz", "tgz", "tar", "xz", "zst", "zip"];
+/// The extensions of snapshots, of archives and of encrypted files.
+const FILES_OF_KEYS: [&str; 9] = ["db", "gz", "tgz", "tar", "xz", "zst", "zip", "gpg", "enc"];
 
 /// Prints the report. For an unusable directory it has the reason, and the command fails.
 pub(super) fn print_report(
@@ -107,19 +108,28 @@ fn is_verified_snapshot(survivor: &Survivor) -> bool {
     survivor.snapshot().is_some_and(|facts| facts.hash.is_some())
 }
 
-/// Returns the entries of the named directories that look like a member's directory, a snapshot or an
-/// archive, and are no survivor.
+/// Returns the entries of the named directories that look like a member's directory, a snapshot, an
+/// archive or a folder with snapshots, and are no survivor.
 pub(super) fn left_out(paths: &[PathBuf], survivors: &[Survivor]) -> BTreeSet<PathBuf> {
     let is_read = |entry: &PathBuf| {
         let is_member = |path: &PathBuf| member_dir(path).as_ref() == Some(entry);
         paths.iter().any(|path| path == entry || is_member(path))
             || survivors.iter().any(|survivor| Path::new(&survivor.path) == entry)
     };
+    let is_folder_of_snapshots = |entry: &PathBuf| {
+        let is_in_member =
+            |path: &PathBuf| member_dir(path).is_some_and(|dir| entry.starts_with(dir));
+        !paths.iter().any(|path| path.starts_with(entry) || is_in_member(path))
+            && matches!(SourceKind::of(entry), Ok(SourceKind::Backups | SourceKind::Folder(_)))
+    };
     let can_have_keys = |entry: &PathBuf| {
-        let name = entry.file_name().unwrap_or_default().to_string_lossy();
         let extension = entry.extension().unwrap_or_default();
-        let is_file_of_keys = FILES_OF_KEYS.iter().any(|known| extension == *known);
-        member_dir(entry).is_some() || is_file_of_keys && BackupName::parse(&name).is_none()
+        let is_file_of_keys = || {
+            FILES_OF_KEYS.iter().any(|known| extension == *known)
+                || folder::can_have_snapshot(entry)
+        };
+        member_dir(entry).is_some()
+            || !folder::is_of_backup(entry) && (is_file_of_keys() || is_folder_of_snapshots(entry))
     };
     let entries = paths.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
     let entries =
@@ -329,7 +339,9 @@ fn read_backups(place: &Path, flags: &DirectoryFlags, meter: &Meter) -> Vec<Surv
     }
     let doubtful = catalog.doubtful.iter().map(|name| store.describe(&format!("{name}{DOUBTFUL}")));
     survivors.extend(doubtful.map(|path| read_snapshot(path.as_ref(), flags, meter)));
-    survivors.extend(saved_by_hand(place).iter().map(|path| read_snapshot(path, flags, meter)));
+    survivors.extend(
+        folder::other_snapshots(place).iter().map(|path| read_snapshot(path, flags, meter)),
+    );
     survivors
 }
 
@@ -353,16 +365,6 @@ fn as_end_of_history(mut backup: Survivor) -> Survivor {
         facts.ends_history = true;
     }
     backup
-}
-
-/// Returns the `.db` files in a local directory that `backup` has not written.
-fn saved_by_hand(place: &Path) -> BTreeSet<PathBuf> {
-    let entries = fs::read_dir(place).into_iter().flatten().flatten();
-    let is_by_hand = |entry: &fs::DirEntry| {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        name.strip_suffix(".db").is_some() && BackupName::parse(&name).is_none()
-    };
-    entries.filter(is_by_hand).map(|entry| entry.path()).collect()
 }
 
 /// Returns `None` if the file does not begin as a report.

@@ -288,6 +288,23 @@ async fn the_folders_of_k3s_and_openshift_are_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_hides_no_other_snapshot_in_its_folder() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.shell(
+        "raft-ctl backup --once --dir mixed; raft-ctl put later 1; raft-ctl snapshot save mixed/on-demand-1
+         mkdir mixed/old; cp mixed/on-demand-1 mixed/old; gzip < mixed/on-demand-1 > mixed/packed
+         head -c 9000 mixed/on-demand-1 > mixed/old/cut-off",
+    );
+    group.crash(1);
+    assert_eq!(group.json("recover plan mixed")["choice"], "mixed/on-demand-1");
+    let plan = group.ctl("recover plan mixed");
+    assert_has(&plan, "mixed/old was not read");
+    assert_has(&plan, "mixed/packed was not read");
+    assert_has(&group.ctl("snapshot restore mixed --data-dir 1"), "such as mixed/on-demand-1");
+    assert_has(&group.ctl("recover get mixed/old later"), "cut-off");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_flag_accepts_the_backup_of_one_of_several_clusters() {
     let one = Group::started(&ours(), 1, "").await;
     let other = Group::started(&ours(), 1, "--initial-cluster-token=other").await;
