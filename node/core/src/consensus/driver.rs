@@ -175,7 +175,9 @@ impl Driver {
     pub fn tick(&mut self) {
         let elapsed = self.raw.raft.election_elapsed;
         let was_leader = self.raw.raft.state == StateRole::Leader;
+        let queued = self.raw.raft.msgs.len();
         self.raw.tick();
+        self.trace_repeated_pre_vote(queued);
         self.probe_pauses.tick();
         // raft-rs restarts the count of elapsed ticks when the timeout has passed.
         if !was_leader && self.raw.raft.election_elapsed <= elapsed {
@@ -357,11 +359,27 @@ impl Driver {
             return;
         }
         let first_new = self.events.len();
+        let queued = self.raw.raft.msgs.len();
         // Errors are ignored: an election can be lost anyway.
         self.raw.campaign().ok();
+        self.trace_repeated_pre_vote(queued);
         self.update_state();
         if let Some(TraceEvent::Became { why: reason, .. }) = self.events.get_mut(first_new) {
             *reason = why.into();
+        }
+    }
+
+    /// Reports that a pre-candidate has asked again, which changes neither its role nor its term.
+    /// `queued` is the number of outgoing messages before the step.
+    fn trace_repeated_pre_vote(&mut self, queued: usize) {
+        let ElectionState { role, term, .. } = self.state;
+        let raft = &self.raw.raft;
+        if role == Role::PreCandidate
+            && raft.state == StateRole::PreCandidate
+            && raft.msgs.len() > queued
+        {
+            let why = trace::why(&self.state, &self.state);
+            self.events.push(TraceEvent::Became { role, term, why });
         }
     }
 

@@ -53,7 +53,8 @@ pub fn explain(before: &ElectionState, after: &ElectionState, events: &mut Vec<T
     }
 }
 
-fn why(before: &ElectionState, after: &ElectionState) -> String {
+/// Returns the reason for the role in `after`.
+pub fn why(before: &ElectionState, after: &ElectionState) -> String {
     match (before.role, after.role) {
         (_, Role::PreCandidate) => "heard nothing for a whole election timeout".into(),
         (Role::PreCandidate, Role::Candidate) => "a majority would vote for it".into(),
