@@ -453,6 +453,8 @@ impl Check for LoadPerSurvivor {
             Finding::too_few(usize::try_from(fewer).unwrap_or(usize::MAX), self.at_least, cases)
         } else if self.dead.is_empty() {
             Finding::unknown("no member died")
+        } else if survivors.is_empty() {
+            Finding::unknown("no member survived")
         } else if let Some(member) = dead_with_clients {
             Finding::invalid(format!("clients stayed with {member}, which is dead ({table})"), [])
         } else if self.is_workload_changed {

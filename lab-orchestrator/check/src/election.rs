@@ -82,7 +82,8 @@ pub struct NoTermChange {
     stepped_down: BTreeMap<Term, u64>,
     /// The last term whose leader's process has ended while it led.
     ended_term: Option<Term>,
-    /// The time of the first command to stop a member. A leader hands over before its process ends.
+    /// The time of the first command to stop or remove a member. A leader hands over before its
+    /// process ends.
     first_stop_micros: Option<u64>,
     /// A violation found in an earlier cluster of the same run.
     violation: Option<Violation>,
@@ -91,7 +92,7 @@ pub struct NoTermChange {
 fn is_stop(command: &Command) -> bool {
     match command {
         Command::For { command, .. } => is_stop(command),
-        command => matches!(command, Command::Stop { .. }),
+        command => matches!(command, Command::Stop { .. } | Command::RemoveMember { .. }),
     }
 }
 

@@ -23,7 +23,7 @@ use crate::cluster::LATE_MICROS;
 use crate::condition::{are_faults_tolerable, holds, measure};
 use crate::counters::{Baseline, RunCounters};
 use crate::history::Moment;
-use crate::{Finding, seconds};
+use crate::{Finding, convergence, seconds};
 
 /// All expectations of a scenario.
 #[derive(Clone, Debug)]
@@ -478,6 +478,12 @@ fn measured_values(condition: &Condition, counters: &RunCounters, baseline: &Bas
             .printed(baseline, target, words)
             .map(|(copy, line)| format!("; {copy}: `{line}`"))
             .unwrap_or_default(),
+        // A single member that does not follow the leader makes these false.
+        Condition::Leader | Condition::NewLeader | Condition::AllAgree | Condition::Converged
+            if !holds(condition, counters, baseline) =>
+        {
+            format!("; {}", convergence::describe(&counters.state))
+        }
         Condition::Not(condition) => measured_values(condition, counters, baseline),
         Condition::Both(one, other) => {
             format!(
@@ -613,6 +619,7 @@ mod tests {
             ("sometimes = \"refused >= 1\"", Unknown, "proves nothing"),
             ("never = \"messages clients>m1 > 0\"", Unknown, "nothing was there"),
             ("always = \"lag of m3 < 9\"", Unknown, "nothing was there"),
+            ("always = \"leader\"", Invalid, "m3 has not reported"),
             ("sometimes = \"unknown >= 1\"", Valid, "at 2."),
             ("stays = \"elections = 1\"", Invalid, "not any more"),
             ("stays = \"elections >= 1\"\nduring = \"cut\"\nfor = \"900ms\"", Valid, "for 1."),

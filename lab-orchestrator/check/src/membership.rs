@@ -26,13 +26,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::Term;
 use lab_protocol::{
-    CheckResult, Event, Fault, MemberNo, MessageKinds, Numbered, Process, ReportKind,
+    CheckResult, Event, Fault, LinkCondition, MemberNo, MessageKinds, Numbered, Process, ReportKind,
 };
 use lab_scenario::{Target, VotersAtEnd};
 
 use crate::cluster::{Cluster, REMOVAL_MICROS};
 use crate::history::Moment;
 use crate::{Check, Finding, Violation, convergence, seconds};
+
+/// With this delay in each direction, an answer takes the default election timeout.
+const LONG_DELAY_MILLIS: u32 = 500;
 
 /// At the end, the given number of members have a vote, and all of them run.
 ///
@@ -153,9 +156,11 @@ impl Check for ToleranceKept {
                     | Fault::FewFiles { .. }
                     | Fault::FrozenClock { .. }
             ),
-            Event::LinkChanged { condition, .. } => {
-                condition.always_dropped().is_some_and(|kinds| kinds != MessageKinds::Any)
-            }
+            Event::LinkChanged { link, condition } if !link.is_of_clients() => match condition {
+                LinkCondition::Throttled { .. } => true,
+                LinkCondition::Delayed { millis, .. } => millis >= LONG_DELAY_MILLIS,
+                _ => condition.always_dropped().is_some_and(|kinds| kinds != MessageKinds::Any),
+            },
             _ => false,
         };
         // The process of a removed member can end before a report shows the new configuration, so
@@ -207,7 +212,7 @@ impl Check for ToleranceKept {
             }
             (None, None) => Finding::unknown("there never were enough members that run"),
             (None, Some(_)) if self.has_uncounted_fault => Finding::unknown(
-                "a member was slow or stuck, or all messages of one kind were lost",
+                "a member or link was slow or stuck, or all messages of one kind were lost",
             ),
             (None, Some(0)) => Finding::valid("a quorum was never missing"),
             (None, Some(lowest)) => {

@@ -170,7 +170,7 @@ checks! {
     reconnects_at_most: ReconnectLimit = "{ at_least = 80, turns = 2 }",
     /// Only clients of dead members reconnected.
     only_dead_members_clients_reconnected: NoParameters = "{}",
-    /// Measures the clients and requests of each survivor before and during the fault.
+    /// Measures the clients and requests of each survivor before and during the first faults.
     load_per_survivor_measured: AtLeast = "{ at_least = 50 }",
     /// Writes sent without a leader completed after the election, if their deadline allowed it.
     write_in_election_completes: AtLeast = "{ at_least = 4 }",
@@ -219,7 +219,7 @@ checks! {
     /// At the end the cluster has this number of voters, and all of them run.
     voters: VotersAtEnd = "{ exactly = 3 }",
     /// From the moment when the cluster could first tolerate this number of failures, it always
-    /// could. A link that is slow, or loses only a share of its messages, counts as working.
+    /// could. A link that delays by less than 0.5 s, or loses only some messages, counts as working.
     tolerance_kept: Tolerance = "{ at_least = 0 }",
     /// No leader ended or paused before another member was elected.
     leadership_handed_over: NoParameters = "{}",

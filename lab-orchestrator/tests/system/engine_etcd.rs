@@ -338,6 +338,8 @@ fn etcd_members_end_with_a_killed_lab_even_if_they_are_paused() {
 
 /// Observes a running cluster that another lab has started, and compares both states.
 async fn check_observation(cluster: &TestCluster) {
+    // etcd follows a leader before it serves clients. The read-back waits for that.
+    cluster.run(Command::ReadBack).await;
     let state = cluster.state();
     // One endpoint is enough: it reports the others.
     let endpoint = state.members[&MemberNo(1)].plan.client_url.parse().expect("an address");

@@ -70,6 +70,7 @@ impl Quorum {
             Some(0) if group_size > needed => "one failure can end the majority".to_owned(),
             Some(0) => "no more may fail".to_owned(),
             Some(_) if drops_one_kind(state) => "some messages never arrive".to_owned(),
+            Some(_) if has_slow_member(state) => "a slow member may not count".to_owned(),
             Some(1) => format!("one {more}may fail"),
             Some(spare) => format!("{spare} {more}may fail"),
         };
@@ -143,6 +144,12 @@ fn drops_one_kind(state: &LabState) -> bool {
     dropped.any(|kinds| kinds != MessageKinds::Any)
 }
 
+/// Returns whether a member's disk or process is slow. Its answers can then come too late.
+fn has_slow_member(state: &LabState) -> bool {
+    let mut faults = state.faults.iter().map(|active| active.fault);
+    faults.any(|fault| matches!(fault, Fault::SlowSync { .. } | Fault::Starved { .. }))
+}
+
 /// Returns the size of the largest group that one voter can lead: itself and all voters that it can
 /// reach in both directions.
 fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
@@ -188,21 +195,29 @@ mod tests {
         Quorum::of(&state)
     }
 
-    #[test]
-    fn with_one_cut_link_the_third_member_must_not_fail() {
+    /// Returns the meter's sentence for three running members after this event.
+    fn words_after(fault: Event) -> String {
         let up = |n| Event::Process { member: MemberNo(n), process: Process::Up { pid: 1 } };
-        let link = Link { from: MemberNo(2), to: MemberNo(3) };
-        let cut = Event::LinkChanged { link, condition: LinkCondition::Cut };
+        let events = [run_started("", (1..=3).map(plan)), up(1), up(2), up(3), fault];
         let mut state = LabState::default();
-        for (seq, event) in
-            (1..).zip([run_started("", (1..=3).map(plan)), up(1), up(2), up(3), cut])
-        {
+        for (seq, event) in (1..).zip(events) {
             state.apply(&Numbered { seq, at_micros: 0, event }, true);
         }
-        assert_eq!(
-            Quorum::of(&state).words,
-            "3 of 3 up, 2 needed: one failure can end the majority"
-        );
+        Quorum::of(&state).words
+    }
+
+    #[test]
+    fn with_one_cut_link_the_third_member_must_not_fail() {
+        let link = Link { from: MemberNo(2), to: MemberNo(3) };
+        let cut = Event::LinkChanged { link, condition: LinkCondition::Cut };
+        assert_eq!(words_after(cut), "3 of 3 up, 2 needed: one failure can end the majority");
+    }
+
+    #[test]
+    fn no_failure_is_allowed_beside_a_slow_disk() {
+        let fault = Fault::SlowSync { member: MemberNo(2), millis: 9_000 };
+        let slow = Event::FaultBegan { fault, until_micros: None };
+        assert_eq!(words_after(slow), "3 of 3 up, 2 needed: a slow member may not count");
     }
 
     #[test]

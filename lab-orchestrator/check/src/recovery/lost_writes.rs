@@ -2,7 +2,8 @@
 //!
 //! A write is lost if:
 //! - it is newer than the snapshot of a restore, or belongs to a cluster that was given up;
-//! - the cluster's revision went back below it, as after a start with empty disks; or
+//! - the cluster's revision went back below it, as after a start with empty disks;
+//! - in a drill, a large deletion has removed its key; or
 //! - the last read-back of every member lacks it.
 //!
 //! `lost_writes` is *invalid* if these are more than allowed, and *unknown* if no write was
@@ -12,7 +13,8 @@ use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    Call, CheckResult, Event, MemberNo, Numbered, OpId, Outcome, Process, ReadBack, TxnResult,
+    Call, CheckResult, Event, MemberNo, Numbered, OpId, Outcome, Process, ReadBack, Row, TxnResult,
+    WatchEventKind,
 };
 use lab_scenario::{OnlyTheLab, Scenario};
 
@@ -140,7 +142,43 @@ impl LostWrites {
             };
             missing.extend(is_lost.then_some(put.op));
         }
+        if self.is_drill && !self.is_player_alone {
+            missing.extend(self.hit_by_large_deletions(cluster));
+        }
         missing
+    }
+
+    /// Returns the last put of each key that a large deletion has removed, unless the player has
+    /// begun to put the keys back. The workload soon writes them anew, so no read-back shows this.
+    fn hit_by_large_deletions(&self, cluster: ClusterId) -> Vec<OpId> {
+        let limits = self.lineage.revision_limits(cluster);
+        let seen = self.other_clients.within(&limits);
+        let changes = Vec::from_iter(seen.by_others(&self.history));
+        let last_put = |row: &Row| {
+            let puts = self.history.iter().filter(|put| {
+                matches!(&put.call, Call::Put { key, .. } if *key == row.key)
+                    && put.revision().is_some_and(|revision| revision < row.mod_revision)
+                    && self.lineage.contains(&limits, put)
+            });
+            puts.max_by_key(|put| put.revision()).map(|put| put.op)
+        };
+        let is_put_back = |row: &Row| {
+            let mut later = changes
+                .iter()
+                .rev()
+                .take_while(|change| change.row.mod_revision > row.mod_revision);
+            later.any(|change| change.kind == WatchEventKind::Put && change.row.key == row.key)
+        };
+        let mut lost = Vec::new();
+        for revision in changes.chunk_by(|one, next| one.row.mod_revision == next.row.mod_revision)
+        {
+            let deletions = revision.iter().filter(|change| change.kind == WatchEventKind::Delete);
+            let rows = deletions.map(|change| &change.row);
+            if rows.clone().count() > MAX_ORDINARY_DELETION && !rows.clone().any(is_put_back) {
+                lost.extend(rows.filter_map(last_put));
+            }
+        }
+        lost
     }
 }
 

@@ -82,6 +82,9 @@ fn a_large_deletion_loses_writes_only_in_a_drill() {
     };
     let drill = two_members().then(Event::Drill(DrillEvent::Opened));
     lost(0, deleted(drill.clone(), "abcdefghijk"), Invalid, "3 of 3");
+    let row = [("k", "anew", 6)];
+    let anew = deleted(drill.clone(), "abcdefghijk").put(9, 1, "k", "anew").ok(9, 6, None);
+    lost(0, anew.read_back(1, 6, &row).read_back(2, 6, &row), Invalid, "3 of 4");
     // A put in the same transaction is no eleventh deletion.
     lost(0, deleted(drill, "+bcdefghijk"), Valid, "none of 3");
     let scenario = deleted(two_members(), "abcdefghijk");

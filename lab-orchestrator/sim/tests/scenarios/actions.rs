@@ -7,7 +7,12 @@ use libtest_mimic::{Failed, Trial};
 use crate::files::{describe, perform};
 
 /// The name of each test, its actions, and the expected judgement.
-const CASES: [(&str, &str, Judgement); 10] = [
+const CASES: [(&str, &str, Judgement); 11] = [
+    (
+        "each_pre_vote_is_a_campaign",
+        "'isolate m3', 'wait until campaigns of m3 >= 3 within 9s'",
+        Valid,
+    ),
     (
         "a_long_delay_ends_the_quorum",
         "'delay all<>all 5s', 'wait until not quorum within 1s'",
@@ -37,7 +42,19 @@ const CASES: [(&str, &str, Judgement); 10] = [
 ];
 
 /// Cases with more tables in the file: the name, the tables, the actions, and the judgement.
-const WITH_TABLES: [(&str, &str, &str, Judgement); 7] = [
+const WITH_TABLES: [(&str, &str, &str, Judgement); 9] = [
+    (
+        "a_removed_leader_ends_its_term",
+        "no_term_change = {}\n[cluster]\nstrict_reconfig_check = false",
+        "'remove leader', 'wait 5s', 'pause a_follower for 50ms'",
+        Invalid,
+    ),
+    (
+        "a_slow_link_hides_the_tolerance",
+        "tolerance_kept = { at_least = 0 }",
+        "'delay all<>all 3s'",
+        Unknown,
+    ),
     (
         "the_backlog_of_a_throttle_ends_with_it",
         "[workload]",
