@@ -370,6 +370,14 @@ fn has_room(free_bytes: u64, last_bytes: u64) -> Result<(), String> {
     Err(format!("has {free} free, but a backup and its test need {needed}"))
 }
 
+/// Whether a path has a name that `raft-ctl backup` gives to a snapshot or to its unfinished work.
+pub(crate) fn is_of_backup(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let suffixes = [".age", DOUBTFUL, DAMAGED, PART, TEST];
+    let stem = suffixes.into_iter().fold(&*name, |stem, suffix| stem.trim_end_matches(suffix));
+    BackupName::parse(stem).is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

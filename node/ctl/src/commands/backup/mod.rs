@@ -47,4 +47,4 @@ mod users;
 mod verify;
 
 pub(super) use command::run;
-pub(super) use directory::Replacements;
+pub(super) use directory::{Replacements, is_of_backup};

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use node_recover::archive::{BackupName, DOUBTFUL};
 use node_restore::OtherFile;
 use node_restore::files::{Files as _, RealFiles};
 
+use crate::commands::backup::is_of_backup;
 use crate::store::is_zip;
 
 /// Returns the snapshots in a local folder, whole or damaged.
@@ -22,14 +22,6 @@ pub(super) fn other_snapshots(folder: &Path) -> Vec<PathBuf> {
     files.retain(|file| !is_of_backup(file) && (has_extension(file) || is_snapshot(file)));
     files.sort();
     files
-}
-
-/// Whether a path has a name that `raft-ctl backup` gives to a snapshot or to its unfinished work.
-pub(super) fn is_of_backup(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let name = name.trim_end_matches(".age").trim_end_matches(DOUBTFUL);
-    BackupName::parse(name.trim_end_matches(".damaged")).is_some()
-        || [".part", ".test"].iter().any(|suffix| name.ends_with(suffix))
 }
 
 fn is_snapshot(file: &Path) -> bool {

@@ -14,7 +14,7 @@ use node_restore::report::{Agreement, Report, Trust};
 use super::folder;
 use super::source::{self, SourceKind};
 use crate::args::{DirectoryFlags, MomentFlags};
-use crate::commands::backup::Replacements;
+use crate::commands::backup::{Replacements, is_of_backup};
 use crate::commands::long_work::LongWork;
 use crate::commands::stopped_member::{Reading, StoppedMember, member_dir};
 use crate::failure::{Failure, print};
@@ -129,7 +129,7 @@ pub(super) fn left_out(paths: &[PathBuf], survivors: &[Survivor]) -> BTreeSet<Pa
                 || folder::can_have_snapshot(entry)
         };
         member_dir(entry).is_some()
-            || !folder::is_of_backup(entry) && (is_file_of_keys() || is_folder_of_snapshots(entry))
+            || !is_of_backup(entry) && (is_file_of_keys() || is_folder_of_snapshots(entry))
     };
     let entries = paths.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
     let entries =

@@ -302,6 +302,8 @@ async fn a_backup_hides_no_other_snapshot_in_its_folder() {
     assert_has(&plan, "mixed/packed was not read");
     assert_has(&group.ctl("snapshot restore mixed --data-dir 1"), "such as mixed/on-demand-1");
     assert_has(&group.ctl("recover get mixed/old later"), "cut-off");
+    group.shell("mv mixed/on-demand-1 mixed/upgrade.test");
+    assert_eq!(group.json("recover plan mixed")["choice"], "mixed/upgrade.test");
 }
 
 #[tokio::test(flavor = "multi_thread")]
