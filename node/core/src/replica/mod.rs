@@ -94,7 +94,8 @@ pub enum Fatal {
     /// This member was removed from the cluster.
     #[error(
         "the member has been permanently removed from the cluster; to return, move its data \
-         directory elsewhere and add it as a new member"
+         directory elsewhere, add it as a new member, and start it with \
+         --initial-cluster-state=existing"
     )]
     Removed,
     /// The disk lost entries that this member had acknowledged.
