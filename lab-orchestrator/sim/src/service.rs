@@ -11,6 +11,7 @@ use etcd_api::etcdserverpb::kv_server::Kv as _;
 use etcd_api::etcdserverpb::lease_server::Lease as _;
 use futures_util::future::{Either, select};
 use node_core::causes::with_causes;
+use node_core::kv::{Op, Response};
 use node_core::member::MemberParts;
 use node_core::request::Request;
 use node_ctl::{Rpc, RpcAnswer};
@@ -87,6 +88,18 @@ impl Service {
     /// The limits of a request, from the member's flags.
     pub(crate) fn limits(&self) -> &Limits {
         &self.api.limits
+    }
+
+    /// Sends a valid write of the lab's clients through the member's limits and its quota.
+    pub(crate) fn propose(&self, op: Op) -> Request<Result<Response, ClientError>> {
+        let api = self.api.clone();
+        Request::new(&self.api.handle, |_| async move {
+            // The first byte is the kind of the operation, and no part of the request.
+            if op.encoded_bytes() - 1 > api.limits.max_request_bytes {
+                return Err(ClientError::TooLarge);
+            }
+            api.propose(api.shared().own(op)).await
+        })
     }
 
     pub(crate) fn has_calls(&self) -> bool {

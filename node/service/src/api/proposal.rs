@@ -41,7 +41,7 @@ impl ApiState {
     }
 
     /// Replicates a validated operation and returns its result.
-    pub(super) async fn propose(&self, op: Op) -> Result<Response, ClientError> {
+    pub async fn propose(&self, op: Op) -> Result<Response, ClientError> {
         let _admitted = self.admit(&op).await?;
         self.check_quota(&op).await?;
         let mut proposal = WaitingProposal { shared: self.shared(), failed: true };

@@ -7,13 +7,14 @@ use node_core::handle::{LeaseResponse, Refusal};
 use node_core::kv::Response;
 use node_core::request::Request;
 use node_protocol::Status;
+use node_service::api::ClientError;
 
 use crate::member::Running;
 
 /// A call that waits for its answer.
 pub(in crate::world) enum PendingRequest {
     /// A command.
-    Write(Request<Result<Response, Refusal>>),
+    Write(Request<Result<Response, ClientError>>),
     /// A linearizable read.
     Barrier { passed: Request<Result<(), Refusal>>, read: Read },
     /// A lease request. `value_if_missing` is the answer for a lease that does not exist.
@@ -34,19 +35,25 @@ impl PendingRequest {
         let result = match self {
             Self::Write(response) => response.poll()?.map(|response| to_outcome(response, status)),
             Self::Barrier { passed, read } => {
-                passed.poll()?.map(|()| read.execute(running, status))
+                passed.poll()?.map(|()| read.execute(running, status)).map_err(ClientError::from)
             }
             Self::Lease { answer, value_if_missing } => answer
                 .poll()?
-                .map(|answer| remaining_ttl(answer, *value_if_missing, running, status)),
+                .map(|answer| remaining_ttl(answer, *value_if_missing, running, status))
+                .map_err(ClientError::from),
         };
-        Some(result.unwrap_or_else(|refusal| refusal_to_outcome(&refusal)))
+        Some(result.unwrap_or_else(|error| error_to_outcome(&error)))
     }
 }
 
 /// Converts an error. A refused command has no effect; after any other error the outcome is
 /// unknown.
-fn refusal_to_outcome(refusal: &Refusal) -> Outcome {
+fn error_to_outcome(error: &ClientError) -> Outcome {
+    // The other errors come before the proposal.
+    let ClientError::Refused(refusal) = error else {
+        let (_, text) = error.client_error();
+        return Outcome::Fail { error: text.into() };
+    };
     let error = refusal.to_string();
     match refusal {
         Refusal::Kv(_) | Refusal::Cluster(_) | Refusal::TooManyRequests => Outcome::Fail { error },

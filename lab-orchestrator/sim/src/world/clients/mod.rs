@@ -19,7 +19,6 @@ use node_core::handle::{Handle, LeaseRequest};
 use node_core::kv::{self, Op};
 use node_core::request::Request;
 use node_core::training::PlantedBug;
-use node_service::api::ClientError;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
@@ -321,16 +320,13 @@ fn propose(running: &Running, op: Op) -> CallState {
     if let Err(refused) = kv::check_op(&op, max_txn_ops(running)) {
         return CallState::Done(Outcome::Fail { error: refused.to_string() });
     }
-    // The first byte is the kind of the operation, and no part of the request.
-    if let Some(service) = &running.service
-        && op.encoded_bytes() - 1 > service.limits().max_request_bytes
-    {
-        let (_, text) = ClientError::TooLarge.client_error();
-        return CallState::Done(Outcome::Fail { error: text.into() });
-    }
     // These clients have no tokens. They write with the rights of the member.
-    let propose = |handle: Handle| async move { handle.propose(handle.shared().own(op)).await };
-    CallState::Pending(PendingRequest::Write(Request::new(&running.member.handle, propose)))
+    CallState::Pending(PendingRequest::Write(match &running.service {
+        Some(service) => service.propose(op),
+        None => Request::new(&running.member.handle, |handle| async move {
+            Ok(handle.propose(handle.shared().own(op)).await?)
+        }),
+    }))
 }
 
 fn read(running: &Running, read: Read) -> CallState {
