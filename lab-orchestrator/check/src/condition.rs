@@ -4,6 +4,7 @@
 //! it. A quantity has no value if nothing was reported. A comparison with such a quantity is false.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use lab_protocol::node_protocol::telemetry::ProgressState;
 use lab_protocol::node_protocol::{Role, Term};
@@ -322,11 +323,9 @@ pub(crate) fn are_faults_tolerable(counters: &RunCounters) -> bool {
         let place = FaultPlace::Link(Link { from, to });
         let has_fault = state.faults.iter().any(|active| active.fault.place() == place);
         let condition = condition.unwrap_or(LinkCondition::Open);
-        // A vote must be back before the next election begins.
-        let timeout_millis = counters.unit_lengths.election_timeout.as_millis();
-        let is_short_delay = matches!(condition, LinkCondition::Delayed { millis, .. }
-            if 2 * u128::from(millis) < timeout_millis);
-        !has_fault && (state.is_link_usual(condition) || is_short_delay)
+        let is_harmless = matches!(condition, LinkCondition::Delayed { millis, .. }
+            if is_short_delay(millis, counters.unit_lengths.election_timeout));
+        !has_fault && (state.is_link_usual(condition) || is_harmless)
     };
     let connected = |one: MemberNo, other: MemberNo| delivers(one, other) && delivers(other, one);
     // There are at most nine members, so all groups can be tried. Each bit of `set` selects one
@@ -338,6 +337,11 @@ pub(crate) fn are_faults_tolerable(counters: &RunCounters) -> bool {
             |one: &MemberNo| group.iter().all(|other| one == other || connected(*one, *other));
         group.len() > voter_count / 2 && group.iter().all(reaches_all)
     })
+}
+
+/// Whether a vote is back before the next election begins, with this delay in each direction.
+pub(crate) fn is_short_delay(millis: u32, election_timeout: Duration) -> bool {
+    2 * u128::from(millis) < election_timeout.as_millis()
 }
 
 #[cfg(test)]

@@ -68,6 +68,7 @@ impl Check for ElectionSafety {
                 seqs.as_slice(),
             ),
             (None, 0) => Finding::unknown("no leader was seen in this run"),
+            (None, 1) => Finding::valid("1 election, with one leader"),
             (None, count) => Finding::valid(format!("{count} elections, one leader in each term")),
         };
         finding.into_result(self.name(), "at most one leader in each term")

@@ -236,7 +236,7 @@ fn checks_of(scenario: &Scenario) -> Vec<Box<dyn Check>> {
     add(nobody_ended_by_itself.map(|_| Box::new(NoUnexpectedExit::default()) as _));
     add(backups_bound_loss.map(|p| Box::new(BackupsBoundLoss::new(p.at_least)) as _));
     add(voters.as_ref().map(|p| Box::new(Voters::new(p)) as _));
-    add(tolerance_kept.map(|p| Box::new(ToleranceKept::new(p.at_least)) as _));
+    add(tolerance_kept.map(|p| Box::new(ToleranceKept::new(p.at_least).in_scenario(scenario)) as _));
     add(leadership_handed_over.map(|_| Box::new(LeadershipHandedOver::default()) as _));
     add(restarted.map(|p| Box::new(Restarted::new(p.since_step)) as _));
     add(set_complete.map(|p| Box::new(SetComplete::new(p.at_least)) as _));

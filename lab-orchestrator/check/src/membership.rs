@@ -23,19 +23,18 @@
 //! - *unknown* if the step was not reached.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use lab_protocol::node_protocol::Term;
 use lab_protocol::{
     CheckResult, Event, Fault, LinkCondition, MemberNo, MessageKinds, Numbered, Process, ReportKind,
 };
-use lab_scenario::{Target, VotersAtEnd};
+use lab_scenario::{ClusterSettings, Scenario, Target, VotersAtEnd};
 
 use crate::cluster::{Cluster, REMOVAL_MICROS};
+use crate::condition::is_short_delay;
 use crate::history::Moment;
 use crate::{Check, Finding, Violation, convergence, seconds};
-
-/// With this delay in each direction, an answer takes the default election timeout.
-const LONG_DELAY_MILLIS: u32 = 500;
 
 /// At the end, the given number of members have a vote, and all of them run.
 ///
@@ -106,6 +105,7 @@ impl Check for Voters {
 #[derive(Clone, Debug)]
 pub struct ToleranceKept {
     at_least: i64,
+    election_timeout: Duration,
     cluster: Cluster,
     /// The lowest tolerance since the required one was first reached.
     lowest: Option<i64>,
@@ -132,11 +132,17 @@ impl ToleranceKept {
         let at_least = i64::from(at_least);
         Self {
             at_least,
+            election_timeout: ClusterSettings::default().unit_lengths().election_timeout,
             cluster: Cluster::default(),
             lowest: None,
             violation: None,
             has_uncounted_fault: false,
         }
+    }
+
+    /// Takes the election timeout of a scenario.
+    pub(crate) fn in_scenario(self, scenario: &Scenario) -> Self {
+        Self { election_timeout: scenario.cluster.unit_lengths().election_timeout, ..self }
     }
 }
 
@@ -158,7 +164,9 @@ impl Check for ToleranceKept {
             ),
             Event::LinkChanged { link, condition } if !link.is_of_clients() => match condition {
                 LinkCondition::Throttled { .. } => true,
-                LinkCondition::Delayed { millis, .. } => millis >= LONG_DELAY_MILLIS,
+                LinkCondition::Delayed { millis, .. } => {
+                    !is_short_delay(millis, self.election_timeout)
+                }
                 _ => condition.always_dropped().is_some_and(|kinds| kinds != MessageKinds::Any),
             },
             _ => false,

@@ -11,7 +11,7 @@
 //! - *unknown* if no running member reported its identity.
 //!
 //! `writes_resumed` says:
-//! - *invalid* if clients sent enough writes after the last loss of the quorum, and too few were
+//! - *invalid* if clients sent enough writes after the failure, and too few were
 //!   acknowledged.
 //! - *unknown* if:
 //!   - nothing failed;
@@ -162,16 +162,17 @@ impl Check for IdentityKept {
     }
 }
 
-/// At least the given number of writes were acknowledged after the last loss of the quorum.
+/// At least the given number of writes were acknowledged after the failure. This is the last loss of
+/// the quorum, or else the first end or pause of a process.
 #[derive(Clone, Debug)]
 pub struct WritesResumed {
     at_least: u32,
     history: History,
     cluster: Cluster,
     acknowledged: u32,
-    /// The writes that were sent since the last loss of the quorum and have not ended.
+    /// The writes that were sent since the failure and have not ended.
     open: BTreeSet<OpId>,
-    /// Number of writes that were sent since the last loss of the quorum, or since its return.
+    /// Number of writes that were sent since the failure, or since the return of the quorum.
     sent: u32,
     /// Whether a process ended or paused after all members had been up, or links or stuck disks
     /// ended the quorum.
@@ -255,14 +256,14 @@ impl Check for WritesResumed {
         let finding = if !self.had_fault {
             Finding::unknown("nothing ever failed in this run")
         } else if acknowledged < at_least && self.sent < *at_least {
-            let cases = "writes sent after the last loss of the quorum";
+            let cases = "writes sent after the failure";
             Finding::too_few(self.sent as usize, *at_least, cases)
         } else if acknowledged < at_least && acknowledged.saturating_add(open) >= *at_least {
             Finding::unknown(format!("{open} writes have not ended"))
         } else if acknowledged < at_least {
             Finding::invalid(
                 format!(
-                    "{acknowledged} writes were acknowledged after the last loss of the quorum, \
+                    "{acknowledged} writes were acknowledged after the failure, \
                      at least {at_least} are needed"
                 ),
                 [],
@@ -272,9 +273,7 @@ impl Check for WritesResumed {
         {
             Finding::unknown(format!("the last {failures} writes were not acknowledged"))
         } else {
-            Finding::valid(format!(
-                "{acknowledged} writes acknowledged after the last loss of the quorum"
-            ))
+            Finding::valid(format!("{acknowledged} writes acknowledged after the failure"))
         };
         finding.into_result(self.name(), "the cluster accepts writes again")
     }

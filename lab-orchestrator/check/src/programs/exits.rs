@@ -8,6 +8,9 @@ use crate::{Finding, Violation, seconds};
 /// Exit code after SIGKILL.
 const KILLED: i32 = 137;
 
+/// Exit codes of a shell for a program that is not executable, and for a missing one.
+const NOT_STARTED: [i32; 2] = [126, 127];
+
 /// A line of a copy.
 #[derive(Clone, Debug)]
 pub(super) struct Line {
@@ -65,11 +68,17 @@ impl Exits {
             (Ended::Exit { code }, None) if *code == 0 || settings.exit_codes.contains(code) => {}
             (Ended::Exit { code }, None) => {
                 let last = self.last_line.as_ref().map_or("it printed nothing", |it| &it.quoted);
-                let why = format!(
-                    "{copy} ended with {code} at {}; {last}. If it may do that, add --restart \
-                     on-failure or --exit-codes {code}",
-                    seconds(now.at_micros)
-                );
+                let advice = match NOT_STARTED.contains(code) {
+                    true => {
+                        "A shell gives this code if it cannot start a program: check the command"
+                            .into()
+                    }
+                    false => format!(
+                        "If it may do that, add --restart on-failure or --exit-codes {code}"
+                    ),
+                };
+                let at = seconds(now.at_micros);
+                let why = format!("{copy} ended with {code} at {at}; {last}. {advice}");
                 self.bad_exit.get_or_insert((why, vec![now.seq]));
             }
             (Ended::Signal { .. } | Ended::NotStarted { .. } | Ended::Unseen, _) => {

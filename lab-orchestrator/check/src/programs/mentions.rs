@@ -3,16 +3,18 @@
 //! A line *states* a value of a key if one of the values that the key has had follows the key. If
 //! nothing follows, the next line counts as its rest. Other mentions of a key state nothing.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use lab_protocol::{MemberNo, beginning_of_cut_value};
+use lab_protocol::MemberNo;
 use lab_scenario::{places_of, without_escapes};
 
 use super::delivery::Delivery;
 use super::exits::Line;
+use super::printed_values::{
+    around, is_merged, look_alike, stated, states_empty_value, states_no_value,
+};
 use super::store::Store;
 use super::wording::{FAILURE, Wording};
 use crate::Violation;
@@ -25,17 +27,6 @@ const PERIOD_MICROS: u64 = 3_000_000;
 
 /// Time in which a program can apply the changes that have arrived, microseconds.
 const CATCH_UP_MICROS: u64 = 3_000_000;
-
-/// Words before a value, and after it, that make it an earlier one.
-const BEFORE_OLD_VALUE: [&str; 8] =
-    ["before", "from", "was", "old", "oldvalue", "prev", "prevvalue", "previous"];
-const AFTER_OLD_VALUE: [&str; 5] = ["->", "-->", "=>", "==>", "→"];
-
-/// Words that name a value. It goes before equal words in other fields, such as `level=info`.
-const BEFORE_VALUE: [&str; 4] = ["value", "val", "new", "newvalue"];
-
-/// Words before one of etcd's numbers. It counts as the value only if the line has no other one.
-const BEFORE_NUMBER: [&str; 3] = ["version", "revision", "rev"];
 
 /// Words that can stand between a value and the report of its failure, as in `write failed`.
 const OPERATIONS: [&str; 5] = ["write", "put", "store", "save", "commit"];
@@ -165,74 +156,9 @@ fn key_in<'a>(text: &'a str, prefix: &str, store: &Store) -> &'a str {
     longer.filter(|key| !store.versions(key).is_empty()).last().unwrap_or(first_word)
 }
 
-/// Returns the value that the text after a key states: one that is called the value, or else the first
-/// one. One that is called old does not count.
-fn stated<'a>(rest: &str, prefix: &str, values: &BTreeSet<&'a str>) -> Option<&'a str> {
-    let place = |value: &'a str| {
-        let shown = beginning_of_cut_value(value).map_or(value, |start| {
-            // The cut can be inside a word.
-            Some(start.trim_end_matches(char::is_alphanumeric))
-                .filter(|it| !it.is_empty())
-                .unwrap_or(start)
-        });
-        // In a line with several keys, the value stands before the next key.
-        let own = rest.split_once(prefix).filter(|_| !value.contains(prefix));
-        let own = own.map_or(rest, |(own, _)| own);
-        let [own, shown] = [own, shown].map(|text| match value.starts_with(['{', '[']) {
-            true => Cow::Owned(as_compact_json(text)),
-            // The line has lost its escapes, so the value must lose the same signs.
-            false if value.contains(['\\', '\n', '\r', '\t']) => {
-                Cow::Owned(without_escapes(text).replace(['\n', '\r', '\t'], " "))
-            }
-            false => Cow::Borrowed(text),
-        });
-        let [own, shown] = [&*own, &*shown];
-        let word_before = |at: usize| {
-            // Python and Rust print bytes as `b'text'` and `b"text"`.
-            let before =
-                own[..at].strip_suffix(['\'', '"']).and_then(|text| text.strip_suffix('b'));
-            let before =
-                before.unwrap_or(&own[..at]).trim_end_matches(|it: char| !it.is_alphanumeric());
-            let before =
-                before.strip_suffix("_value").or(before.strip_suffix("_val")).unwrap_or(before);
-            before
-                .rsplit(|it: char| !it.is_alphanumeric())
-                .next()
-                .unwrap_or_default()
-                .to_lowercase()
-        };
-        let is_old = |at: &usize| {
-            let after = own[at + shown.len()..].trim_start_matches([' ', '"', '\'', '`']);
-            BEFORE_OLD_VALUE.contains(&word_before(*at).as_str())
-                || word_before(*at).starts_with("replac")
-                    && (after.starts_with("with ") || after.starts_with("by "))
-                || AFTER_OLD_VALUE.iter().any(|arrow| after.starts_with(arrow))
-        };
-        let rank = |at: usize| {
-            let word = word_before(at);
-            (!BEFORE_VALUE.contains(&word.as_str()), BEFORE_NUMBER.contains(&word.as_str()), at)
-        };
-        let is_one_word = shown.len() > 64 && shown.chars().all(char::is_alphanumeric);
-        let best = if is_one_word {
-            own.find(shown).map(rank)
-        } else {
-            places_of(own, shown).filter(|at| !is_old(at)).map(rank).min()
-        };
-        Some((best?, usize::MAX - value.len(), value))
-    };
-    values
-        .iter()
-        .copied()
-        .filter(|value| !value.is_empty())
-        .filter_map(place)
-        .min()
-        .map(|(.., it)| it)
-}
-
-/// Removes the usual differences between JSON that was stored, and JSON that was parsed and printed.
-fn as_compact_json(text: &str) -> String {
-    let text = without_escapes(text).replace('\'', "\"").replace(": ", ":").replace(", ", ",");
-    text.replace("True", "true").replace("False", "false").replace("None", "null")
+/// Returns all keys that a line names.
+fn keys_in<'a>(line: &'a str, prefix: &str, store: &Store) -> impl Iterator<Item = &'a str> {
+    line.match_indices(prefix).map(move |(at, _)| key_in(&line[at..], prefix, store))
 }
 
 /// Whether a text in lower case begins with one of these words, other than as an empty field or a
@@ -273,7 +199,7 @@ fn reports_deletion(line: &str, prefix: &str, store: &Store) -> bool {
     if !reports(line, &DELETION) {
         return false;
     }
-    let keys = line.match_indices(prefix).map(|(at, _)| key_in(&line[at..], prefix, store));
+    let keys = keys_in(line, prefix, store);
     let data = keys.flat_map(|key| [key].into_iter().chain(store.values_of(key)));
     let misleading = data.filter(|text| reports(text, &DELETION));
     let rest = misleading.fold(line.to_owned(), |rest, text| rest.replacen(text, " ", 1));
@@ -300,42 +226,6 @@ fn dismisses(before_key: &str) -> bool {
         let word = word.trim_start_matches(|it: char| !it.is_alphanumeric()).to_lowercase();
         DISMISSAL.iter().any(|start| word.starts_with(start))
     })
-}
-
-/// Whether the text after a key says that it has no value, as `: None` does.
-fn states_no_value(rest: &str) -> bool {
-    let first = rest.split(|letter: char| !letter.is_alphanumeric()).find(|word| !word.is_empty());
-    first.is_some_and(|word| {
-        ["none", "null", "nil", "undefined"].contains(&word.to_lowercase().as_str())
-    })
-}
-
-/// Whether a line cannot tell two values apart, because the lab has kept only their equal beginnings.
-fn look_alike(one: &str, other: &str) -> bool {
-    let start = |value| beginning_of_cut_value(value).unwrap_or(value);
-    start(one) == start(other)
-}
-
-/// Returns the texts before and after a value, which can be cut, or JSON in another form.
-fn around<'a>(rest: &'a str, value: &str) -> Option<(&'a str, &'a str)> {
-    if let Some(at) = places_of(rest, value).next() {
-        return Some((&rest[..at], &rest[at + value.len()..]));
-    }
-    let start = beginning_of_cut_value(value).unwrap_or(value);
-    if !value.starts_with(['{', '[']) {
-        let (before, after) = rest.split_once(start)?;
-        return Some((before, after.trim_start_matches(|letter: char| !letter.is_whitespace())));
-    }
-    // The cut can be inside a word.
-    let start = as_compact_json(start.trim_end_matches(char::is_alphanumeric));
-    let mut brackets = rest.match_indices(['{', '[']).map(|(at, _)| rest.split_at(at));
-    let (before, json) = brackets.find(|(_, json)| as_compact_json(json).starts_with(&start))?;
-    let mut depth = 0;
-    let closes = |letter: char| {
-        depth += i32::from("{[".contains(letter)) - i32::from("}]".contains(letter));
-        depth == 0
-    };
-    Some((before, json.split_once(closes).map_or("", |(_, after)| after)))
 }
 
 /// Whether the first word after a value, or a field such as `status`, reports a failure. Another word
@@ -388,7 +278,8 @@ impl Mentions {
             };
             let rest = String::from_iter(text[at..].chars().take(MAX_REST_CHARS.max(prefix.len())));
             let after_key = &rest[key_in(&rest, prefix, store).len()..];
-            match after_key.contains(|it: char| it.is_alphanumeric() || it == '=') {
+            let has_text = after_key.contains(|sign: char| sign.is_alphanumeric() || sign == '=');
+            match has_text || states_empty_value(after_key) {
                 true => self.insert(rest, mention),
                 false => self.bare = Some((rest, Mention { is_bare: true, ..mention })),
             }
@@ -564,12 +455,18 @@ impl Mentions {
     fn compare_stored(&self, key: &str, known: &Known<'_>) -> Result<(), Violation> {
         let Known { copy, prefix, store, .. } = *known;
         let (value, values) = (store.value(key).unwrap_or_default(), store.values_of(key));
-        let stored = format!("`{key}` is `{value:.200}` at the end");
+        let stored = match value {
+            "" => format!("`{key}` is empty at the end"),
+            _ => format!("`{key}` is `{value:.200}` at the end"),
+        };
         let mentions = self.of_key(key, store);
         let was_deleted = store.versions(key).iter().any(|version| version.value.is_none());
         let is_statement = |(rest, mention): &&(&str, &Mention)| {
             stated(rest, prefix, &values).is_some()
                 || rest.starts_with('=')
+                // A line can show an empty value by showing nothing.
+                || value.is_empty()
+                || values.contains("") && states_empty_value(rest)
                 || states_no_value(rest) && !known.written.contains_key(key)
                 || was_deleted && mention.is_deletion
         };
@@ -581,8 +478,10 @@ impl Mentions {
             !mention.is_dismissed || known.written.contains_key(key)
         };
         let statement = mentions.iter().filter(is_used).find(is_statement);
-        let has_value = |(rest, _): &(&str, &Mention)| {
-            stated(rest, prefix, &values).is_some_and(|stated| look_alike(stated, value))
+        let has_value = |(rest, _): &(&str, &Mention)| match stated(rest, prefix, &values) {
+            Some(_) if value.is_empty() => states_empty_value(rest),
+            Some(stated) => look_alike(stated, value) && !is_merged(rest, value, &values),
+            None => value.is_empty(),
         };
         // A line with the old and the new state has the key twice.
         let line_has_value = |(_, last): &(&str, &Mention)| {
@@ -590,7 +489,7 @@ impl Mentions {
                 |(_, other): &&(&str, &Mention)| other.newest.at.seq == last.newest.at.seq;
             mentions.iter().filter(is_used).filter(is_in_line).any(has_value)
         };
-        let is_stated = value.is_empty() || statement.map_or(!known.prints_all, line_has_value);
+        let is_stated = statement.map_or(!known.prints_all, line_has_value);
         let stating = statement.map_or(last, |(_, mention)| mention);
         let (mention, reason) = match known.unanswered.get(key) {
             Some(false) if !is_stated => {
@@ -667,12 +566,17 @@ impl Mentions {
         any_values: &BTreeSet<&str>,
     ) -> Result<(), Violation> {
         let mentions = self.of_key(key, known.store);
-        let Some((rest, Mention { newest, is_failure, is_in_path: false, .. })) = mentions.first()
+        let Some((rest, Mention { newest, text, is_failure, is_in_path: false, .. })) =
+            mentions.first()
         else {
             return Ok(());
         };
-        // A folder, as in `watching flags/ on HOST`.
-        if key.ends_with('/') {
+        let is_in_value = |other: &str| {
+            let values = known.store.values_of(other);
+            values.iter().any(|value| places_of(value, key).next().is_some())
+        };
+        // A folder, as in `watching flags/ on HOST`, or a path in the value of another key.
+        if key.ends_with('/') || keys_in(text, known.prefix, known.store).any(is_in_value) {
             return Ok(());
         }
         // Loggers name their caller, as in `config/apply.go:42`.
@@ -692,18 +596,5 @@ impl Mentions {
             return Ok(());
         }
         Err((format!("`{key}` was never stored, but {}", newest.quoted), vec![newest.at.seq]))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_with_a_backslash_or_an_escaped_line_break_is_found() {
-        let values = BTreeSet::from([r"C:\data", r"C:\temp", "a: 1", "a: 1\nb: 2"]);
-        for (line, value) in [(r"=C:\temp", r"C:\temp"), (r#"="a: 1\nb: 2""#, "a: 1\nb: 2")] {
-            assert_eq!(stated(&without_escapes(line), "config/", &values), Some(value));
-        }
     }
 }

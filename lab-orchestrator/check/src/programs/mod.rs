@@ -5,7 +5,7 @@
 //!                                          ├─► locks ────► fence: rule `locks`
 //!  the program's calls ─────────► writes ──┴─────────────► retries: rule `retries`
 //!  connections, faults ─► contact: rule `hit`
-//!  lines ─► roles: rule `one_leader`;  mentions, reported_results, wording: rule `sees`
+//!  lines ─► roles: rule `one_leader`;  mentions, printed_values, reported_results, wording: rule `sees`
 //!  process ─► exits: rules `exit_code` and `check`;  restarts: doubts about a new process
 //! ```
 //!
@@ -27,6 +27,7 @@ mod late_claims;
 mod locks;
 mod mentions;
 mod parallel_watches;
+mod printed_values;
 mod reported_results;
 mod restarts;
 mod retries;

@@ -335,6 +335,7 @@ pub(super) fn facts_of(text: &str, copies: u8, lines_optional: bool) -> ProgramF
             ["restore"] => story.revision = 1,
             ["down"] => story.script = story.script.down(1),
             ["lab", key, value] => {
+                let value = if value == "empty" { "" } else { value };
                 let call = Call::Put { key: key.into(), value: value.into() };
                 story.add(Event::Invoked {
                     op: OpId(1),

@@ -42,7 +42,27 @@ const CASES: [(&str, &str, Judgement); 11] = [
 ];
 
 /// Cases with more tables in the file: the name, the tables, the actions, and the judgement.
-const WITH_TABLES: [(&str, &str, &str, Judgement); 9] = [
+const WITH_TABLES: [(&str, &str, &str, Judgement); 12] = [
+    (
+        "clients_meet_the_quota_after_a_disarm",
+        "[cluster]\nflags = ['--quota-backend-bytes=2000000']\n\
+         [workload]\nkeys = 4\nvalue_bytes = 30000\nputs_per_second = 15\n\
+         [[step]]\nsay = 'full'\ndo = ['wait until refused > 3 within 40s', 'workload 0 puts 1 reads', 'wait 2s']",
+        "'type raft-ctl alarm disarm', 'workload 15 puts 0 reads', 'wait until refused > 5 and acked = 0 within 3s'",
+        Valid,
+    ),
+    (
+        "a_short_timeout_makes_a_delay_long",
+        "tolerance_kept = { at_least = 0 }\n[cluster]\nelection_timeout = '200ms'\nheartbeat = '20ms'",
+        "'delay all<>all 300ms'",
+        Unknown,
+    ),
+    (
+        "a_long_timeout_makes_a_delay_short",
+        "tolerance_kept = { at_least = 0 }\n[cluster]\nelection_timeout = '5s'\nheartbeat = '500ms'",
+        "'delay all<>all 600ms'",
+        Valid,
+    ),
     (
         "a_removed_leader_ends_its_term",
         "no_term_change = {}\n[cluster]\nstrict_reconfig_check = false",

@@ -78,7 +78,7 @@ impl PuzzlePage {
             vec![
                 tag("div", "beside", buttons),
                 tag("ol", "numbered", moves),
-                text("p", "sub", &format!("Moves: {count}. It can be done in {}.", view.fewest)),
+                text("p", "sub", &format!("Moves: {count}. The solution has {}.", view.fewest)),
                 tag("ol", "clues", hints),
             ],
         )

@@ -493,3 +493,29 @@ fn an_empty_collection_reports_no_deletion() {
         check(".sees", 1, &[(&story, Invalid)]);
     }
 }
+
+#[test]
+fn empty_values_lists_and_paths_are_judged() {
+    check(
+        "sees",
+        1,
+        &[
+            ("lab k/1 a, lab k/1 empty, 1 says k/1=a", Invalid),
+            ("lab k/1 a, lab k/1 empty, 1 says k/1=a, 1 says k/1=", Valid),
+            ("lab k/1 a, lab k/1 empty, 1 says k/1=a, 1 says k/1 cleared (was a)", Valid),
+            ("lab k/1 a, lab k/1 empty, 1 says {'k/1': ''}, 1 says a new try", Valid),
+            ("lab k/1 a, lab k/1 empty, 1 says k/1: 'a' error=''", Invalid),
+            ("lab k/1 a, lab k/1 empty, 1 says k/1: '' -> 'a'", Invalid),
+            ("lab k/1 empty, lab k/1 a, 1 says k/1: '' -> 'a'", Valid),
+            ("lab k/1 empty, lab k/1 a, 1 says k/1: 'a', 1 says k/1: ''", Invalid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1=b,a", Invalid),
+            ("lab k/1 a, lab k/1 b, 1 says 'k/1': 'b; a'", Invalid),
+            ("lab k/1 a, lab k/1 b, 1 says 'k/1': ['b','a']", Invalid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1=b; a change", Valid),
+            ("lab k/1 a, lab k/1 b, 1 says k/1,b,a", Valid),
+            ("lab k/1 a, lab k/1 b, lab k/1 b,a, 1 says k/1=b,a", Valid),
+            ("lab k/1 2, lab k/1 8, 1 says k/1: [8,2]", Valid),
+            ("lab k/1 k/x.yaml, lab k/2 k/y, 1 says k/1=k/x.yaml, 1 says k/2=k/y", Valid),
+        ],
+    );
+}
