@@ -265,6 +265,11 @@ impl Client {
         Ok(connection)
     }
 
+    /// Sends the next calls to the endpoint with this index.
+    pub(crate) fn switch_to(&self, index: usize) {
+        self.endpoint_switches.store(index, Ordering::Relaxed);
+    }
+
     /// Drops the open connections and moves on to the next endpoint. Needed after a stream broke.
     pub(crate) async fn disconnect(&self) {
         self.connections.lock().await.clear();

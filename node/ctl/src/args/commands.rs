@@ -622,7 +622,8 @@ pub(crate) struct Perf {
 
 #[derive(Debug, Args)]
 pub(crate) struct Lock {
-    /// The lock's name, and the command to run while it is held
+    /// The lock's name, and the command to run with it. If the lock is lost, the command continues
+    /// with a warning
     #[arg(value_name = "NAME [COMMAND]")]
     pub(crate) words: Vec<OsString>,
     /// Seconds until the lock of a dead client is released

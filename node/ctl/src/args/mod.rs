@@ -62,7 +62,7 @@ pub(crate) struct CommandLine {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Client URLs of the members, separated by commas; the first that answers is used
+    /// Client URLs of the members, separated by commas; the first that accepts a connection is used
     #[arg(long, global = true, value_delimiter = ',', default_value = "127.0.0.1:2379")]
     pub(crate) endpoints: Vec<String>,
     /// Output format: simple, fields, json or table

@@ -1,15 +1,19 @@
 //! Keeps a lease alive: renews it whenever a third of its time to live has passed.
+//!
+//! A member that is cut off or paused can hold a renewal until the lease is over. So a renewal
+//! without a quick answer is also sent to all endpoints, and the first answer counts.
 
 use std::time::Duration;
 
 use etcd_api::etcdserverpb as pb;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use futures_util::future::select_all;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tonic::Status;
 
 use crate::client::{Client, Timeout};
 use crate::process::lease_client;
 
-/// Pause after a failed renewal.
+/// Time after which a renewal goes to all endpoints, and pause after a failed one.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// A renewal gets at least this much time, even if the time to live has already passed.
@@ -44,18 +48,19 @@ impl<'a> LeaseKeeper<'a> {
 
     /// Renews the lease now; returns `None` if it does not exist.
     pub(crate) async fn renew(&mut self) -> Result<Option<pb::LeaseKeepAliveResponse>, Status> {
-        let connection = self.client.connect(Timeout::Command).await?;
-        let sent = Instant::now();
-        let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id: self.lease });
-        let mut responses =
-            lease_client(&*connection).lease_keep_alive(request).await?.into_inner();
-        let response = responses.message().await?;
-        let response = response.ok_or_else(|| Status::unavailable("the stream ended"))?;
+        let renewal = send_renewal(self.client, self.lease).await?;
+        Ok(self.accept(renewal))
+    }
+
+    fn accept(
+        &mut self,
+        Renewal { sent, response }: Renewal,
+    ) -> Option<pb::LeaseKeepAliveResponse> {
         // For a lease that does not exist, the TTL is 0.
-        let Ok(ttl @ 1..) = u64::try_from(response.ttl) else { return Ok(None) };
+        let Ok(ttl @ 1..) = u64::try_from(response.ttl) else { return None };
         self.ttl = Duration::from_secs(ttl);
         self.renewed_at = sent;
-        Ok(Some(response))
+        Some(response)
     }
 
     /// Waits until a third of the time to live has passed, then renews the lease; returns `None` if
@@ -67,15 +72,44 @@ impl<'a> LeaseKeeper<'a> {
         // The time to live may already be over here, if the last grant or renewal waited long for a
         // leader. The lease may still exist, because a new leader extends it. So try at least once.
         let expires_at = (self.renewed_at + self.ttl).max(Instant::now() + MIN_RENEWAL_TIMEOUT);
-        loop {
-            match timeout_at(expires_at, self.renew()).await {
-                Ok(Ok(response)) => return response,
-                Ok(Err(_)) => {
-                    self.client.disconnect().await;
-                    sleep_until((Instant::now() + RETRY_PAUSE).min(expires_at)).await;
+        let renewal = timeout_at(expires_at, self.renew_anywhere()).await.ok()?;
+        self.accept(renewal)
+    }
+
+    /// Returns the first answer of any endpoint. The client then uses that endpoint.
+    async fn renew_anywhere(&self) -> Renewal {
+        let retries = self.client.endpoints().iter().map(|endpoint| {
+            Box::pin(async move {
+                loop {
+                    sleep(RETRY_PAUSE).await;
+                    let client = self.client.for_endpoint(endpoint);
+                    if let Ok(renewal) = send_renewal(&client, self.lease).await {
+                        return renewal;
+                    }
                 }
-                Err(_) => return None,
+            })
+        });
+        tokio::select! {
+            Ok(renewal) = send_renewal(self.client, self.lease) => renewal,
+            (renewal, index, _) = select_all(retries) => {
+                self.client.switch_to(index);
+                renewal
             }
         }
     }
+}
+
+/// An answered request to renew a lease.
+struct Renewal {
+    sent: Instant,
+    response: pb::LeaseKeepAliveResponse,
+}
+
+async fn send_renewal(client: &Client, lease: i64) -> Result<Renewal, Status> {
+    let connection = client.connect(Timeout::Command).await?;
+    let sent = Instant::now();
+    let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id: lease });
+    let mut responses = lease_client(&*connection).lease_keep_alive(request).await?.into_inner();
+    let response = responses.message().await?;
+    Ok(Renewal { sent, response: response.ok_or_else(|| Status::unavailable("the stream ended"))? })
 }

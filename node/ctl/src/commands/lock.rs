@@ -25,7 +25,7 @@ use super::stop_signal::StopSignal;
 use super::watcher::Watcher;
 use crate::args::{Elect, Lock};
 use crate::client::{Client, Timeout};
-use crate::failure::{Failure, code};
+use crate::failure::{Failure, code, print_error};
 use crate::quote::{prefix_end, quote};
 use crate::show::GetOutput;
 
@@ -34,6 +34,9 @@ use crate::show::GetOutput;
 const ELECTION_TTL: i64 = 60;
 
 const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
+
+const LOCK_LOST: &str = "warning: the lock is lost, because its lease could not be renewed. The \
+                         command still runs, and another client can hold the lock";
 
 /// One client's key in the queue for a lock or election.
 #[derive(Debug)]
@@ -104,12 +107,15 @@ impl<'a> QueueKey<'a> {
                 start_revision: revision,
                 ..Default::default()
             };
-            let mut watcher = Watcher::new(self.client, request, false);
+            let mut watcher = Watcher::new(self.client, request);
             loop {
                 let Some(response) = watcher.next().await? else {
                     return Err(Status::aborted("lost watcher waiting for delete"));
                 };
-                if response.events.iter().any(|event| event.r#type() == EventType::Delete) {
+                // A watch that has changed its member can find its revision compacted.
+                if response.compact_revision != 0
+                    || response.events.iter().any(|event| event.r#type() == EventType::Delete)
+                {
                     break;
                 }
             }
@@ -219,16 +225,20 @@ async fn acquire(
     Err(why)
 }
 
-/// Runs `work` to its end and renews the lease meanwhile. If the lease is lost, `work` continues.
+/// Runs `work` to its end and renews the lease meanwhile. If the lease is lost, prints a warning. As in
+/// etcdctl, `work` continues.
 async fn run_with_renewal<T>(
     work: impl Future<Output = T>,
     renewal: Pin<&mut impl Future<Output = ()>>,
 ) -> T {
     let mut work = std::pin::pin!(work);
     tokio::select! {
-        done = &mut work => done,
-        () = renewal => work.await,
+            done = &mut work => done,
+            () = renewal => {
+    print_error(LOCK_LOST);
+    work.await
     }
+        }
 }
 
 /// Takes part in an election or, with `-l`, prints its leaders.
@@ -295,7 +305,7 @@ async fn print_leaders(context: &Context, name: &OsStr) -> Result<(), Failure> {
                     start_revision: revision,
                     ..Default::default()
                 };
-                let mut watcher = Watcher::new(&context.client, request, false);
+                let mut watcher = Watcher::new(&context.client, request);
                 loop {
                     let Some(response) = watcher.next().await? else { return Ok(()) };
                     let put = response.events.iter().find(|event| event.r#type() == EventType::Put);
@@ -318,7 +328,7 @@ async fn print_leaders(context: &Context, name: &OsStr) -> Result<(), Failure> {
             start_revision: found.header.map_or(0, |header| header.revision) + 1,
             ..Default::default()
         };
-        let mut watcher = Watcher::new(&context.client, request, false);
+        let mut watcher = Watcher::new(&context.client, request);
         'same_leader: loop {
             let Some(response) = watcher.next().await? else { return Ok(()) };
             for event in response.events {

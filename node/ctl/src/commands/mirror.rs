@@ -16,6 +16,7 @@
 //! Left out, as in etcdctl: leases, and deleting keys that only the destination has. A failed write
 //! ends the mirror, because it is unknown whether the destination applied the write.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -133,6 +134,12 @@ impl KeyMapping {
     /// has more than `max_ops` events.
     fn transactions(&self, events: &[mvccpb::Event], max_ops: usize) -> Vec<pb::TxnRequest> {
         let revision = |event: &mvccpb::Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
+        // A revision can delete a key and put it again. A transaction may name a key only once.
+        let mut seen = HashSet::new();
+        let mut events = Vec::from_iter(events.iter().rev().filter(|event| {
+            seen.insert(event.kv.as_ref().map(|kv| (kv.mod_revision, &kv.key[..])))
+        }));
+        events.reverse();
         events
             .chunk_by(|one, next| revision(one) == revision(next))
             .flat_map(|revision_events| revision_events.chunks(max_ops))
@@ -203,7 +210,7 @@ impl Mirror<'_> {
             progress_notify: true,
             ..Default::default()
         };
-        let mut watcher = Watcher::new(self.source, watch, true);
+        let mut watcher = Watcher::new(self.source, watch);
         while let Some(response) = watcher.next().await? {
             if response.compact_revision != 0 {
                 print_error(&format!(
@@ -255,6 +262,17 @@ mod tests {
     fn an_empty_prefix_means_all_keys() {
         assert_eq!(mapping("", "x").range(), (vec![0], vec![0]));
         assert_eq!(mapping("a/", "").range(), (b"a/".to_vec(), b"a0".to_vec()));
+    }
+
+    #[test]
+    fn only_the_last_change_of_a_key_in_a_revision_is_sent() {
+        let events = [EventType::Delete, EventType::Put].map(|kind| mvccpb::Event {
+            r#type: kind.into(),
+            kv: Some(mvccpb::KeyValue { key: "a".into(), mod_revision: 5, ..Default::default() }),
+            prev_kv: None,
+        });
+        let same = mapping("", "");
+        assert_eq!(same.transactions(&events, 8)[0].success, [same.operation(&events[1])]);
     }
 
     #[test]

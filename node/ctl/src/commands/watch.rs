@@ -96,7 +96,7 @@ async fn follow(
     exec: &[OsString],
     mut progress: Option<broadcast::Receiver<()>>,
 ) -> Result<(), Failure> {
-    let mut watcher = Watcher::new(&context.client, request, true);
+    let mut watcher = Watcher::new(&context.client, request);
     loop {
         let response = match &mut progress {
             None => watcher.next().await,

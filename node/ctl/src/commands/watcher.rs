@@ -23,8 +23,6 @@ pub(crate) struct Watcher<'a> {
     client: &'a Client,
     /// The create request, updated so that a new stream continues after the last event.
     request: pb::WatchCreateRequest,
-    /// Whether the member must reject the watch while it knows no leader.
-    needs_leader: bool,
     stream: Option<OpenStream>,
     is_canceled: bool,
     /// Whether a broken stream is replaced. Otherwise it is an error.
@@ -40,15 +38,10 @@ struct OpenStream {
 }
 
 impl<'a> Watcher<'a> {
-    pub(crate) fn new(
-        client: &'a Client,
-        request: pb::WatchCreateRequest,
-        needs_leader: bool,
-    ) -> Self {
+    pub(crate) fn new(client: &'a Client, request: pb::WatchCreateRequest) -> Self {
         Self {
             client,
             request,
-            needs_leader,
             stream: None,
             is_canceled: false,
             reconnects: true,
@@ -109,9 +102,8 @@ impl<'a> Watcher<'a> {
             .try_send(pb::WatchRequest { request_union: Some(create) })
             .map_err(|_| Status::internal("an empty channel is full"))?;
         let mut request = Request::new(ReceiverStream::new(receiver));
-        if self.needs_leader {
-            request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-        }
+        // Otherwise the watch would stay silent on a member that is cut off.
+        request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         match watch_client(&*connection).watch(request).await {
             Ok(responses) => Ok(Some(OpenStream { requests, responses: responses.into_inner() })),
             Err(status) => self.reconnect(&status).await.map(|()| None),

@@ -7,6 +7,7 @@ mod backup;
 mod doubtful_backups;
 mod etcd;
 mod full_disk;
+mod locks;
 mod long;
 mod make_mirror;
 mod member;

@@ -190,7 +190,7 @@ impl<'a> Recorder<'a> {
             ("\0".into(), "\0".into(), self.chain.borrow().revision);
         let request =
             pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
-        let mut watcher = Watcher::new(&self.shared.context.client, request, true);
+        let mut watcher = Watcher::new(&self.shared.context.client, request);
         watcher.reconnects = false;
         let mut reason = String::new();
         while let Some(mut response) = watcher.next().await? {

@@ -230,7 +230,7 @@ async fn has_change_up_to(client: &Client, history: &History, revision: i64) -> 
     let (key, range_end) = ("\0".into(), "\0".into());
     let request =
         pb::WatchCreateRequest { key, range_end, start_revision: revision, ..Default::default() };
-    let mut watcher = Watcher::new(client, request, true);
+    let mut watcher = Watcher::new(client, request);
     loop {
         // A response has all events of its revisions.
         let events = watcher.next().await.ok()??.events;
