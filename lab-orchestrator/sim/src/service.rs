@@ -91,7 +91,10 @@ impl Service {
     }
 
     /// Sends a valid write of the lab's clients through the member's limits and its quota.
-    pub(crate) fn propose(&self, op: Op) -> Request<Result<Response, ClientError>> {
+    pub(crate) fn propose(&self, mut op: Op) -> Request<Result<Response, ClientError>> {
+        if let Op::LeaseGrant { ttl_seconds, .. } = &mut op {
+            *ttl_seconds = self.api.limits.min_lease_ttl_seconds.max(*ttl_seconds);
+        }
         let api = self.api.clone();
         Request::new(&self.api.handle, |_| async move {
             // The first byte is the kind of the operation, and no part of the request.

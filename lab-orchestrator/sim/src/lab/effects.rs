@@ -1,7 +1,7 @@
 //! Performs the effects of commands on the simulated members and their network.
 
 use lab_core::{Change, Effect};
-use lab_protocol::{ClockMove, CommandId, Ended, Event, LinkCondition, MemberNo, ReadBack};
+use lab_protocol::{Call, ClockMove, CommandId, Ended, Event, LinkCondition, MemberNo, ReadBack};
 use lab_state::Standing;
 use node_core::cluster::MemberChange as Request;
 use node_core::inbox::Input;
@@ -67,6 +67,9 @@ impl SimulatedLab {
             Effect::StartOver => self.start_over(id)?,
             Effect::SetWorkload(spec) => self.set_workload(&spec),
             Effect::Invoke { member, call, deadline_millis } => {
+                if matches!(call, Call::LeaseGrant { .. }) {
+                    self.watch_other_clients();
+                }
                 self.invoke(id, member, call, deadline_millis);
                 return Ok(Done::Later);
             }

@@ -2,8 +2,8 @@
 //!
 //! A lab on real processes always watches all keys. In a simulated lab, other writes can only come
 //! from a tool in the terminal, such as `raft-ctl`. So the lab reads the changes of the keys only
-//! after the first tool has started. It reads them before each command, because a command can
-//! compact or destroy them.
+//! after the first tool has started, or a command has asked for a lease, whose end deletes keys. It
+//! reads them before each command, because a command can compact or destroy them.
 
 use lab_core::ClusterChanges;
 use lab_protocol::{Call, Event, OpId, Outcome};
