@@ -15,9 +15,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use lab_protocol::{Call, CheckResult, ClientNo, Event, MemberNo, Numbered, OpId, Process};
+use lab_protocol::{CheckResult, ClientNo, Event, MemberNo, Numbered, OpId, Process};
 
 use crate::cluster::Cluster;
+use crate::counters::is_read;
 use crate::disturbances::Disturbances;
 use crate::history::{History, Moment, Operation};
 use crate::{Check, Finding, Violation};
@@ -50,6 +51,16 @@ pub struct ReadsSucceed {
     violation: Option<Violation>,
 }
 
+/// The reads of the fault period that have returned.
+struct ReadCounts {
+    /// Reads that succeeded in that period.
+    reads: usize,
+    /// Reads that were still open at its end, and then succeeded.
+    late: usize,
+    /// Reads whose failure a fault can explain.
+    failed: usize,
+}
+
 impl ReadsSucceed {
     /// Unknown with fewer than `at_least` reads.
     pub fn new(at_least: u32) -> Self {
@@ -62,13 +73,12 @@ impl ReadsSucceed {
         }
     }
 
-    /// Returns the number of reads that succeeded, and of those whose failure a fault can explain.
-    fn evaluate(&self) -> Result<(usize, usize), Violation> {
+    fn evaluate(&self) -> Result<ReadCounts, Violation> {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
         let reads = operations_in_fault(&self.history, &self.cluster)
-            .filter(|operation| matches!(operation.call, Call::Get { .. }));
+            .filter(|operation| is_read(&operation.call));
         let (succeeded, failed): (Vec<_>, Vec<_>) = reads
             .filter(|read| read.returned.is_some())
             .partition(|operation| operation.happened());
@@ -84,7 +94,8 @@ impl ReadsSucceed {
                 let both = read.returned.as_ref().zip(self.cluster.faults_undone());
                 both.is_none_or(|((returned, _), undone)| *returned < undone)
             };
-            return Ok((succeeded.iter().filter(is_in_time).count(), failed.len()));
+            let reads = succeeded.iter().filter(is_in_time).count();
+            return Ok(ReadCounts { reads, late: succeeded.len() - reads, failed: failed.len() });
         };
         let why = format!(
             "{} of {} reads did not succeed; {} {}",
@@ -114,14 +125,17 @@ impl Check for ReadsSucceed {
     fn verdict(&self) -> CheckResult {
         let finding = match self.evaluate() {
             Err((why, evidence)) => Finding::invalid(why, evidence),
-            Ok((_, failed @ 1..)) => Finding::unknown(format!(
+            Ok(ReadCounts { failed: failed @ 1.., .. }) => Finding::unknown(format!(
                 "{failed} reads failed while there was no leader or majority, or a member was paused \
                  or cut off"
             )),
-            Ok((reads, 0)) if reads < self.at_least as usize => {
+            Ok(ReadCounts { reads, .. }) if reads < self.at_least as usize => {
                 Finding::too_few(reads, self.at_least, "reads in the time of the fault")
             }
-            Ok((reads, 0)) => {
+            Ok(ReadCounts { reads, late: late @ 1.., .. }) => Finding::valid(format!(
+                "{reads} reads succeeded in the time of the fault, and {late} only after the repair"
+            )),
+            Ok(ReadCounts { reads, .. }) => {
                 Finding::valid(format!("all {reads} reads in the time of the fault succeeded"))
             }
         };
@@ -184,7 +198,7 @@ impl Check for ReconnectsAtMost {
 
     fn verdict(&self) -> CheckResult {
         let reads = operations_in_fault(&self.history, &self.cluster)
-            .filter(|operation| matches!(operation.call, Call::Get { .. }))
+            .filter(|operation| is_read(&operation.call))
             .count();
         let worst = self.reconnections.iter().max_by_key(|(_, events)| events.len());
         let finding = match worst {
@@ -273,6 +287,9 @@ impl Check for OnlyDeadMembersClients {
             (Some(Move { client, from, seq, .. }), _) => {
                 Finding::invalid(format!("client {} left {from}, which was up", client.0), [seq])
             }
+            (None, _) if let others @ 1.. = self.moves.len() - moved => Finding::unknown(format!(
+                "{others} times a client left a running member while the cluster did not work"
+            )),
             (None, 0) => Finding::unknown("no client turned to another member"),
             (None, moved) => Finding::valid(format!(
                 "{moved} turns, each away from a dead or unreachable member"
@@ -474,6 +491,7 @@ impl Check for LoadPerSurvivor {
 mod tests {
     use super::*;
     use crate::script::{Script, check};
+    use lab_protocol::Call;
     use lab_protocol::Command;
     use lab_protocol::Judgement::{Invalid, Unknown, Valid};
 
@@ -501,6 +519,8 @@ mod tests {
         let late =
             read(m3_dies(), 10, 1).asked(Command::UndoFaults).get(12, 3, "k", false).fail(12);
         check(&mut ReadsSucceed::new(1), late, Valid, "all 1 reads");
+        let both = read(m3_dies(), 10, 1).get(11, 1, "k", false).asked(Command::UndoFaults);
+        check(&mut ReadsSucceed::new(1), both.ok(11, 2, None), Valid, "1 only after the repair");
         let waiting = m3_dies().get(10, 1, "k", false).asked(Command::UndoFaults);
         check(&mut ReadsSucceed::new(1), waiting.ok(10, 2, None), Unknown, "0 reads");
         // Without a majority no linearizable read succeeds.
@@ -534,7 +554,14 @@ mod tests {
         check(&mut OnlyDeadMembersClients::default(), restarted, Valid, "1 turns");
         // Without a leader a member refuses reads.
         let leaderless = m3_dies().down(2).reconnected(1, 1, 2);
-        check(&mut OnlyDeadMembersClients::default(), leaderless, Unknown, "no client");
+        check(
+            &mut OnlyDeadMembersClients::default(),
+            leaderless.clone(),
+            Unknown,
+            "a running member",
+        );
+        let both = leaderless.reconnected(3, 3, 1);
+        check(&mut OnlyDeadMembersClients::default(), both, Unknown, "a running member");
     }
 
     #[test]

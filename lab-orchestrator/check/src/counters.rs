@@ -239,6 +239,10 @@ impl RunCounters {
             Event::Invoked { op, client, member, call } => {
                 if let Call::Put { value, .. } = call {
                     self.open_values.insert(*op, value.clone());
+                } else if let Call::Txn { then, .. } = call
+                    && let [TxnOp::Put { value, .. }] = &then[..]
+                {
+                    self.open_values.insert(*op, value.clone());
                 }
                 let open = OpenOperation {
                     member: *member,
@@ -662,7 +666,7 @@ fn is_of_kind(kind: Operations, is_write: bool, is_read: bool) -> bool {
 }
 
 /// Returns whether a call only reads keys.
-fn is_read(call: &Call) -> bool {
+pub(crate) fn is_read(call: &Call) -> bool {
     match call {
         Call::Get { .. } => true,
         Call::Txn { then, otherwise, .. } => !then.iter().chain(otherwise).any(TxnOp::is_write),

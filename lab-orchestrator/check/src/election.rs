@@ -83,17 +83,20 @@ pub struct NoTermChange {
     stepped_down: BTreeMap<Term, u64>,
     /// The last term whose leader's process has ended while it led.
     ended_term: Option<Term>,
-    /// The time of the first command to stop or remove a member. A leader hands over before its
-    /// process ends.
-    first_stop_micros: Option<u64>,
+    /// The time of the first command to campaign, or to stop or remove a member. A leader hands over
+    /// before its process ends.
+    first_command_micros: Option<u64>,
     /// A violation found in an earlier cluster of the same run.
     violation: Option<Violation>,
 }
 
-fn is_stop(command: &Command) -> bool {
+fn can_move_leader(command: &Command) -> bool {
     match command {
-        Command::For { command, .. } => is_stop(command),
-        command => matches!(command, Command::Stop { .. } | Command::RemoveMember { .. }),
+        Command::For { command, .. } => can_move_leader(command),
+        command => matches!(
+            command,
+            Command::Stop { .. } | Command::RemoveMember { .. } | Command::Campaign { .. }
+        ),
     }
 }
 
@@ -105,7 +108,7 @@ impl NoTermChange {
         let Some(fault) = self.cluster.first_fault() else {
             return Ok(Finding::unknown("no fault happened in this run"));
         };
-        let fault_micros = fault.at_micros.min(self.first_stop_micros.unwrap_or(u64::MAX));
+        let fault_micros = fault.at_micros.min(self.first_command_micros.unwrap_or(u64::MAX));
         // Compare times, not journal order: an election before the fault can be reported after it.
         let (before, after): (Vec<_>, Vec<_>) = self
             .cluster
@@ -161,9 +164,9 @@ impl Check for NoTermChange {
             self.stepped_down.insert(term, traced.at_micros);
         }
         if let Event::Asked { command, .. } = &numbered.event
-            && is_stop(command)
+            && can_move_leader(command)
         {
-            self.first_stop_micros.get_or_insert(numbered.at_micros);
+            self.first_command_micros.get_or_insert(numbered.at_micros);
         }
         if let Event::Process { member, process: Process::Down { .. } } = numbered.event
             && !self.cluster.is_ending()

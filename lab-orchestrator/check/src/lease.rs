@@ -1,7 +1,7 @@
 //! Leases live for at least their TTL, end when revoked, and get their full TTL again from a new
 //! leader.
 //!
-//! `lease_not_early` may say *invalid* in three cases, always for a lease that was granted in this
+//! `lease_not_early` may say *invalid* in four cases, always for a lease that was granted in this
 //! run:
 //!
 //! 1. An answer says that the lease is gone, but its TTL has not passed since the grant was
@@ -9,6 +9,7 @@
 //! 2. An answer says that the lease is gone, but the remaining time that an earlier answer stated
 //!    has not passed. Again, no revoke could have taken effect.
 //! 3. An answer says that the lease exists, though a revoke was acknowledged before the request.
+//! 4. A key of the lease was gone before the TTL had passed: see `leased_keys`.
 //!
 //! `lease_extended` may say *invalid* if a leader was elected well after the grant, and reports
 //! less remaining time than the TTL minus the time since its election. If the lease was older than
@@ -40,6 +41,7 @@ use lab_protocol::{Call, CheckResult, Event, Judgement, Numbered, Outcome};
 
 use crate::cluster::Cluster;
 use crate::history::{History, Moment, Operation};
+use crate::leased_keys::deleted_early;
 use crate::lineage::Lineage;
 use crate::other_clients::OtherClients;
 use crate::{Check, Finding, Violation, seconds};
@@ -117,6 +119,13 @@ impl LeaseRecords {
         let (cluster, other) = (self.lineage.cluster(grant), self.lineage.cluster(request));
         let restored = cluster.and_then(|cluster| self.lineage.restore_point(cluster));
         cluster == other && restored.is_none_or(|restored| grant.invoked.seq > restored.seq)
+    }
+
+    /// A deleted key shows nothing about its lease if another client can have deleted it.
+    fn key_deleted_early(&self) -> Option<Violation> {
+        let violation = deleted_early(&self.history, &self.other_clients.all_changes())?;
+        (self.lineage.is_single_cluster() && self.other_clients.hint(&self.history).is_none())
+            .then_some(violation)
     }
 
     /// Invalid, unless another client may have revoked the lease.
@@ -216,6 +225,7 @@ impl LeaseNotEarly {
         gone_before_reported_time(lease_answers)
             .or_else(|| lease_answers.iter().find_map(LeaseAnswer::ended_before_ttl))
             .or_else(|| lease_answers.iter().find_map(LeaseAnswer::outlives_revoke))
+            .or_else(|| self.records.key_deleted_early())
     }
 }
 

@@ -70,6 +70,7 @@ mod expectations;
 mod gap;
 mod history;
 mod lease;
+mod leased_keys;
 mod lesson;
 mod lineage;
 mod linear;

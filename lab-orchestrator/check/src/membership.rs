@@ -15,7 +15,8 @@
 //!   reported since its start.
 //!
 //! `leadership_handed_over` says:
-//! - *invalid* if a leader's process ended or paused before another member was elected.
+//! - *invalid* if a leader's process ended or paused before another member was elected, or after it
+//!   had lost its office by a cut.
 //! - *unknown* if there was no leader, or only a status shows the next election.
 //!
 //! `restarted` says:
@@ -240,7 +241,9 @@ pub struct LeadershipHandedOver {
     cluster: Cluster,
     /// Leaders whose process ended or paused, with their term and the time.
     ended_leaders: Vec<(MemberNo, Term, Moment)>,
-    /// A violation found in an earlier cluster of the same run.
+    /// Members that have lost their office by a cut, and have not led since, with that term.
+    deposed: BTreeMap<MemberNo, Term>,
+    /// A violation that no later report can change.
     violation: Option<Violation>,
 }
 
@@ -252,6 +255,23 @@ enum Succession {
 }
 
 impl LeadershipHandedOver {
+    /// Takes the end or the pause of a process.
+    fn process_ended(&mut self, member: MemberNo, moment: Moment) {
+        if let Some(term) = self.deposed.remove(&member) {
+            let why = format!(
+                "{member} was cut off as the leader of term {term}, and ended without a handover"
+            );
+            self.violation.get_or_insert((why, vec![moment.seq]));
+        }
+        // The last leader may have stepped down only because its followers are down.
+        let last = self.cluster.elections().next_back().filter(|last| {
+            last.leader == member && self.cluster.is_up(member) && !self.cluster.majority_is_up()
+        });
+        if let Some(term) = self.cluster.leading_term(member).or(last.map(|last| last.term)) {
+            self.ended_leaders.push((member, term, moment));
+        }
+    }
+
     /// Returns whether the leader of a term had a successor when its process ended. The successor's
     /// election can be reported later, although it was before the end of the process.
     fn succession(&self, term: Term, ended: Moment) -> Succession {
@@ -312,11 +332,20 @@ impl Check for LeadershipHandedOver {
         if let Event::Process { member, process } = &numbered.event
             && !matches!(process, Process::Up { .. })
             && !self.cluster.is_ending()
-            && let Some(term) = self.cluster.leading_term(*member)
         {
-            self.ended_leaders.push((*member, term, Moment::of(numbered)));
+            self.process_ended(*member, Moment::of(numbered));
         }
+        let leader_before = self.cluster.leader();
         self.cluster.observe(numbered);
+        let leader = self.cluster.leader();
+        if let Some((member, term)) = leader_before.filter(|_| leader != leader_before)
+            && self.cluster.is_up(member)
+            && self.cluster.majority_is_up()
+            && !self.cluster.reaches_quorum(member)
+        {
+            self.deposed.insert(member, term);
+        }
+        self.deposed.retain(|member, term| self.cluster.leading_term(*member) <= Some(*term));
     }
 
     fn verdict(&self) -> CheckResult {

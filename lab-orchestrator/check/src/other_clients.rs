@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    Call, ChangesSeen, Command, Event, KeyRange, Numbered, TxnOp, WatchEvent, WatchEventKind,
+    Call, ChangesSeen, Command, Event, KeyRange, Numbered, Row, TxnOp, WatchEvent, WatchEventKind,
 };
 
 use crate::history::{History, Operation};
@@ -203,6 +203,19 @@ impl ClusterChanges {
             WatchEventKind::Put => !own.takes_put(&change.row.key, &change.row.value),
             WatchEventKind::Delete => !own.may_delete(&change.row.key),
         })
+    }
+
+    /// The deletions that no call of the lab's clients on their keys can have made.
+    pub(crate) fn deletions_without_call(&self, history: &History) -> Vec<&Row> {
+        let made: HashSet<i64> = history.iter().filter_map(Operation::made_revision).collect();
+        let own = OwnChanges::of(history);
+        let changes = self.changes().flat_map(|(_, _, changes)| changes);
+        changes
+            .filter(|change| change.kind == WatchEventKind::Delete)
+            .map(|change| &change.row)
+            .filter(|row| !made.contains(&row.mod_revision))
+            .filter(|row| !own.deletions.iter().any(|keys| keys.contains(&row.key)))
+            .collect()
     }
 
     /// Returns the changes of the first revision after this one that has deleted the key.

@@ -6,8 +6,9 @@
 //! - it reported that it stepped down too late.
 //!
 //! It says *unknown* if:
-//! - no leader was separated for long enough; or
-//! - the leader was paused, ended or had another fault in this time.
+//! - no leader was separated for long enough;
+//! - a leader was, but no report shows what it did; or
+//! - a leader was late, but was paused or had another fault in this time.
 //!
 //! `minority_tail_truncated` judges the entries that such a leader appended after the cut. The links
 //! of a partition are cut one after the other, so the first of these entries can still reach the
@@ -28,7 +29,7 @@ use std::time::Duration;
 use lab_protocol::node_protocol::telemetry::Traced;
 use lab_protocol::node_protocol::{Index, Role, Status, Term, TraceEvent};
 use lab_protocol::{
-    Call, CheckResult, Command, Event, Fault, MemberNo, Numbered, OpId, ReportKind,
+    Call, CheckResult, Command, Event, Fault, MemberNo, Numbered, OpId, Process, ReportKind,
 };
 use lab_scenario::{Span, TimeUnitLengths};
 
@@ -45,10 +46,13 @@ struct IsolatedLeader {
     since: Moment,
     /// The newest time at which it reported to lead, microseconds.
     last_led_micros: u64,
+    /// The newest time at which it was still cut off, microseconds.
+    cut_until_micros: u64,
     /// The time at which it reported to have stepped down, microseconds.
     stepped_down: Option<u64>,
-    /// Whether its later reports are ignored: it could reach a quorum again, or another fault
-    /// explains a delay.
+    /// The value of `last_led_micros` when it got another fault, which can explain a delay.
+    disturbed_micros: Option<u64>,
+    /// Whether its later reports are ignored: it could reach a quorum again, or its process ended.
     is_over: bool,
     /// Whether it could reach a quorum again.
     is_reconnected: bool,
@@ -96,16 +100,28 @@ impl IsolatedLeaders {
                 term,
                 since: moment,
                 last_led_micros: moment.at_micros,
+                cut_until_micros: moment.at_micros,
                 stepped_down: None,
-                is_over: is_disturbed,
+                disturbed_micros: is_disturbed.then_some(moment.at_micros),
+                is_over: false,
                 is_reconnected: false,
             });
         }
         let disturbed = disturbed(&numbered.event);
         for isolated in &mut self.all {
             isolated.is_reconnected |= self.cluster.reaches_quorum(isolated.member);
-            isolated.is_over |= isolated.is_reconnected || disturbed == Some(isolated.member);
+            if !isolated.is_over {
+                isolated.cut_until_micros = moment.at_micros;
+            }
+            isolated.is_over |= isolated.is_reconnected;
             if !isolated.is_over && isolated.stepped_down.is_none() {
+                if disturbed == Some(isolated.member) {
+                    isolated.disturbed_micros.get_or_insert(isolated.last_led_micros);
+                    isolated.is_over = matches!(
+                        numbered.event,
+                        Event::Process { process: Process::Down { .. }, .. }
+                    );
+                }
                 isolated.report(&numbered.event);
             }
         }
@@ -159,19 +175,19 @@ impl IsolatedLeader {
 #[derive(Clone, Debug)]
 pub struct MinorityLeaderResigns {
     limit: Duration,
-    slack: Duration,
     isolated_leaders: IsolatedLeaders,
     /// A violation found in an earlier cluster of the same run.
     violation: Option<Violation>,
 }
 
 impl MinorityLeaderResigns {
-    /// `within` counts from the cut. Half an election timeout is added, because members measure
-    /// time in ticks, which a busy machine delays.
+    /// `within` counts from the cut. A correct leader can need two election timeouts, and measures
+    /// them in ticks, which a busy machine delays. So a time that allows them gets half of one more.
     pub fn new(within: Span, unit_lengths: TimeUnitLengths) -> Self {
+        let limit = within.duration(unit_lengths);
+        let timeout = unit_lengths.election_timeout;
         Self {
-            limit: within.duration(unit_lengths),
-            slack: unit_lengths.election_timeout / 2,
+            limit: if limit < 2 * timeout { limit } else { limit + timeout / 2 },
             isolated_leaders: IsolatedLeaders::default(),
             violation: None,
         }
@@ -181,15 +197,18 @@ impl MinorityLeaderResigns {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
-        let limit = u64::try_from((self.limit + self.slack).as_micros()).unwrap_or(u64::MAX);
+        let limit = u64::try_from(self.limit.as_micros()).unwrap_or(u64::MAX);
         let mut in_time = Vec::new();
         let mut undecided = None;
+        let mut doubt = None;
         for isolated in &self.isolated_leaders.all {
             let IsolatedLeader { member, term, since, last_led_micros, stepped_down, .. } =
                 isolated;
             let end = stepped_down.unwrap_or(*last_led_micros);
             let after = end.saturating_sub(since.at_micros);
-            if after > limit {
+            let is_excused =
+                isolated.disturbed_micros.is_some_and(|at| at - since.at_micros <= limit);
+            if after > limit && !is_excused {
                 let verb = if stepped_down.is_some() { "resigned only" } else { "still led" };
                 let why = format!(
                     "{member}, leader of term {term}, {verb} {} after it was cut off; at most {} are \
@@ -198,13 +217,19 @@ impl MinorityLeaderResigns {
                     seconds(limit)
                 );
                 return Err((why, vec![since.seq]));
-            } else if stepped_down.is_some() {
+            } else if after <= limit && stepped_down.is_some() {
                 in_time.push(format!("{member} resigned {} after it was cut off", seconds(after)));
-            } else {
+            } else if isolated.cut_until_micros <= since.at_micros.saturating_add(limit) {
                 undecided = Some(format!("{member} was not cut off long enough to have to resign"));
+            } else if is_excused {
+                doubt =
+                    Some(format!("{member} had another fault, and was not seen to resign in time"));
+            } else {
+                doubt = Some(format!("{member} did not report whether it resigned in time"));
             }
         }
         Ok(match undecided {
+            _ if let Some(why) = doubt => Finding::unknown(why),
             _ if !in_time.is_empty() => Finding::valid(in_time.join("; ")),
             Some(why) => Finding::unknown(why),
             None => Finding::unknown("no leader was cut off from its quorum"),
@@ -506,12 +531,12 @@ mod tests {
         check(&mut resigns_in_time(), never, Invalid, "m1, leader of term 2, still led");
         // The report that m1 stepped down was lost.
         let silent = leads_at(leader_cut_off().wait(1000), 1_000_000).wait(3000).leads(2, 3);
-        check(&mut resigns_in_time(), silent, Unknown, "not cut off long enough");
+        check(&mut resigns_in_time(), silent, Unknown, "did not report");
         // A paused process cannot step down.
-        let process = lab_protocol::Process::Paused { pid: 1 };
+        let process = Process::Paused { pid: 1 };
         let pause = Event::Process { member: MemberNo(1), process };
         let paused = leader_cut_off().then(pause).wait(5000).up(&[1]).became(1, Role::Follower, 2);
-        check(&mut resigns_in_time(), paused, Unknown, "not cut off long enough");
+        check(&mut resigns_in_time(), paused, Unknown, "had another fault");
         let short = leader_cut_off().wait(100).heal(1, 2).wait(5000).step(1);
         check(&mut resigns_in_time(), short, Unknown, "not cut off long enough");
         // One of the two followers is enough for a quorum.

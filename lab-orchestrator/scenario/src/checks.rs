@@ -172,19 +172,19 @@ checks! {
     only_dead_members_clients_reconnected: NoParameters = "{}",
     /// Measures the clients and requests of each survivor before and during the first faults.
     load_per_survivor_measured: AtLeast = "{ at_least = 50 }",
-    /// Writes sent without a leader completed after the election, if their deadline allowed it.
+    /// Plain puts sent after a leader ended or paused completed after the election, if their deadline left them 2 s.
     write_in_election_completes: AtLeast = "{ at_least = 4 }",
-    /// Writes with a deadline before the end of the election have an unknown outcome.
+    /// Plain puts with a deadline before the end of the election have an unknown outcome.
     short_deadline_ends_unknown: AtLeast = "{ at_least = 4 }",
-    /// No lease ended before its time.
+    /// No lease ended before its time, as far as answers about it show. The keys of a lease from a step count too, if only the lab writes and nothing is restored.
     lease_not_early: AtLeast = "{ at_least = 1 }",
-    /// A new leader renewed every lease.
+    /// A new leader renewed every lease that was 3 s old, and that a step asked about.
     lease_extended: AtLeast = "{ at_least = 1 }",
-    /// No write was acknowledged while a majority was down.
+    /// No write was acknowledged while a majority was down. The first and last 0.2 s are not judged.
     writes_stop_without_quorum: AtLeast = "{ at_least = 10 }",
     /// Running members answered serializable reads while a majority was down.
     serializable_reads_answer: AtLeast = "{ at_least = 10 }",
-    /// A leader without a quorum resigned in time.
+    /// A leader that was cut off resigned in time. If `within` is 2ET or more, 0.5ET is added for late ticks.
     minority_leader_leaves_office: ResignTimeLimit = r#"{ within = "2ET" }"#,
     /// Entries that only a leader without a quorum had appended were truncated, and none was
     /// acknowledged.
@@ -207,21 +207,21 @@ checks! {
     identity_changed: NoParameters = "{}",
     /// At the end every running member belongs to the first cluster of the run.
     identity_kept: NoParameters = "{}",
-    /// Writes were acknowledged again after the last loss of the quorum.
+    /// Writes were acknowledged again after the last loss of the quorum, or else after the first failure.
     writes_resumed: AtLeast = "{ at_least = 20 }",
-    /// Watches received changes after a restore, and those that had a lost change were cancelled.
+    /// Watches received changes after a restore, and those that had a lost change were cancelled. It is meant for runs with one restore.
     watches_see: AtLeast = "{ at_least = 20 }",
     /// No process ended without a command.
     nobody_ended_by_itself: NoParameters = "{}",
-    /// After a total loss, the cluster was restored from the last good backup, and the lab reported
+    /// After the first total loss, the cluster was restored from the last good backup, and the lab reported
     /// it. It is unknown unless the run has also damaged a backup.
     backups_bound_loss: AtLeast = "{ at_least = 1 }",
     /// At the end the cluster has this number of voters, and all of them run.
     voters: VotersAtEnd = "{ exactly = 3 }",
     /// From the moment when the cluster could first tolerate this number of failures, it always
-    /// could. A link that delays by less than 0.5 s, or loses only some messages, counts as working.
+    /// could. A link that delays by less than 0.5ET, or loses only some messages, counts as working.
     tolerance_kept: Tolerance = "{ at_least = 0 }",
-    /// No leader ended or paused before another member was elected.
+    /// No leader ended or paused before another member was elected, or after a cut had ended its term. Other causes of an election are not judged.
     leadership_handed_over: NoParameters = "{}",
     /// Every voter runs a process that started after this step.
     restarted: SinceStep = "{ since_step = 2 }",

@@ -42,7 +42,84 @@ const CASES: [(&str, &str, Judgement); 11] = [
 ];
 
 /// Cases with more tables in the file: the name, the tables, the actions, and the judgement.
-const WITH_TABLES: [(&str, &str, &str, Judgement); 12] = [
+const WITH_TABLES: [(&str, &str, &str, Judgement); 24] = [
+    (
+        "a_key_shows_the_early_end_of_its_lease",
+        "lease_not_early = { at_least = 1 }\n[workload]",
+        "'lease leader ttl 10s as L', 'put k=v at leader lease L', 'time to live L at all', \
+         'wait 1s', 'drift clock all to 500%', 'wait 12s'",
+        Invalid,
+    ),
+    (
+        "a_key_may_end_in_time",
+        "lease_not_early = { at_least = 1 }\n[workload]",
+        "'lease leader ttl 10s as L', 'put k=v at leader lease L', 'time to live L at all', \
+         'wait 1s', 'wait 12s'",
+        Valid,
+    ),
+    (
+        "a_read_of_a_set_is_a_read",
+        "reads_succeed = { at_least = 1 }\n[workload]\nrate = 50\nmix = { set = 1 }\n\
+         reads_per_second = 20\nendpoints = 'one each'\ndeadline = '1s'",
+        "'wait 2s', 'crash a_follower', 'wait 3s'",
+        Invalid,
+    ),
+    (
+        "a_put_with_a_condition_can_be_seen",
+        "",
+        "'put k=a at m1', 'wait 1s', 'delay m1>clients 20s', 'put k=b at m1 if k=a', \
+         'wait until unknown = 1 within 19s', 'read m2', 'wait until unknown seen = 1 within 1s'",
+        Valid,
+    ),
+    (
+        "a_cut_is_no_handover",
+        "leadership_handed_over = {}",
+        "'isolate leader as old', 'wait 5s', 'crash old'",
+        Invalid,
+    ),
+    (
+        "a_leader_without_followers_has_no_successor",
+        "leadership_handed_over = {}",
+        "'crash followers', 'wait 4s', 'crash running'",
+        Invalid,
+    ),
+    (
+        "a_short_cut_does_not_spoil_a_handover",
+        "leadership_handed_over = {}",
+        "'isolate leader for 100ms', 'wait 1s', 'stop leader'",
+        Valid,
+    ),
+    (
+        "a_short_time_to_resign_is_exact",
+        "minority_leader_leaves_office = { within = '1500ms' }",
+        "'wait 2s', 'isolate leader', 'wait 5s'",
+        Invalid,
+    ),
+    (
+        "a_leader_with_a_slow_disk_resigns_in_time",
+        "minority_leader_leaves_office = { within = '2ET' }",
+        "'slow disk leader by 5ms', 'isolate leader', 'wait 5s'",
+        Valid,
+    ),
+    (
+        "a_leader_in_time_hides_no_late_one",
+        "minority_leader_leaves_office = { within = '2ET' }\n\
+         [[step]]\nsay = 'c'\ndo = ['isolate leader', 'wait 5s', 'undo faults', 'wait 4s']",
+        "'drift clock leader to 10%', 'isolate leader', 'wait 8s'",
+        Unknown,
+    ),
+    (
+        "a_campaign_is_a_fault",
+        "no_term_change = {}\n[cluster]\nflags = ['--pre-vote=false']",
+        "'wait 2s', 'campaign a_follower', 'wait 5s', 'crash a_follower'",
+        Invalid,
+    ),
+    (
+        "a_short_lease_gets_the_minimum",
+        "lease_not_early = { at_least = 1 }\n[cluster]\nelection_timeout = '5s'\nheartbeat = '500ms'",
+        "'lease leader ttl 1s as short', 'wait 4s', 'time to live short at leader', 'wait 1s'",
+        Valid,
+    ),
     (
         "clients_meet_the_quota_after_a_disarm",
         "[cluster]\nflags = ['--quota-backend-bytes=2000000']\n\
