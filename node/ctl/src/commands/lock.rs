@@ -29,9 +29,9 @@ use crate::failure::{Failure, code, print_error};
 use crate::quote::{prefix_end, quote};
 use crate::show::GetOutput;
 
-/// Time to live of the lease in an election, in seconds. If an elected client dies, its leadership
-/// ends when its lease expires.
-const ELECTION_TTL: i64 = 60;
+/// Time to live of the lease in an election, and of a lock with `--ttl 0`, in seconds. It is the default
+/// of etcd's sessions. If an elected client dies, its leadership ends when its lease expires.
+const SESSION_TTL: i64 = 60;
 
 const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 
@@ -173,7 +173,8 @@ pub(crate) async fn lock(context: &Context, args: &Lock) -> Result<(), Failure> 
         ));
     };
     let mut stop = StopSignal::listen()?;
-    let (lease, renewal) = grant_lease(&context.client, args.ttl).await?;
+    let ttl = if args.ttl > 0 { args.ttl } else { SESSION_TTL };
+    let (lease, renewal) = grant_lease(&context.client, ttl).await?;
     let mut renewal = std::pin::pin!(renewal);
     let mut queue_key = QueueKey::put(&context.client, name, lease, OsStr::new("")).await?;
     acquire(&mut queue_key, &mut stop, renewal.as_mut()).await?;
@@ -257,7 +258,7 @@ pub(crate) async fn elect(context: &Context, args: &Elect) -> Result<(), Failure
 /// Waits until this client is elected, then leads until a signal arrives.
 async fn campaign(context: &Context, name: &OsStr, proposal: &OsStr) -> Result<(), Failure> {
     let mut stop = StopSignal::listen()?;
-    let (lease, renewal) = grant_lease(&context.client, ELECTION_TTL).await?;
+    let (lease, renewal) = grant_lease(&context.client, SESSION_TTL).await?;
     let mut renewal = std::pin::pin!(renewal);
     let mut queue_key = QueueKey::put(&context.client, name, lease, proposal).await?;
     acquire(&mut queue_key, &mut stop, renewal.as_mut()).await?;

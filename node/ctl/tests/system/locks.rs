@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use testkit::{Process, wait_for};
 
-use crate::recovery::group::{Group, ours};
+use crate::recovery::group::{Group, assert_has, ours};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_is_kept_and_passed_on_while_the_first_endpoint_is_cut_off() {
@@ -43,4 +43,12 @@ async fn a_command_that_loses_its_lock_gets_a_warning() {
     holder.wait_for_output("the lock is lost");
     group.shell("rm running");
     assert!(holder.wait_for_exit().success(), "{}", holder.output());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ttl_of_zero_means_a_minute() {
+    let group = Group::started(&ours(), 1, "").await;
+    let line =
+        "raft-ctl lock --ttl 0 job -- sh -c 'raft-ctl lease timetolive ${ETCD_LOCK_KEY#job/}'";
+    assert_has(&group.shell(line), "TTL(60s)");
 }

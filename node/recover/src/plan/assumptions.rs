@@ -592,8 +592,8 @@ impl<'a> Checks<'a> {
             Some((old, _)) => (
                 Verdict::Assumed,
                 format!(
-                    "the snapshots are from the past of the choice, and not from before a restore. {} is \
-                     too old for its last writes to be compared",
+                    "the snapshots are from the past of the choice, and not from before a restore. The \
+                     history that is left does not show the last writes of {}",
                     self.survivors[*old].label()
                 ),
             ),

@@ -495,7 +495,7 @@ fn a_snapshot_that_cannot_be_compared_is_named() {
         Survivor::new("old.db".into(), SurvivorContent::Snapshot(Box::new(uncompared))),
     ];
     let findings = RecoveryPlan::new(&survivors).unwrap().findings;
-    let finding = findings.iter().find(|it| it.evidence.contains("old.db is too old"));
+    let finding = findings.iter().find(|it| it.evidence.contains("show the last writes of old.db"));
     assert_eq!(finding.map(|it| it.verdict), Some(Verdict::Assumed));
 }
 

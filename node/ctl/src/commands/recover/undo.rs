@@ -39,8 +39,10 @@ const ENDED_LEASE: Outcome = Outcome::Skipped("its lease has ended; see --withou
 const TOO_LARGE: Outcome =
     Outcome::Skipped("the cluster refuses its size; see the members' --max-request-bytes");
 
-/// etcd has no code for this error alone.
-const TOO_LARGE_MESSAGE: &str = "etcdserver: request is too large";
+/// The beginnings of the errors for a request that is a little too large, and much too large. Their
+/// codes also have other meanings.
+const TOO_LARGE_MESSAGES: [&str; 2] =
+    ["etcdserver: request is too large", "grpc: received message larger than max"];
 
 struct Undoing<'a> {
     client: &'a Client,
@@ -102,7 +104,9 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
             .print(&TextOrJson(format!("{action} {}{reason}", quote(both.key())), json))?;
     }
     if let Some(error) = first_error.get() {
-        return Err(Failure::error(format!("{error}. Repeat the command to go on")));
+        return Err(Failure::error(format!(
+            "{error}. Later keys were not tried. Remove this cause, if it lasts. Repeat the command to go on"
+        )));
     }
     work.check()?;
     let others = format!("skipped: {skipped}, equal: {equal}");
@@ -155,6 +159,12 @@ impl Undoing<'_> {
                 let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
                 ("delete", Operation::RequestDeleteRange(delete))
             }
+            Some(old)
+                if !args.overwrite
+                    && both.new.as_ref().is_some_and(|new| new.value == old.value) =>
+            {
+                return Ok(Outcome::Skipped("the cluster has the same value, with another lease"));
+            }
             Some(_) if current > 0 && !args.overwrite => {
                 return Ok(Outcome::Skipped("the cluster has another value; see --overwrite"));
             }
@@ -188,7 +198,11 @@ impl Undoing<'_> {
             Ok(response) if response.succeeded => Ok(Outcome::Written(action)),
             Ok(_) => Ok(Outcome::Skipped("it has changed while this command ran")),
             Err(status) if status.code() == tonic::Code::NotFound => Ok(ENDED_LEASE),
-            Err(status) if status.message() == TOO_LARGE_MESSAGE => Ok(TOO_LARGE),
+            Err(status)
+                if TOO_LARGE_MESSAGES.iter().any(|start| status.message().starts_with(start)) =>
+            {
+                Ok(TOO_LARGE)
+            }
             Err(status) => Err(status.into()),
         }
     }

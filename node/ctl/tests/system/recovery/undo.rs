@@ -50,6 +50,7 @@ async fn an_undo_writes_only_what_was_asked_for() {
 async fn a_value_that_is_too_large_does_not_stop_the_other_keys() {
     let mut group = Group::started(&ours(), 1, "").await;
     group.put(1, "o/big", &"v".repeat(5_000)).await;
+    group.put(1, "o/huge", &"v".repeat(1_000_000)).await;
     for number in 0..40 {
         group.put(1, &format!("o/z{number}"), "1").await;
     }
@@ -58,6 +59,6 @@ async fn a_value_that_is_too_large_does_not_stop_the_other_keys() {
     group.start_with(1, &group.path("small"), "--max-request-bytes=4000");
     group.put(1, "started", "1").await;
     group.ctl("del o/ --prefix");
-    group.refuses("recover undo old.db o/ --apply", "too large: 1; keys written: 40");
+    group.refuses("recover undo old.db o/ --apply", "too large: 2; keys written: 40");
     assert_has(&group.ctl("get o/z9"), "o/z9\n1");
 }
