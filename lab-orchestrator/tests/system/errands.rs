@@ -125,7 +125,7 @@ async fn errands_of_every_kind_are_recorded_and_valid() {
     };
     cluster.wait_until("errands of every kind", |events, _| all_kinds(events)).await;
     // The leader crashes, so that some clients must retry.
-    let leader = cluster.lab.handle().journal().state().leader().expect("one leads");
+    let leader = eventually("a leader", async || cluster.session.state(LabState::leader)).await;
     cluster.run(Command::Crash { member: leader }).await;
     let other = |state: &LabState| state.leader().is_some_and(|now| now != leader);
     cluster.wait_until("another leader", |_, state| other(state)).await;
