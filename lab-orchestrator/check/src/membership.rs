@@ -214,6 +214,9 @@ impl Check for ToleranceKept {
                 let at = seconds(at_micros);
                 let description = match tolerance {
                     ..0 => format!("a quorum was missing at {at}"),
+                    _ if self.lowest.is_some_and(|lowest| lowest < 0) => {
+                        format!("the tolerance was too low at {at}, and then a quorum was missing")
+                    }
                     0 => format!("at {at} a quorum was left, but no further voter could fail"),
                     _ => format!("at {at} only {tolerance} voters could fail"),
                 };
@@ -508,6 +511,7 @@ mod tests {
         judge(2, three_voters(), Unknown, "never were enough");
         judge(1, three_voters().down(3), Invalid, "no further voter could fail");
         judge(0, three_voters().down(3), Valid, "never missing");
+        judge(1, three_voters().down(3).down(2), Invalid, "then a quorum was missing");
         judge(0, three_voters().down(3).down(2), Invalid, "a quorum was missing");
         // A restarted member does not count before it has reported a status.
         let back = three_voters().down(3).up(&[3]);

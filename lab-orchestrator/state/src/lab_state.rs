@@ -35,7 +35,7 @@ use lab_protocol::{
 };
 use lesson::LessonState;
 use programs::ProgramState;
-use recovery::ClusterHistory;
+use recovery::{ClusterHistory, Origin};
 use story::Story;
 use subjects::Subjects;
 use tape::Tape;
@@ -228,6 +228,14 @@ impl LabState {
         self.update(numbered.at_micros, &numbered.event);
         (self.story, self.tape) = (story, tape);
         Applied::Yes
+    }
+
+    /// The origin of the newest restored cluster, unless the old cluster is still the current one.
+    /// A copy that was restored beside it loses no write.
+    pub fn replacing_restore(&self) -> Option<Origin> {
+        let (record, origin) = self.recovery.restored()?;
+        let current = self.configuration.cluster;
+        (current == record.cluster || current != origin.earlier).then_some(origin)
     }
 
     /// The running member that reports that it is the leader. If several report this, the one with

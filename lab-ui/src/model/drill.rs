@@ -95,7 +95,7 @@ impl DrillSummary {
                     let is_shown = goal.judgement == Judgement::Invalid && !fogged;
                     GoalSummary {
                         what: goal_words(&goal.check, &goal.guards),
-                        status: status(goal.judgement, "not yet"),
+                        status: status(goal.judgement, "not known yet"),
                         because: if is_shown { goal.because.clone() } else { String::new() },
                     }
                 });
@@ -249,7 +249,7 @@ mod tests {
         assert!(open.open);
         assert_eq!(open.clock, ("13:27".into(), "remaining"));
         assert_eq!(open.hints_left, (2, 5));
-        assert_eq!(open.goals[0].status, ("not yet", "unknown"));
+        assert_eq!(open.goals[0].status, ("not known yet", "unknown"));
         let score = Score {
             won: true,
             points: 95,

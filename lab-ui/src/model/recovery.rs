@@ -124,7 +124,7 @@ impl RecoverySummary {
             Some((_, origin)) => recovery.cluster(origin.earlier),
             None => recovery.clusters().next_back(),
         };
-        let origin = restored.map(|(_, origin)| origin);
+        let origin = state.replacing_restore();
         // The most relevant file is the one that was restored, else the one that was saved last.
         let rank = |file: &SnapshotFile| {
             let used = origin.is_some_and(|origin| origin.revision == file.revision);
@@ -144,7 +144,7 @@ impl RecoverySummary {
             new: restored.map(|(record, _)| cluster_card(state, record, true)),
             files: files.into_iter().map(|(_, card)| card).collect(),
             logs: old
-                .filter(|_| restored.is_none())
+                .filter(|_| origin.is_none())
                 .map(|old| survivors::logs(state, old))
                 .unwrap_or_default(),
             fogged: false,
@@ -196,7 +196,7 @@ fn cluster_card(state: &LabState, record: &ClusterRecord, new: bool) -> ClusterC
             MemberCard { no, id, what: what.to_owned(), detail, look, term }
         })
         .collect();
-    if new {
+    if new && state.replacing_restore().is_some() {
         let is_listed =
             |no: MemberNo| record.members.iter().any(|member_record| member_record.no == no);
         let missing = state.current_members().filter(|(no, _)| !is_listed(*no));
@@ -258,8 +258,8 @@ fn file_card(
 }
 
 /// Lists the writes that the old cluster acknowledged after a snapshot's revision. `used` says
-/// whether the restored cluster was made from this snapshot; it is `None` if no cluster was
-/// restored.
+/// whether the restored cluster was made from this snapshot; it is `None` if no restore has
+/// replaced the old cluster.
 fn lost_card(state: &LabState, old: &ClusterRecord, revision: i64, used: Option<bool>) -> LostCard {
     let WriteLoss { count, at_least, newest, span_micros } =
         state.recovery.writes_after(old.cluster, revision);
@@ -482,6 +482,21 @@ mod tests {
         let lost = &seen.files[0].lost;
         assert_eq!(lost.title, "Acknowledged after the snapshot, and lost: 2 writes");
         assert_eq!(lost.holder, None);
+    }
+
+    #[test]
+    fn a_restore_beside_the_working_cluster_loses_nothing() {
+        let mut state = lab();
+        state.configuration.cluster = ClusterId(1);
+        apply(&mut state, Event::MemberDiscovered { plan: plan(4) });
+        let (member, cluster) = (MemberNo(4), ClusterId(2));
+        apply(&mut state, Event::Restored { member, cluster, revision: 1_204, began_at: 1_204 });
+        start_member(&mut state, 4, 2, 1_204);
+        let seen = RecoverySummary::of(&state);
+        assert_eq!(seen.new.expect("the copy").members.len(), 1);
+        let lost = &seen.files[0].lost;
+        assert_eq!(lost.title, "Acknowledged, and not in this snapshot: 2 writes");
+        assert_eq!(lost.holder.as_ref().expect("all run").0, "m1 still holds them.");
     }
 
     #[test]

@@ -321,7 +321,7 @@ fn draw_snapshots(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
             free_from = x + word_width;
         }
     }
-    let Some((_, origin)) = recovery.restored() else { return };
+    let Some(origin) = view.state.replacing_restore() else { return };
     let lost = recovery.writes_after(origin.earlier, origin.revision);
     let Some((from, until)) = lost.span_micros.filter(|_| lost.count > 0) else { return };
     let Some((x, width)) = axis.clip(from, until.min(view.until_micros)) else { return };
@@ -477,7 +477,7 @@ fn draw_clients(view: &TapeView<'_>, axis: &Axis, picture: &mut Picture) {
 /// in the snapshot that the current cluster was restored from.
 fn lost_writes(view: &TapeView<'_>) -> impl Fn(u64) -> bool + use<> {
     let recovery = &view.state.recovery;
-    let span = recovery.restored().filter(|_| !view.is_fogged).and_then(|(_, origin)| {
+    let span = view.state.replacing_restore().filter(|_| !view.is_fogged).and_then(|origin| {
         let lost = recovery.writes_after(origin.earlier, origin.revision);
         lost.span_micros.filter(|_| lost.count > 0)
     });

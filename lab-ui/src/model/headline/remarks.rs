@@ -29,6 +29,7 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
         .or_else(|| unreachable_endpoint(cluster, waiting_at?))
         .or_else(|| old_leader(cluster))
         .or_else(|| stray(cluster))
+        .or_else(|| links(cluster).filter(|_| !is_well && has_only_a_slow_follower(cluster)))
         .or_else(|| injected(cluster, succeed))
         .or_else(|| first(cluster))
         .or_else(|| second(cluster))
@@ -39,6 +40,16 @@ pub(super) fn find(cluster: &Cluster<'_>, writes: &Writes) -> Option<Remark> {
                 Some(Remark { text: writes.as_clients_see_them(), offers: Vec::new() })
             }
         })
+}
+
+/// Whether the only fault besides those of links is one that the leader need not wait for.
+fn has_only_a_slow_follower(cluster: &Cluster<'_>) -> bool {
+    let [only] = &cluster.state.faults[..] else { return false };
+    let leader = cluster.leader.map(|(no, _)| no);
+    let is_delay =
+        |(_, condition): &(_, LinkCondition)| matches!(condition, LinkCondition::Delayed { .. });
+    matches!(only.fault, Fault::SlowSync { member, .. } if Some(member) != leader)
+        && cluster.broken_links().iter().all(is_delay)
 }
 
 /// Describes a member whose peers have started the cluster again with wiped disks.

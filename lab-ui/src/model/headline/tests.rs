@@ -253,6 +253,18 @@ fn a_slow_disk_keeps_one_title_between_its_acknowledgements() {
 }
 
 #[test]
+fn a_delay_goes_before_the_slow_disk_of_a_follower() {
+    let mut lab = Lab::healthy();
+    lab.inject(Fault::SlowSync { member: MemberNo(3), millis: 20 });
+    lab.links(1, &[2, 3], LinkCondition::Delayed { millis: 400, jitter_millis: 0 });
+    for _ in 0..8 {
+        lab.wait(800).acknowledge();
+    }
+    let text = lab.headline().text;
+    assert!(text.contains("400") && !text.contains("disk"), "{text}");
+}
+
+#[test]
 fn each_phase_of_an_election_has_its_reason() {
     check(
         false,
