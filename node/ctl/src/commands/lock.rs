@@ -234,12 +234,12 @@ async fn run_with_renewal<T>(
 ) -> T {
     let mut work = std::pin::pin!(work);
     tokio::select! {
-            done = &mut work => done,
-            () = renewal => {
-    print_error(LOCK_LOST);
-    work.await
-    }
+        done = &mut work => done,
+        () = renewal => {
+            print_error(LOCK_LOST);
+            work.await
         }
+    }
 }
 
 /// Takes part in an election or, with `-l`, prints its leaders.
