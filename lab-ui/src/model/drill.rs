@@ -75,7 +75,7 @@ pub struct DrillEnd {
 pub struct GoalSummary {
     /// The goal in words.
     pub what: String,
-    /// Whether it is reached: `yes`, `no`, `not yet` or `unknown`, and the CSS class for it.
+    /// Whether it is reached: `yes`, `no`, `not known yet` or `unknown`, and the CSS class for it.
     pub status: (&'static str, &'static str),
     /// The reason why it is not reached; empty if it is not shown.
     pub because: String,
