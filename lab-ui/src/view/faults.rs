@@ -264,6 +264,15 @@ fn command(choice: &Choice, from: MemberNo, to: MemberNo, amount: u32, seconds: 
     }
 }
 
+/// Returns the number in a field, or 0 if the field is absent or may be empty. For a wrong number,
+/// the browser shows the cause at the field, and the result is `None`.
+fn number_in(field: &NodeRef) -> Option<u32> {
+    match field.cast::<HtmlInputElement>() {
+        Some(field) => field.report_validity().then(|| field.value_as_number() as u32),
+        None => Some(0),
+    }
+}
+
 /// Shows the form and the list of active faults.
 #[component]
 pub fn Faults(props: &FaultsProps) -> Html {
@@ -289,12 +298,9 @@ pub fn Faults(props: &FaultsProps) -> Html {
                 return;
             }
             let choice = &CHOICES[chosen];
-            let number = |field: &NodeRef, default: u32| {
-                let field = field.cast::<HtmlInputElement>();
-                field.and_then(|field| field.value().parse().ok()).unwrap_or(default)
-            };
             let to = to.cast::<HtmlSelectElement>().and_then(|to| to.value().parse().ok());
-            let (amount, seconds) = (number(&amount, choice.default_amount), number(&seconds, 0));
+            let Some(amount) = number_in(&amount) else { return };
+            let Some(seconds) = number_in(&seconds) else { return };
             // Only the commands for links use this value.
             let to = to.unwrap_or(MemberNo::CLIENTS);
             act.emit(Action::SendCommand(command(choice, from, to, amount, seconds)));
@@ -326,6 +332,7 @@ pub fn Faults(props: &FaultsProps) -> Html {
         1 => "1 fault is active".to_owned(),
         count => format!("{count} faults are active"),
     };
+    // The fields have no `value`: each render would set it again, while the user types.
     html! {
         <details class="more-faults">
             <summary>{"Disks, clocks, messages"}{" "}<b>{count}</b></summary>
@@ -341,13 +348,13 @@ pub fn Faults(props: &FaultsProps) -> Html {
             <div class="amounts">
                 if !choice.unit.is_empty() {
                     <label>
-                        <input type="number" min="0" class="field" ref={amount} key={*chosen}
-                            value={choice.default_amount.to_string()} data-choice="amount" />
+                        <input type="number" min="0" class="field" ref={amount} key={*chosen} required=true
+                            ~defaultValue={choice.default_amount.to_string()} data-choice="amount" />
                         {format!(" {}", choice.unit)}
                     </label>
                 }
                 <label>
-                    <input type="number" min="0" max="3600" class="field" ref={seconds} value="0"
+                    <input type="number" min="0" max="3600" class="field" ref={seconds} ~defaultValue="0"
                         data-choice="seconds" />
                     {" s (0: until lifted)"}
                 </label>

@@ -40,8 +40,8 @@ pub fn Step(props: &StepProps) -> Html {
     let disabled = disabled_reason.is_some();
     // The workload before the step mode; it starts again afterwards.
     let earlier_workload = use_state(WorkloadSpec::idle);
-    // Number of ticks that one press of a button grants.
-    let tick_count = use_state(|| 1_u32);
+    // Number of ticks that one press of a button grants. `None` while the field is empty.
+    let tick_count = use_state(|| Some(1_u32));
     let on = step.on;
     let panel = use_node_ref();
     // In step mode, the style sheet moves the panel to the top of its column.
@@ -93,11 +93,12 @@ pub fn Step(props: &StepProps) -> Html {
         let tick_count = tick_count.clone();
         move |event: InputEvent| {
             let field = event.target_dyn_into::<HtmlInputElement>();
-            let number = field.and_then(|field| field.value().parse().ok()).unwrap_or(1);
-            tick_count.set(u32::clamp(number, 1, MAX_TICKS));
+            let number = field.and_then(|field| field.value().parse().ok());
+            tick_count.set(number.map(|number| u32::clamp(number, 1, MAX_TICKS)));
         }
     };
-    let grant = |member: MemberNo| Command::GrantTicks { member, ticks: *tick_count };
+    let grant = |member: MemberNo| Command::GrantTicks { member, ticks: tick_count.unwrap_or(1) };
+    let shown_tick_count = tick_count.map(|count| count.to_string()).unwrap_or_default();
     let timer = |timer: &Timer| {
         let no = timer.no;
         html! {
@@ -188,7 +189,7 @@ pub fn Step(props: &StepProps) -> Html {
                     {button("Tick all", "Tick all".to_owned(), tick_all)}
                     <label>
                         <input type="number" min="1" max={MAX_TICKS.to_string()} class="field"
-                            value={tick_count.to_string()} oninput={on_tick_count} data-choice="ticks" />
+                            value={shown_tick_count} oninput={on_tick_count} data-choice="ticks" />
                         {" ticks at a time"}
                     </label>
                 </div>

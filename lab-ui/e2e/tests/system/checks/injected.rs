@@ -73,6 +73,7 @@ pub(super) async fn injected(environment: &Environment) -> Result<()> {
     let member = if leader == "m1" { "m2" } else { "m1" };
     lab_page.select_member(member).await?;
     lab_page.tab.click(".more-faults summary").await?;
+    check_typed_amount(&lab_page, member, &leader).await?;
     for (name, word, process) in MEMBER_FAULTS {
         if process == Process::MayEnd {
             lab_page.act_on_member(member, "Crash").await?;
@@ -129,6 +130,24 @@ pub(super) async fn injected(environment: &Environment) -> Result<()> {
     inject(&lab_page, "Jump of the wall clock").await?;
     wait_for_story(&lab_page, &format!("{member}'s wall clock jumps by 3600000 ms")).await?;
     lab_page.end().await
+}
+
+/// Types an amount, lets the form render again, and injects the first fault of the form.
+async fn check_typed_amount(lab_page: &LabPage, member: &str, other: &str) -> Result<()> {
+    let tab = &lab_page.tab;
+    tab.value("document.querySelector('[data-choice=amount]').select()").await?;
+    for key in ["7", "7"] {
+        tab.press("[data-choice=amount]", key).await?;
+    }
+    lab_page.select_member(other).await?;
+    lab_page.select_member(member).await?;
+    tab.click("[data-choice=go]").await?;
+    let is_typed = format!("{ACTIVE_FAULTS}.includes('takes 77 ms')");
+    tab.wait("the fault has the typed amount", &is_typed, ACTIVE_FAULTS, TIMEOUT).await?;
+    tab.click(".active-faults [data-lift]").await?;
+    let is_lifted = "document.querySelectorAll('.active-faults li').length === 0";
+    tab.wait("the fault is lifted", is_lifted, ACTIVE_FAULTS, TIMEOUT).await?;
+    Ok(())
 }
 
 /// The ring's description as text.
