@@ -141,12 +141,13 @@ fn draw_running(
             picture.shape(outer, Look::lined(Pen::new(term, 3.0)));
         }
         Role::Follower if status.promotable => {
-            let track = Pen::new(Colour::Line, 3.5);
+            // Thin and grey, because a full timer must not look like the leader's second ring.
+            let track = Pen::new(Colour::Line, 2.0);
             picture.shape(Shape::Circle(centre, radius + ARC_DISTANCE), Look::lined(track));
             let clock_speed = view.state.clock_speed(no);
             let remaining = 1.0 - timer_part(member, status, view.now_micros, clock_speed);
             let arc = Shape::Arc(centre, radius + ARC_DISTANCE, 0.0, remaining);
-            picture.shape(arc, Look::lined(Pen::new(term, 3.5)));
+            picture.shape(arc, Look::lined(Pen::new(Colour::Faint, 2.0)));
         }
         Role::Follower | Role::Learner | Role::Candidate | Role::PreCandidate => {}
     }

@@ -19,7 +19,7 @@ const BARS: &str = "M6 24V8m5 16V8m5 16V8m5 16V8m5 16V8";
 const MEMBERS: &[Sign] = &[
     (&[("term0 ground", MEMBER), ("term0", OUTER)], "Leader. The colour stands for its term."),
     (
-        &[("term0", MEMBER), ("term0", "M16 2A12 12 0 1 1 4 14")],
+        &[("term0", MEMBER), ("faint thin", "M16 2A12 12 0 1 1 4 14")],
         "Follower. The arc is its election timer; a heartbeat fills it again.",
     ),
     (
