@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Fault, Link, LinkCondition, MemberNo, MessageKinds, Process, gather};
+use lab_protocol::{Fault, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Process, gather};
 use lab_state::{DiskOrigin, LabState, tolerated_failures};
 
 use super::observed;
@@ -67,10 +67,14 @@ impl Quorum {
         let reaches = |one, other| are_connected(state, one, other);
         let margin = match tolerated_failures(&working, needed, reaches) {
             None => "no majority, no writes".to_owned(),
+            Some(_) if has_slow_link(state, &working) => "a slow link may not count".to_owned(),
             Some(0) if group_size > needed => "one failure can end the majority".to_owned(),
             Some(0) => "no more may fail".to_owned(),
             Some(_) if drops_one_kind(state) => "some messages never arrive".to_owned(),
             Some(_) if has_slow_member(state) => "a slow member may not count".to_owned(),
+            Some(_) if has_other_fault(state, &working) => {
+                "a faulty member may not count".to_owned()
+            }
             Some(1) => format!("one {more}may fail"),
             Some(spare) => format!("{spare} {more}may fail"),
         };
@@ -150,6 +154,27 @@ fn has_slow_member(state: &LabState) -> bool {
     faults.any(|fault| matches!(fault, Fault::SlowSync { .. } | Fault::Starved { .. }))
 }
 
+/// Returns whether a fault acts on one of these members, or on its links.
+fn has_other_fault(state: &LabState, members: &BTreeSet<MemberNo>) -> bool {
+    state.faults.iter().any(|active| active.fault.place().members().all(|no| members.contains(&no)))
+}
+
+/// Returns whether a fault can make messages between two of these members come too late.
+pub(super) fn has_slow_link(state: &LabState, members: &BTreeSet<MemberNo>) -> bool {
+    let is_slow = |condition| match condition {
+        LinkCondition::Held | LinkCondition::Throttled { .. } => true,
+        LinkCondition::Delayed { .. } => !state.is_link_usual(condition),
+        LinkCondition::Mangled { how, percent, .. } => how == Mangling::Drop && percent < 100,
+        LinkCondition::Open
+        | LinkCondition::Cut
+        | LinkCondition::Refused
+        | LinkCondition::HalfOpen => false,
+    };
+    state.links.iter().any(|(link, known)| {
+        members.contains(&link.from) && members.contains(&link.to) && is_slow(known.condition)
+    })
+}
+
 /// Returns the size of the largest group that one voter can lead: itself and all voters that it can
 /// reach in both directions.
 fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
@@ -159,7 +184,7 @@ fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Event, Mangling, Numbered};
+    use lab_protocol::{Event, Numbered};
     use node_protocol::{ClusterId, MemberId, Role, Status};
 
     use super::*;
@@ -218,6 +243,35 @@ mod tests {
         let fault = Fault::SlowSync { member: MemberNo(2), millis: 9_000 };
         let slow = Event::FaultBegan { fault, until_micros: None };
         assert_eq!(words_after(slow), "3 of 3 up, 2 needed: a slow member may not count");
+    }
+
+    #[test]
+    fn no_failure_is_allowed_beside_a_slow_link() {
+        for condition in [
+            LinkCondition::Held,
+            LinkCondition::Delayed { millis: 0, jitter_millis: 2_000 },
+            LinkCondition::Throttled { bytes_per_second: 10 },
+            LinkCondition::Mangled { how: Mangling::Drop, percent: 99, only: MessageKinds::Any },
+        ] {
+            let words = |down| quorum_with_links(3, down, &[3], condition).words;
+            assert_eq!(words(&[]), "3 of 3 up, 2 needed: a slow link may not count");
+            assert_eq!(words(&[1]), "2 of 3 up, 2 needed: a slow link may not count");
+            assert_eq!(words(&[3]), "2 of 3 up, 2 needed: no more may fail");
+        }
+    }
+
+    #[test]
+    fn no_failure_is_allowed_beside_other_faults() {
+        let member = MemberNo(2);
+        let link = Link { from: member, to: MemberNo(3) };
+        for fault in [
+            Fault::FrozenClock { member },
+            Fault::FullDisk { member },
+            Fault::Flapping { link, up_millis: 10, down_millis: 9_000 },
+        ] {
+            let began = Event::FaultBegan { fault, until_micros: None };
+            assert_eq!(words_after(began), "3 of 3 up, 2 needed: a faulty member may not count");
+        }
     }
 
     #[test]

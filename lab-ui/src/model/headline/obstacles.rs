@@ -187,6 +187,12 @@ fn no_leader(cluster: &Cluster<'_>) -> String {
             let names = join_names(candidates.iter().map(|(no, _)| *no));
             return format!("There is no leader. {names} compete for the votes.");
         }
+        ([], Some((no, _))) if quorum::has_slow_link(state, &quorum::voters(state).0) => {
+            return format!(
+                "There is no leader. {no} asks the others whether it could win, and a link is \
+                 disturbed."
+            );
+        }
         ([], Some((no, _))) => {
             return format!("There is no leader. {no} asks the others whether it could win.");
         }
