@@ -323,8 +323,8 @@ pub(crate) fn are_faults_tolerable(counters: &RunCounters) -> bool {
         let place = FaultPlace::Link(Link { from, to });
         let has_fault = state.faults.iter().any(|active| active.fault.place() == place);
         let condition = condition.unwrap_or(LinkCondition::Open);
-        let is_harmless = matches!(condition, LinkCondition::Delayed { millis, .. }
-            if is_short_delay(millis, counters.unit_lengths.election_timeout));
+        let is_harmless = matches!(condition, LinkCondition::Delayed { millis, jitter_millis }
+            if is_short_delay(millis, jitter_millis, counters.unit_lengths.election_timeout));
         !has_fault && (state.is_link_usual(condition) || is_harmless)
     };
     let connected = |one: MemberNo, other: MemberNo| delivers(one, other) && delivers(other, one);
@@ -340,8 +340,8 @@ pub(crate) fn are_faults_tolerable(counters: &RunCounters) -> bool {
 }
 
 /// Whether a vote is back before the next election begins, with this delay in each direction.
-pub(crate) fn is_short_delay(millis: u32, election_timeout: Duration) -> bool {
-    2 * u128::from(millis) < election_timeout.as_millis()
+pub(crate) fn is_short_delay(millis: u32, jitter_millis: u32, election_timeout: Duration) -> bool {
+    2 * (u128::from(millis) + u128::from(jitter_millis)) < election_timeout.as_millis()
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@
 //!
 //! `leadership_handed_over` says:
 //! - *invalid* if a leader's process ended or paused before another member was elected, or after it
-//!   had lost its office by a cut.
+//!   had lost its office by a cut and before it followed a new leader.
 //! - *unknown* if there was no leader, or only a status shows the next election.
 //!
 //! `restarted` says:
@@ -165,8 +165,8 @@ impl Check for ToleranceKept {
             ),
             Event::LinkChanged { link, condition } if !link.is_of_clients() => match condition {
                 LinkCondition::Throttled { .. } => true,
-                LinkCondition::Delayed { millis, .. } => {
-                    !is_short_delay(millis, self.election_timeout)
+                LinkCondition::Delayed { millis, jitter_millis } => {
+                    !is_short_delay(millis, jitter_millis, self.election_timeout)
                 }
                 _ => condition.always_dropped().is_some_and(|kinds| kinds != MessageKinds::Any),
             },
@@ -244,7 +244,7 @@ pub struct LeadershipHandedOver {
     cluster: Cluster,
     /// Leaders whose process ended or paused, with their term and the time.
     ended_leaders: Vec<(MemberNo, Term, Moment)>,
-    /// Members that have lost their office by a cut, and have not led since, with that term.
+    /// Members that have lost their office by a cut, and have not led or followed since, with that term.
     deposed: BTreeMap<MemberNo, Term>,
     /// A violation that no later report can change.
     violation: Option<Violation>,
@@ -347,6 +347,13 @@ impl Check for LeadershipHandedOver {
             && !self.cluster.reaches_quorum(member)
         {
             self.deposed.insert(member, term);
+        }
+        if let Event::Status { member, status } = &numbered.event
+            && status.leader.is_some()
+            && self.cluster.reaches_quorum(*member)
+            && self.deposed.get(member).is_some_and(|term| status.term > *term)
+        {
+            self.deposed.remove(member);
         }
         self.deposed.retain(|member, term| self.cluster.leading_term(*member) <= Some(*term));
     }

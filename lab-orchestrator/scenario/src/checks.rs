@@ -172,7 +172,7 @@ checks! {
     only_dead_members_clients_reconnected: NoParameters = "{}",
     /// Measures the clients and requests of each survivor before and during the first faults.
     load_per_survivor_measured: AtLeast = "{ at_least = 50 }",
-    /// Plain puts sent after a leader ended or paused completed after the election, if their deadline left them 2 s.
+    /// Each plain put that was sent after a leader ended or paused has completed. A put is judged only if its deadline was at least 2 s after the election.
     write_in_election_completes: AtLeast = "{ at_least = 4 }",
     /// Plain puts with a deadline before the end of the election have an unknown outcome.
     short_deadline_ends_unknown: AtLeast = "{ at_least = 4 }",
@@ -221,7 +221,7 @@ checks! {
     /// From the moment when the cluster could first tolerate this number of failures, it always
     /// could. A link that delays by less than 0.5ET, or loses only some messages, counts as working.
     tolerance_kept: Tolerance = "{ at_least = 0 }",
-    /// No leader ended or paused before another member was elected, or after a cut had ended its term. Other causes of an election are not judged.
+    /// No leader ended or paused before another member was elected, or while a cut that had ended its term still lasted. Other causes of an election, such as a delay, are not judged.
     leadership_handed_over: NoParameters = "{}",
     /// Every voter runs a process that started after this step.
     restarted: SinceStep = "{ since_step = 2 }",

@@ -42,7 +42,19 @@ const CASES: [(&str, &str, Judgement); 11] = [
 ];
 
 /// Cases with more tables in the file: the name, the tables, the actions, and the judgement.
-const WITH_TABLES: [(&str, &str, &str, Judgement); 24] = [
+const WITH_TABLES: [(&str, &str, &str, Judgement); 26] = [
+    (
+        "jitter_makes_a_delay_long",
+        "tolerance_kept = { at_least = 0 }",
+        "'delay all<>all 100ms jitter 3s'",
+        Unknown,
+    ),
+    (
+        "a_former_leader_that_follows_again_may_end",
+        "leadership_handed_over = {}",
+        "'isolate leader as old', 'wait 5s', 'undo faults', 'wait until all agree', 'crash old'",
+        Valid,
+    ),
     (
         "a_key_shows_the_early_end_of_its_lease",
         "lease_not_early = { at_least = 1 }\n[workload]",
