@@ -13,8 +13,9 @@ use rcgen::{
     DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, RevokedCertParams, SerialNumber, date_time_ymd,
 };
-use x509_parser::{parse_x509_certificate, parse_x509_crl};
+use x509_parser::parse_x509_certificate;
 
+use crate::certificate::RevokedSerials;
 use crate::files::{
     CertificateFileError, parse_certificates, read_certified_key, read_private_key,
     write_private_file,
@@ -138,26 +139,21 @@ impl CertificateAuthority {
 
     /// Returns a revocation list in DER, which every version of etcd reads.
     ///
-    /// It has the entries of the list `earlier` (DER), and the first certificate of each PEM text
+    /// It has the entries of the lists in `earlier`, and the first certificate of each PEM text
     /// in `certificates`.
     pub fn revocation_list(
         &self,
         earlier: Option<&[u8]>,
         certificates: &[&str],
     ) -> Result<Vec<u8>, AuthorityError> {
-        let mut serials = Vec::new();
-        if let Some(earlier) = earlier {
-            let (_, list) = parse_x509_crl(earlier)
-                .map_err(|_| AuthorityError("the earlier revocation list is not DER".into()))?;
-            serials.extend(list.iter_revoked_certificates().map(|row| row.raw_serial().to_vec()));
-        }
+        let earlier = earlier.map(RevokedSerials::parse).transpose();
+        let earlier = earlier.map_err(|why| AuthorityError(why.to_string()))?;
+        let mut serials = earlier.unwrap_or_default().into_numbers();
         for pem in certificates {
             let chain = parse_certificates(pem.as_bytes()).map_err(AuthorityError)?;
             let (_, certificate) = parse_x509_certificate(&chain[0]).expect("it was parsed above");
-            serials.push(certificate.raw_serial().to_vec());
+            serials.insert(certificate.serial.to_bytes_be());
         }
-        serials.sort();
-        serials.dedup();
         let validity = Validity::days(CA_DAYS);
         let epoch = date_time_ymd(1970, 1, 1);
         let revoked = |serial: &Vec<u8>| RevokedCertParams {

@@ -110,23 +110,52 @@ impl CertificateFacts {
 pub struct RevokedSerials(BTreeSet<Vec<u8>>);
 
 impl RevokedSerials {
-    /// Reads one list in DER, or any number of lists in PEM.
+    /// Reads one or more lists in DER or PEM. Any other data is refused, except text beside PEM.
     pub fn parse(file: &[u8]) -> Result<Self, DerError> {
-        let file = file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file);
-        let mut lists = CertificateRevocationListDer::pem_slice_iter(file)
+        let mut serials = Self::default();
+        let rest = serials.add_der(file);
+        let has_der = rest.len() < file.len();
+        if has_der && rest.trim_ascii().is_empty() {
+            return Ok(serials);
+        }
+        let damaged = || DerError("its PEM text is damaged or incomplete".to_owned());
+        // Joined files can have a byte order mark or no line break before a list.
+        let text = String::from_utf8_lossy(rest).replace("-----BEGIN", "\n-----BEGIN");
+        let lists = CertificateRevocationListDer::pem_slice_iter(text.as_bytes())
             .collect::<Result<Vec<_>, _>>()
-            .map_err(|_| DerError("its PEM text is damaged or incomplete".to_owned()))?;
-        if lists.is_empty() {
-            lists.push(file.to_vec().into());
+            .map_err(|_| damaged())?;
+        if lists.is_empty() && !has_der {
+            let why = "it has no revocation list in DER or PEM (BEGIN X509 CRL)";
+            return Err(DerError(why.to_owned()));
         }
-        let mut serials = BTreeSet::new();
-        for der in &lists {
-            let (_, list) = x509_parser::parse_x509_crl(der).map_err(|_| {
-                DerError("it has no revocation list in DER or PEM (BEGIN X509 CRL)".to_owned())
-            })?;
-            serials.extend(list.iter_revoked_certificates().map(|it| it.serial().to_bytes_be()));
+        let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+        if lists.is_empty() || rest.iter().any(is_binary) {
+            let why = "it has other data beside its lists; join only whole lists of one format";
+            return Err(DerError(why.to_owned()));
         }
-        Ok(Self(serials))
+        // The reader of PEM skips a list that lacks its first or last line.
+        let are_whole = ["BEGIN X509 CRL", "END X509 CRL"]
+            .iter()
+            .all(|line| text.matches(line).count() == lists.len());
+        if !are_whole || lists.iter().any(|der| der.is_empty() || !serials.add_der(der).is_empty())
+        {
+            return Err(damaged());
+        }
+        Ok(serials)
+    }
+
+    /// Adds the lists in DER with which the bytes begin. Returns the bytes after them.
+    fn add_der<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
+        while let Ok((rest, list)) = x509_parser::parse_x509_crl(bytes) {
+            self.0.extend(list.iter_revoked_certificates().map(|row| row.serial().to_bytes_be()));
+            bytes = rest;
+        }
+        bytes
+    }
+
+    /// The serial numbers, big endian.
+    pub(crate) fn into_numbers(self) -> BTreeSet<Vec<u8>> {
+        self.0
     }
 
     /// Whether the list has the serial number of this certificate.

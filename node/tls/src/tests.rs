@@ -3,14 +3,15 @@
 use std::fs;
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use tokio_rustls::TlsAcceptor;
 
 use crate::rustls::ServerConfig;
 use crate::rustls::sign::SingleCertAndKey;
 use crate::{
-    CertificateAuthority, CertificateSpec, CertificateUsage, IssuedCertificate, TlsOptions,
-    Validity, crypto_provider, parse_certificates, parse_private_key, read_certified_key,
-    start_tls,
+    CertificateAuthority, CertificateFacts, CertificateSpec, CertificateUsage, IssuedCertificate,
+    RevokedSerials, TlsOptions, Validity, crypto_provider, parse_certificates, parse_private_key,
+    read_certified_key, start_tls,
 };
 
 fn member() -> CertificateSpec {
@@ -76,6 +77,47 @@ fn a_revocation_list_keeps_its_earlier_entries() {
         x509_parser::parse_x509_crl(&list).expect("DER").1.iter_revoked_certificates().count()
     };
     assert_eq!((count(&one), count(&two)), (1, 2));
+}
+
+/// Returns a certificate of a new CA, and the list that revokes it, in DER and in PEM.
+fn revoked() -> (CertificateFacts, Vec<u8>, Vec<u8>) {
+    let ca = CertificateAuthority::new("CA").expect("a CA");
+    let certificate = ca.issue(&member()).expect("issued").certificate_pem;
+    let der = ca.revocation_list(None, &[&certificate]).expect("a list");
+    let encoded = BASE64_STANDARD.encode(&der);
+    let pem = format!("-----BEGIN X509 CRL-----\n{encoded}\n-----END X509 CRL-----\n");
+    let chain = parse_certificates(certificate.as_bytes()).expect("valid");
+    (CertificateFacts::parse(&chain[0]).expect("valid"), der, pem.into_bytes())
+}
+
+#[test]
+fn joined_revocation_lists_are_read_whole_or_refused() {
+    let (one, der_one, pem_one) = revoked();
+    let (two, der_two, pem_two) = revoked();
+    let ca = CertificateAuthority::new("CA").expect("a CA");
+    let whole: [&[&[u8]]; 5] = [
+        &[&der_one, &der_two],
+        &[&der_one, &pem_two],
+        &[b"first\n", &pem_one, b"second\n", &pem_two],
+        &[pem_one.trim_ascii(), &pem_two],
+        &[&pem_one, b"\xef\xbb\xbf", &pem_two],
+    ];
+    for file in whole.map(<[_]>::concat) {
+        let serials = RevokedSerials::parse(&file).expect("two lists");
+        assert!(serials.contains(&one) && serials.contains(&two));
+        let merged = ca.revocation_list(Some(&file), &[]).expect("one list");
+        assert_eq!(RevokedSerials::parse(&merged), Ok(serials));
+    }
+    let refused: [&[&[u8]]; 5] = [
+        &[],
+        &[&der_one, &der_two[..50]],
+        &[&pem_one, &der_two],
+        &[&pem_one[..50], &pem_two],
+        &[&pem_one, &pem_two[50..]],
+    ];
+    for file in refused.map(<[_]>::concat) {
+        RevokedSerials::parse(&file).expect_err("a part cannot be read");
+    }
 }
 
 /// Connects to a server in memory that presents `presented`. Returns the client's error, or an

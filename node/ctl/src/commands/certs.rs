@@ -13,7 +13,7 @@ use node_tls::rustls::pki_types::DnsName;
 use node_tls::{CertificateAuthority, CertificateSpec, Validity, write_private_file};
 
 use crate::args::Certs;
-use crate::failure::{Failure, print};
+use crate::failure::{Failure, print, print_error};
 
 /// Hosts of every member's certificate, for clients on the member's own machine. A user's
 /// certificate has no hosts, so `localhost` also tells a member from a user.
@@ -35,9 +35,20 @@ pub(crate) fn run(args: &Certs) -> Result<(), Failure> {
     }
     let authority = open_authority(dir, args.revoke.is_empty())?;
     if !to_revoke.is_empty() {
+        let list = dir.join(REVOKED);
+        let is_new = !list.exists();
         revoke(&authority, dir, &to_revoke)?;
-        let (names, list) = (args.revoke.join(", "), dir.join(REVOKED));
+        let names = args.revoke.join(", ");
         print(format!("revoked {names}; copy {} to each member\n", list.display()))?;
+        let cause = match is_new {
+            true => {
+                "Warning: this list was missing, so it has no earlier entries. If members have a list"
+            }
+            false => "If members have a list of another CA that they still trust",
+        };
+        print_error(&format!(
+            "{cause}, first append it to this file with `cat`, and repeat the command."
+        ));
     }
     for spec in members.iter().chain(&users) {
         let [cert, key] = paths(dir, &spec.common_name);

@@ -206,6 +206,9 @@ fn certs_keeps_keys_private_and_replaces_nothing_silently() {
         assert!(!folder.path("certs/new.crt").exists(), "{line} has written a file");
     }
     assert_eq!(folder.read("certs/root.crt"), root);
+    fs::remove_file(folder.path("certs/revoked.crl")).expect("a file");
+    let printed = folder.run(raft_ctl(), "certs --revoke m3");
+    assert!(printed.errors.contains("it has no earlier entries"), "{printed:?}");
     folder.ctl("certs --revoke root --user root --replace");
     assert_ne!(folder.read("certs/root.crt"), root);
     assert_eq!(folder.read("certs/ca.crt"), ca);
