@@ -38,6 +38,9 @@ const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 const LOCK_LOST: &str = "warning: the lock is lost, because its lease could not be renewed. The \
                          command still runs, and another client can hold the lock";
 
+const LOCK_WAS_GONE: &str = "warning: the lock was gone at the end of the command, so another client \
+                             can have held it meanwhile";
+
 /// One client's key in the queue for a lock or election.
 #[derive(Debug)]
 struct QueueKey<'a> {
@@ -129,14 +132,15 @@ impl<'a> QueueKey<'a> {
     }
 
     /// Deletes the key that this client created, but not a later key with the same name.
-    async fn delete(&self) -> Result<(), Status> {
+    /// Returns whether the key still existed.
+    async fn delete(&self) -> Result<bool, Status> {
         let delete = pb::DeleteRangeRequest { key: self.key.clone().into(), ..Default::default() };
         let request = pb::TxnRequest {
             compare: vec![create_revision_is(&self.key, self.created)],
             success: vec![operation(Request::RequestDeleteRange(delete))],
             failure: Vec::new(),
         };
-        self.client.txn(Timeout::Command, request).await.map(|_| ())
+        self.client.txn(Timeout::Command, request).await.map(|response| response.succeeded)
     }
 }
 
@@ -191,16 +195,19 @@ pub(crate) async fn lock(context: &Context, args: &Lock) -> Result<(), Failure> 
             .stdin(Stdio::null());
         let ended = run_with_renewal(child.status(), renewal).await;
         let deleted = queue_key.delete().await;
+        if matches!(deleted, Ok(false)) {
+            print_error(LOCK_WAS_GONE);
+        }
         let status = ended.map_err(|error| Failure::error(start_error(program, &error)))?;
         if !status.success() {
             let code = status.code().and_then(|code| u8::try_from(code).ok());
             return Err(Failure::new(code.unwrap_or(code::ERROR), exit_text(status)));
         }
-        return deleted.map_err(Failure::from);
+        return deleted.map(drop).map_err(Failure::from);
     }
     context.style.print(&GetOutput(&found))?;
     tokio::select! {
-        () = stop.received() => queue_key.delete().await.map_err(Failure::from),
+        () = stop.received() => queue_key.delete().await.map(drop).map_err(Failure::from),
         () = renewal => Err(Failure::error("session expired")),
     }
 }
@@ -264,7 +271,7 @@ async fn campaign(context: &Context, name: &OsStr, proposal: &OsStr) -> Result<(
     acquire(&mut queue_key, &mut stop, renewal.as_mut()).await?;
     context.style.print(&GetOutput(&queue_key.read().await?))?;
     tokio::select! {
-        () = stop.received() => queue_key.delete().await.map_err(Failure::from),
+        () = stop.received() => queue_key.delete().await.map(drop).map_err(Failure::from),
         () = renewal => Err(Failure::error("elect: session expired")),
     }
 }
@@ -286,7 +293,9 @@ async fn observe(context: &Context, name: &OsStr) -> Result<(), Failure> {
 async fn print_leaders(context: &Context, name: &OsStr) -> Result<(), Failure> {
     let prefix = [name.as_bytes(), b"/"].concat();
     let range_end = prefix_end(&prefix);
-    loop {
+    // A watch that has changed its member can find its revision compacted. The leader is then read
+    // again.
+    'read: loop {
         let request = pb::RangeRequest {
             key: prefix.clone().into(),
             range_end: range_end.clone().into(),
@@ -309,6 +318,9 @@ async fn print_leaders(context: &Context, name: &OsStr) -> Result<(), Failure> {
                 let mut watcher = Watcher::new(&context.client, request);
                 loop {
                     let Some(response) = watcher.next().await? else { return Ok(()) };
+                    if response.compact_revision != 0 {
+                        continue 'read;
+                    }
                     let put = response.events.iter().find(|event| event.r#type() == EventType::Put);
                     if let Some(kv) = put.and_then(|event| event.kv.clone()) {
                         // The next watch begins after this put.
@@ -330,14 +342,17 @@ async fn print_leaders(context: &Context, name: &OsStr) -> Result<(), Failure> {
             ..Default::default()
         };
         let mut watcher = Watcher::new(&context.client, request);
-        'same_leader: loop {
+        loop {
             let Some(response) = watcher.next().await? else { return Ok(()) };
+            if response.compact_revision != 0 {
+                continue 'read;
+            }
             for event in response.events {
                 match event.kv {
                     Some(kv) if event.r#type == i32::from(EventType::Put) => {
                         context.style.print(&GetOutput(&as_range_response(response.header, kv)))?;
                     }
-                    _ => break 'same_leader,
+                    _ => continue 'read,
                 }
             }
         }

@@ -14,6 +14,8 @@ async fn a_lock_is_kept_and_passed_on_while_the_first_endpoint_is_cut_off() {
     let start = |line: &str| Process::start(&mut group.command(&format!("{endpoints} {line}")));
     let mut holder = start("lock job");
     holder.wait_for_output("job/");
+    let observer = start("elect -l job");
+    observer.wait_for_output("job/");
     let waiter = start("lock job");
     wait_for("the key of the waiter", || group.json("get job/ --prefix")["count"] == 2);
     let lease = group.json("lease grant 10")["ID"].as_i64().unwrap();
@@ -31,6 +33,7 @@ async fn a_lock_is_kept_and_passed_on_while_the_first_endpoint_is_cut_off() {
     holder.signal(Signal::INT);
     assert!(holder.wait_for_exit().success(), "{}", holder.output());
     waiter.wait_for_output("job/");
+    observer.wait_for_output(waiter.output().trim());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -51,4 +54,11 @@ async fn a_ttl_of_zero_means_a_minute() {
     let line =
         "raft-ctl lock --ttl 0 job -- sh -c 'raft-ctl lease timetolive ${ETCD_LOCK_KEY#job/}'";
     assert_has(&group.shell(line), "TTL(60s)");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_whose_key_is_deleted_gets_a_warning_at_the_end() {
+    let group = Group::started(&ours(), 1, "").await;
+    let line = "raft-ctl lock job -- sh -c 'raft-ctl del $ETCD_LOCK_KEY' 2>&1";
+    assert_has(&group.shell(line), "the lock was gone");
 }
