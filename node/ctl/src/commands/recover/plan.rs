@@ -50,7 +50,8 @@ pub(super) async fn run(
         }
         Running::NoMajority { error } => {
             let plan = plan?;
-            let question = replace::question(&plan).filter(|_| !plan.restart_is_enough);
+            let tried = if error.is_some() { context.client.endpoints() } else { &[] };
+            let question = replace::question(&plan, tried).filter(|_| !plan.restart_is_enough);
             let lines = error.as_deref().map(describe_silent_endpoints).into_iter().chain(question);
             describe_plan(&plan, lines.collect())
         }

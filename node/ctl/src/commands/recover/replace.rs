@@ -130,13 +130,17 @@ impl Replacement {
     }
 }
 
-/// Returns the line that asks whether the absent members work, if they can be a majority.
-pub(super) fn question(plan: &RecoveryPlan) -> Option<String> {
+/// Returns the line that asks whether the absent members work, if they can be a majority and
+/// one of their addresses is not among the `tried` endpoints.
+pub(super) fn question(plan: &RecoveryPlan, tried: &[String]) -> Option<String> {
     let is_here = |member: &Member| stopped_ids(&plan.ranked).any(|id| id == Some(member.id));
     let voters = || plan.members().iter().filter(|member| !member.is_learner);
     let absent: Vec<_> = voters().filter(|member| !is_here(member)).collect();
     let urls: Vec<_> = absent.iter().flat_map(|member| member.client_urls.clone()).collect();
-    (absent.len() * 2 > voters().count() && !urls.is_empty()).then(|| {
+    let was_tried = |url: &String| {
+        tried.iter().any(|tried| tried == url || url.strip_prefix("http://") == Some(tried))
+    };
+    (absent.len() * 2 > voters().count() && !urls.iter().all(was_tried)).then(|| {
         format!(
             "If the other members may still work, do not restore yet: repeat this command \
              with --endpoints {}",

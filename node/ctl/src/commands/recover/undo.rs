@@ -124,6 +124,12 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
         }
     };
     print_error(&match args.apply {
+        _ if written + skipped + equal == 0 => format!(
+            "no key to write: neither the cluster nor revision {revision} of the backup has a key \
+             that begins with {}. Check the prefix; for an earlier moment, see `recover list` and \
+             give --to-revision",
+            quote(prefix)
+        ),
         true => format!("keys written: {written}, {others}"),
         false if written == 0 => format!(
             "no key to write, {others}. The moment is revision {revision}; for an earlier one, see \

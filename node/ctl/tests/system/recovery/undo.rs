@@ -28,6 +28,9 @@ async fn an_undo_writes_only_what_was_asked_for() {
     assert_has(&run("Undo a change"), &format!("--apply --previewed {revision}"));
     assert_eq!(keys(), "changed new new new ");
 
+    let mistyped = group.shell("raft-ctl recover undo backups /orders/ --to-revision 41 2>&1");
+    assert_has(&mistyped, "begins with \"/orders/\". Check the prefix");
+
     let undo = |flags: &str| {
         group.ctl(&format!("recover undo backups orders/ --to-revision 41 --apply {flags}"))
     };
