@@ -97,7 +97,7 @@ pub enum ImportError {
         source: LeaseError,
     },
     /// A user or a role is damaged.
-    #[error("in {}: a user or a role is damaged", path.display())]
+    #[error("in {}: a user or a role cannot be read", path.display())]
     Users {
         /// Database file.
         path: PathBuf,

@@ -35,6 +35,7 @@ mod rescue;
 mod salvage;
 mod start;
 mod traces;
+mod user_messages;
 mod users;
 
 pub use replay::Disputed;

@@ -10,6 +10,7 @@ use pb::request_op::Request as Operation;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use prost::{Message, Oneof};
 
+use super::user_messages::UserRequest;
 use crate::error::{At as _, Result};
 use crate::refuse;
 
@@ -76,33 +77,6 @@ pub(super) struct Checkpoint {
     pub(super) id: i64,
     #[prost(int64, tag = "2")]
     pub(super) remaining_seconds: i64,
-}
-
-/// A change of users or roles.
-#[derive(Oneof)]
-pub(super) enum UserRequest {
-    #[prost(message, tag = "1000")]
-    Enable(pb::AuthEnableRequest),
-    #[prost(message, tag = "1011")]
-    Disable(pb::AuthDisableRequest),
-    #[prost(message, tag = "1100")]
-    AddUser(pb::AuthUserAddRequest),
-    #[prost(message, tag = "1101")]
-    DeleteUser(pb::AuthUserDeleteRequest),
-    #[prost(message, tag = "1103")]
-    Password(pb::AuthUserChangePasswordRequest),
-    #[prost(message, tag = "1104")]
-    GrantRole(pb::AuthUserGrantRoleRequest),
-    #[prost(message, tag = "1105")]
-    RevokeRole(pb::AuthUserRevokeRoleRequest),
-    #[prost(message, tag = "1200")]
-    AddRole(pb::AuthRoleAddRequest),
-    #[prost(message, tag = "1201")]
-    DeleteRole(pb::AuthRoleDeleteRequest),
-    #[prost(message, tag = "1203")]
-    Permit(pb::AuthRoleGrantPermissionRequest),
-    #[prost(message, tag = "1204")]
-    Forbid(pb::AuthRoleRevokePermissionRequest),
 }
 
 /// The two forms of the request with which a member publishes its name and client URLs.

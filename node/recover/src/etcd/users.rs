@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use bytes::Bytes;
+use etcd_api::authpb::Role;
 use etcd_api::authpb::permission::Type as Access;
-use etcd_api::authpb::{Role, User};
 use node_restore::bolt::schema::{AUTH, AUTH_ROLES, AUTH_USERS};
 use prost::Message;
 
 use super::ranges::{End, Ranges};
-use super::request::{Caller, UserRequest};
+use super::request::Caller;
+use super::user_messages::{User, UserRequest};
 use crate::database::{Bucket, Database};
 use crate::error::{At as _, Result};
 
@@ -93,7 +94,7 @@ impl Users {
             return true;
         }
         let names = self.users.get(&*caller.name).into_iter().flat_map(|user| &user.roles);
-        let roles = names.filter_map(|name| self.roles.get(name.as_bytes()));
+        let roles = names.filter_map(|name| self.roles.get(&**name));
         let mut permitted = Ranges::default();
         for permission in roles.flat_map(|role| &role.key_permission) {
             if [access as i32, Access::Readwrite as i32].contains(&permission.perm_type) {
@@ -118,7 +119,7 @@ impl Users {
     fn change(&mut self, request: UserRequest) -> Option<()> {
         let require = |condition: bool| condition.then_some(());
         let hashes_empty_password = self.hashes_empty_password;
-        let password_hash = |user: &User, password: &str, hash: &str| match password.is_empty()
+        let password_hash = |user: &User, password: &[u8], hash: &[u8]| match password.is_empty()
             && hash.is_empty()
             && !hashes_empty_password
         {
@@ -132,43 +133,43 @@ impl Users {
             }
             UserRequest::Disable(_) => require(std::mem::take(&mut self.is_enabled))?,
             UserRequest::AddUser(add) => {
-                require(!add.name.is_empty() && !self.users.contains_key(add.name.as_bytes()))?;
+                require(!add.name.is_empty() && !self.users.contains_key(&*add.name))?;
                 let options = Some(add.options.unwrap_or_default());
-                let mut user = User { name: add.name.into(), options, ..User::default() };
+                let mut user = User { name: add.name, options, ..User::default() };
                 user.password = password_hash(&user, &add.password, &add.hashed_password)?;
                 self.users.insert(user.name.to_vec(), user);
             }
             UserRequest::DeleteUser(delete) => {
                 require(!self.is_enabled || delete.name != ROOT)?;
-                self.users.remove(delete.name.as_bytes())?;
+                self.users.remove(&*delete.name)?;
             }
             UserRequest::Password(change) => {
-                let user = self.users.get_mut(change.name.as_bytes())?;
+                let user = self.users.get_mut(&*change.name)?;
                 user.password = password_hash(user, &change.password, &change.hashed_password)?;
             }
             UserRequest::GrantRole(grant) => {
-                require(grant.role == ROOT || self.roles.contains_key(grant.role.as_bytes()))?;
-                let roles = &mut self.users.get_mut(grant.user.as_bytes())?.roles;
+                require(grant.role == ROOT || self.roles.contains_key(&*grant.role))?;
+                let roles = &mut self.users.get_mut(&*grant.user)?.roles;
                 roles.insert(roles.binary_search(&grant.role).err()?, grant.role);
             }
             UserRequest::RevokeRole(revoke) => {
-                require(!self.is_enabled || revoke.name != ROOT || revoke.role != ROOT)?;
-                let roles = &mut self.users.get_mut(revoke.name.as_bytes())?.roles;
+                require(!self.is_enabled || revoke.user != ROOT || revoke.role != ROOT)?;
+                let roles = &mut self.users.get_mut(&*revoke.user)?.roles;
                 roles.remove(roles.iter().position(|role| *role == revoke.role)?);
             }
             UserRequest::AddRole(add) => {
-                require(!add.name.is_empty() && !self.roles.contains_key(add.name.as_bytes()))?;
-                let role = Role { name: add.name.into(), ..Role::default() };
+                require(!add.name.is_empty() && !self.roles.contains_key(&*add.name))?;
+                let role = Role { name: add.name, ..Role::default() };
                 self.roles.insert(role.name.to_vec(), role);
             }
             UserRequest::DeleteRole(delete) => {
-                require(!self.is_enabled || delete.role != ROOT)?;
-                self.roles.remove(delete.role.as_bytes())?;
-                self.users.values_mut().for_each(|user| user.roles.retain(|it| *it != delete.role));
+                require(!self.is_enabled || delete.name != ROOT)?;
+                self.roles.remove(&*delete.name)?;
+                self.users.values_mut().for_each(|user| user.roles.retain(|it| *it != delete.name));
             }
             UserRequest::Permit(grant) => {
                 let new = grant.perm?;
-                let all = &mut self.roles.get_mut(grant.name.as_bytes())?.key_permission;
+                let all = &mut self.roles.get_mut(&*grant.role)?.key_permission;
                 // etcd looks only at the first permission with this key.
                 match all.iter_mut().find(|old| old.key == new.key) {
                     Some(old) if old.range_end == new.range_end => *old = new,
@@ -176,7 +177,7 @@ impl Users {
                 }
             }
             UserRequest::Forbid(revoke) => {
-                let all = &mut self.roles.get_mut(revoke.role.as_bytes())?.key_permission;
+                let all = &mut self.roles.get_mut(&*revoke.role)?.key_permission;
                 let count = all.len();
                 all.retain(|old| old.key != revoke.key || old.range_end != revoke.range_end);
                 require(all.len() < count)?;
@@ -187,7 +188,7 @@ impl Users {
 }
 
 /// The log of etcd 3.4 has the password itself, and that of later versions its hash.
-fn password_hash(user: &User, password: &str, hash: &str) -> Option<Bytes> {
+fn password_hash(user: &User, password: &[u8], hash: &[u8]) -> Option<Bytes> {
     if user.options.is_some_and(|options| options.no_password) {
         Some(Bytes::new())
     } else if hash.is_empty() {

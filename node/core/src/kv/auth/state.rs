@@ -102,8 +102,8 @@ impl Auth {
             || value.try_into().map(u64::from_be_bytes).map_err(|_| "its length is impossible");
         let malformed = |_| "its protobuf is malformed";
         if let Some(name) = key.strip_prefix(USER_PREFIX) {
-            self.users
-                .insert(Bytes::copy_from_slice(name), User::decode(value).map_err(malformed)?);
+            let why = "it is malformed, or the user has a role whose name is not UTF-8; revoke such a role in etcd";
+            self.users.insert(Bytes::copy_from_slice(name), User::decode(value).map_err(|_| why)?);
         } else if let Some(name) = key.strip_prefix(ROLE_PREFIX) {
             self.roles
                 .insert(Bytes::copy_from_slice(name), Role::decode(value).map_err(malformed)?);

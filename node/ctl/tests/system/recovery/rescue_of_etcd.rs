@@ -98,6 +98,28 @@ async fn a_rescue_has_the_keys_leases_and_users_of_a_restart() {
     compare_with_restart(1).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn names_and_passwords_that_are_not_utf8_are_rescued() {
+    let mut group = Group::started(&etcd(), 1, "--bcrypt-cost=4").await;
+    let shell =
+        |group: &Group, script: &str| group.shell(&format!("name=$(printf 'b\\374ro'); {script}"));
+    shell(
+        &group,
+        "etcdctl role add $name; etcdctl user add ann:a; etcdctl user grant-role ann $name
+         raft-ctl snapshot save early.db
+         etcdctl user add bob:$name; etcdctl user grant-role bob $name; etcdctl user delete ann
+         etcdctl role grant-permission $name read key; etcdctl put key last",
+    );
+    group.crash(1);
+    fs::remove_file(group.path("m1.etcd").join(DATABASE)).unwrap();
+    group.ctl("snapshot save --data-dir m1.etcd --backup early.db rescued.db");
+
+    let restored = group.restored(&etcd(), "rescued.db");
+    testkit::wait_for("a leader", || restored.run("get key").status.success());
+    let read = "etcdctl user add root:r; etcdctl auth enable; etcdctl --dial-timeout 60s --user bob:$name get key";
+    assert_has(&shell(&restored, read), "key\nlast");
+}
+
 /// Changes the database. `change` also gets the offset of the newer meta page, and the page size.
 fn edit_database(dir: &Path, change: fn(&mut Vec<u8>, usize, usize)) {
     edit(&dir.join(DATABASE), |bytes| {
