@@ -151,10 +151,10 @@ impl Catalog {
         (newest != own && !is_in_chain && newest.revision >= revision).then_some(newest)
     }
 
-    /// Returns the newest snapshot of an unbroken row after `own` that all have its revision.
-    pub(super) fn last_repetition_of(&self, own: BackupName) -> Option<BackupName> {
+    /// Returns the newest snapshot of an unbroken row after `own` that all have this revision.
+    pub(super) fn last_with_revision(&self, own: BackupName, revision: i64) -> Option<BackupName> {
         let later = self.snapshots.range(own..).skip(1);
-        later.take_while(|snapshot| snapshot.revision == own.revision).last().copied()
+        later.take_while(|snapshot| snapshot.revision == revision).last().copied()
     }
 
     /// Returns the times that name the chains.

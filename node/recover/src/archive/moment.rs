@@ -93,9 +93,9 @@ impl BackupMoment {
         for (snapshot, base) in catalog.starts(when).at(archive.describe(""))? {
             match Self::open_start(archive, snapshot, base, when, meter) {
                 Ok(mut moment) => {
-                    let errors =
+                    let skipped =
                         errors.iter().map(|it| format!("{it}; an earlier snapshot is used"));
-                    moment.warnings.extend(errors);
+                    moment.warnings.extend(skipped);
                     if let Some(base) = base {
                         moment.add_pieces(archive, catalog, base, when, meter)?;
                     } else if let When::Time(at) = when {
@@ -104,16 +104,15 @@ impl BackupMoment {
                     if matches!(when, When::Revision(_)) {
                         moment.compare_with_later(archive, catalog, (snapshot, base), meter)?;
                     }
-                    if base.is_none() && when == When::Revision(snapshot.revision) {
-                        moment
-                            .warnings
-                            .extend(catalog.last_repetition_of(snapshot).map(|newest| {
-                            format!(
-                                "this is the oldest snapshot with {when}. Users, leases and alarms \
-                                 change without a new revision: for their newest state, name {}",
-                                archive.describe(&newest.to_string())
-                            )
-                        }));
+                    if let When::Revision(revision) = when
+                        && errors.is_empty()
+                        && let Some(newest) = catalog.last_with_revision(snapshot, revision)
+                    {
+                        moment.warnings.push(format!(
+                            "a later snapshot has {when} too. Users, leases and alarms change \
+                             without a new revision: for their newest state, name {}",
+                            archive.describe(&newest.to_string())
+                        ));
                     }
                     return Ok(moment.finish());
                 }

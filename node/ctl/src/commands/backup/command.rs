@@ -59,6 +59,10 @@ fn check(context: &Context, args: &BackupArgs) -> Result<(), Failure> {
     }
     let to_output = args.to.as_deref().is_some_and(|place| place == "-");
     let conflicts = [
+        (
+            args.continuous && args.once && args.accept_new_cluster,
+            "one backup accepts the new cluster: leave out --continuous for this run",
+        ),
         (args.continuous && args.once, "--continuous runs until it is stopped: leave out --once"),
         (to_output && !args.once, "standard output takes one backup: add --once"),
         (to_output && io::stdout().is_terminal(), "a backup is binary: redirect the output"),

@@ -252,6 +252,12 @@ impl BackupDirectory {
         Ok(removed)
     }
 
+    /// Whether the directory has recorded changes of `--continuous`.
+    pub(super) fn has_chains(&self) -> bool {
+        Catalog::read(&Store::directory(&self.dir))
+            .is_ok_and(|catalog| !catalog.chains().is_empty())
+    }
+
     fn prune_pieces(&self) -> node_recover::Result<()> {
         let store = Store::directory(&self.dir);
         let unneeded = Catalog::read(&store)?.unneeded();

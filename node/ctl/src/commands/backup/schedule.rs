@@ -107,9 +107,10 @@ impl Schedule<'_> {
     }
 
     /// Returns the number of backups to keep. The additional snapshots of `--continuous` must not
-    /// shorten the time that can be restored.
+    /// shorten the time that can be restored, also in a run with `--once` between two continuous ones.
     fn keep(&self) -> u64 {
-        let BackupArgs { keep, every, continuous, .. } = *self.args;
+        let BackupArgs { keep, every, continuous, once, .. } = *self.args;
+        let continuous = continuous || once && self.directory.has_chains();
         let span = every.saturating_mul(u32::try_from(keep - 1).unwrap_or(u32::MAX));
         let good = self.directory.good_backups().unwrap_or_default();
         let recent = good.keys().filter(|it| continuous && elapsed_between(it.at, now()) < span);

@@ -178,6 +178,10 @@ fn open_file(
     {
         let mut catalog = Catalog::read(&store)?;
         catalog.keep_history_of(snapshot);
+        // A later snapshot with the same revision can have other users.
+        if when == When::Revision(snapshot.revision) {
+            catalog.snapshots.retain(|other| *other <= snapshot);
+        }
         return Ok(BackupMoment::open(&store, &catalog, when, meter)?);
     }
     let shown = path.display().to_string();

@@ -215,6 +215,23 @@ async fn a_revision_of_several_backups_names_the_one_with_the_newest_users() {
     assert_has(&group.ctl("snapshot restore backups --to-revision 2"), &advice);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_named_snapshot_of_a_chain_is_restored_with_its_own_users() {
+    let group = Group::started(&ours(), 1, "").await;
+    let recorder = group.record("");
+    group.ctl("role add recorded");
+    testkit::wait_for("a second base", || files(&group.path("backups"), ".base").len() == 2);
+    drop(recorder);
+    group.shell("raft-ctl role add later; raft-ctl backup --once");
+    let snapshots = files(&group.path("backups"), ".db");
+    let advice = format!("name backups/{}", snapshots[2].file_name().unwrap().display());
+    assert_has(&group.ctl("snapshot restore backups --to-revision 2"), &advice);
+
+    let restored = group.restored(&ours(), &format!("{} --to-revision 2", snapshots[0].display()));
+    restored.read(0).await;
+    assert_eq!(restored.ctl("role list").trim(), "");
+}
+
 /// The higher revision of the restored cluster made its backup delete the only copy of a write.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_doubtful_backup_outlives_the_restore_of_an_older_one() {
@@ -425,4 +442,17 @@ async fn a_restore_with_a_bump_and_the_old_cluster_id_begins_a_new_history() {
     group.read(0).await;
     group.ctl("backup --once");
     assert_has(&group.ctl("recover list backups"), &format!("--to-revision {last}"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_backup_keeps_the_time_that_a_continuous_one_has_recorded() {
+    let group = Group::started(&ours(), 1, "").await;
+    let recorder = group.record("--keep 2");
+    let revision = group.put(1, "order", "open").await;
+    group.wait_until_recorded("backups").await;
+    drop(recorder);
+    group.ctl(&format!("compaction {} --physical", group.put(1, "order", "done").await));
+    group.refuses("backup --continuous --once --accept-new-cluster", "leave out --continuous");
+    group.shell("for run in 1 2; do raft-ctl backup --keep 2 --once --accept-new-cluster; done");
+    assert_has(&group.ctl(&format!("recover get backups order --to-revision {revision}")), "open");
 }
