@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use lab_check::holds;
+use lab_check::{Baseline, holds};
 use lab_protocol::{Command, Event, Goal, Judgement, LessonDetail, LessonEvent};
 use lab_scenario::{Condition, Learn, LearnerTask, Scenario, Step};
 
@@ -88,16 +88,29 @@ impl Runner<'_> {
         self.session.checks.lesson = None;
         self.session.stop_if.clear();
         let since = self.session.observed.counters.baseline();
-        let is_solved = |observed: &Observed| holds(&task.goal, &observed.counters, &since);
+        // A goal can forbid an event, such as an election. So a healed cluster begins a new try.
+        let mut this_try = self.session.observed.counters.baseline();
+        let is_solved = |observed: &Observed, this_try: &Baseline| {
+            [&since, this_try].iter().any(|since| holds(&task.goal, &observed.counters, since))
+        };
+        let is_healed =
+            |observed: &Observed| holds(&Condition::AllAgree, &observed.counters, &since);
+        let mut was_healed = true;
         let open = vec![LessonDetail::Hint(task.hint.clone()), goal(Judgement::Unknown, "")];
         self.append_lesson_event(LessonEvent::Details(open)).await?;
         let mut shown = 0;
         // Several crashes are seen one after the other, and must not pass through the goal.
-        while !is_solved(&self.session.observed)
-            || self.session.follow_for(GOAL_HOLD, |observed| !is_solved(observed)).await?
+        while !is_solved(&self.session.observed, &this_try)
+            || self
+                .session
+                .follow_for(GOAL_HOLD, |observed| !is_solved(observed, &this_try))
+                .await?
         {
+            if !was_healed && is_healed(&self.session.observed) {
+                this_try = self.session.observed.counters.baseline();
+            }
             if self.session.observed.hints > shown {
-                match self.show_solution(&task).await {
+                match self.show_solution(&task, &mut this_try).await {
                     Ok(()) => {}
                     Err(ActionError::Lab(error)) => return Err(error),
                     Err(ActionError::Inconclusive(_) | ActionError::Violated(_)) => {
@@ -108,16 +121,26 @@ impl Runner<'_> {
                 }
                 shown = self.session.observed.hints;
             }
-            let has_news = |observed: &Observed| observed.hints > shown || is_solved(observed);
+            was_healed = is_healed(&self.session.observed);
+            let has_news = |observed: &Observed| {
+                observed.hints > shown
+                    || is_solved(observed, &this_try)
+                    || is_healed(observed) != was_healed
+            };
             self.session.follow_for(PERSON_WAIT, has_news).await?;
         }
         let because = if shown == 0 { "You have solved it." } else { "This is one solution." };
         self.append_lesson_event(LessonEvent::Details(vec![goal(Judgement::Valid, because)])).await
     }
 
-    async fn show_solution(&mut self, task: &LearnerTask) -> Result<(), ActionError> {
+    async fn show_solution(
+        &mut self,
+        task: &LearnerTask,
+        this_try: &mut Baseline,
+    ) -> Result<(), ActionError> {
         self.submit(Command::UndoFaults).await?;
         self.session.wait_for(&Condition::AllAgree, HEAL_TIMEOUT).await?;
+        *this_try = self.session.observed.counters.baseline();
         self.perform_step(0, 0, &Step { actions: task.solution.clone(), ..Step::default() }).await
     }
 

@@ -53,6 +53,28 @@ fn each_task_is_solved_by_its_solution_and_not_by_waiting_or_by_crashing_everyth
     assert!(wrong.is_empty(), "title, solved by waiting, solved by crashes: {wrong:?}");
 }
 
+#[test]
+fn a_task_can_be_solved_after_a_forbidden_move() {
+    let forbids_a_restart = |scenario: &Scenario| {
+        let mut tasks = scenario.learn.iter().flat_map(|learn| &learn.task);
+        tasks.any(|task| task.say == "Change the leader without ending a process.")
+    };
+    let scenario = with_task().find(forbids_a_restart).expect("a lesson with this task");
+    for is_shown in [false, true] {
+        let (mut lab, _) = perform(&scenario, Player::Person, 2);
+        lab.run_until(lab.now_micros() + 1_000_000);
+        let member = lab.state().leader().expect("a leader");
+        for wrong in [Command::Crash { member }, Command::UndoFaults] {
+            lab.submit(CommandSource::Page, &wrong);
+            assert!(!is_solved_within(&mut lab, 10));
+        }
+        let right =
+            if is_shown { Command::Hint } else { Command::TransferLeadership { to: member } };
+        lab.submit(CommandSource::Page, &right);
+        assert!(is_solved_within(&mut lab, 20), "{right:?}");
+    }
+}
+
 /// Plays random moves of the picture. If they win, returns them with the members at that moment.
 fn random_win(scenario: &Scenario, seed: u64) -> Option<String> {
     let (mut lab, _) = perform(scenario, Player::Person, 2);
