@@ -269,7 +269,11 @@ async fn campaign(context: &Context, name: &OsStr, proposal: &OsStr) -> Result<(
     let mut renewal = std::pin::pin!(renewal);
     let mut queue_key = QueueKey::put(&context.client, name, lease, proposal).await?;
     acquire(&mut queue_key, &mut stop, renewal.as_mut()).await?;
-    context.style.print(&GetOutput(&queue_key.read().await?))?;
+    let found = queue_key.read().await?;
+    if found.kvs.is_empty() {
+        return Err(Failure::error("elect: not elected: the key was deleted during the wait"));
+    }
+    context.style.print(&GetOutput(&found))?;
     tokio::select! {
         () = stop.received() => queue_key.delete().await.map(drop).map_err(Failure::from),
         () = renewal => Err(Failure::error("elect: session expired")),

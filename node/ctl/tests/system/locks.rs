@@ -1,4 +1,4 @@
-//! `lock` and `lease keep-alive` when their member is cut off, and when their lease ends.
+//! `lock`, `elect` and `lease keep-alive` when their member is cut off, and when their lease ends.
 
 use rustix::process::Signal;
 use testkit::{Process, wait_for};
@@ -61,4 +61,15 @@ async fn a_lock_whose_key_is_deleted_gets_a_warning_at_the_end() {
     let group = Group::started(&ours(), 1, "").await;
     let line = "raft-ctl lock job -- sh -c 'raft-ctl del $ETCD_LOCK_KEY' 2>&1";
     assert_has(&group.shell(line), "the lock was gone");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_candidate_without_its_key_is_not_elected() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.ctl("put job/first a");
+    let mut candidate = Process::start(&mut group.command("elect job b"));
+    wait_for("the key of the candidate", || group.json("get job/ --prefix")["count"] == 2);
+    group.ctl("del job/ --prefix");
+    candidate.wait_for_output("not elected");
+    assert!(!candidate.wait_for_exit().success());
 }
