@@ -234,20 +234,22 @@ async fn has_change_up_to(client: &Client, history: &History, revision: i64) -> 
     loop {
         // A response has all events of its revisions.
         let events = watcher.next().await.ok()??.events;
-        if let Some(first) = events.first() {
-            if first.kv.as_ref().is_some_and(|change| change.mod_revision > revision) {
-                // etcd 3.4 accepts a watch from the revision of its compaction, which has removed a
-                // deletion there.
-                let before = pb::RangeRequest {
-                    key: "health".into(),
-                    revision: revision - 1,
-                    ..Default::default()
-                };
-                client.range(Timeout::Never, before).await.ok()?;
-            }
-            let changes = events.iter().filter_map(|event| event.kv.as_ref());
-            let rows = changes.filter(|change| change.mod_revision == revision).map(as_row);
-            return history.has_rows(revision, rows);
+        if events.is_empty() {
+            continue;
         }
+        let changes = events.iter().filter_map(|event| event.kv.as_ref());
+        let rows = changes.filter(|change| change.mod_revision == revision).map(as_row);
+        let has_rows = history.has_rows(revision, rows)?;
+        if !has_rows {
+            // etcd 3.4 accepts a watch from the revision of its compaction, and sends only the rows
+            // that the compaction has left (etcd-io/etcd#18089). Then this read fails.
+            let before = pb::RangeRequest {
+                key: "health".into(),
+                revision: revision - 1,
+                ..Default::default()
+            };
+            client.range(Timeout::Never, before).await.ok()?;
+        }
+        return Some(has_rows);
     }
 }

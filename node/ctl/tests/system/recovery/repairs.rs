@@ -363,12 +363,20 @@ mod with_etcd {
     /// etcd 3.4 then sends no event for the deletion, which looked like another history.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_compaction_of_a_stopped_members_last_deletion_is_no_other_history() {
+        assert_majority_after_compaction_of("del first").await;
+        assert_majority_after_compaction_of("del first\nput renamed 1").await;
+    }
+
+    async fn assert_majority_after_compaction_of(operations: &str) {
         let mut group = Group::started(&etcd(), 3, "").await;
-        // An election can lose the deletion. A second one makes no new revision.
-        let line = format!("del first --endpoints {} -w json", group.url(3));
-        let deleted: serde_json::Value = testkit::wait_for("the deletion", || {
-            serde_json::from_slice(&group.run(&line).stdout).ok()
-        });
+        // An election can lose the transaction. A second one makes no new revision.
+        let line = format!(
+            "printf 'version(\"first\") > \"0\"\n\n{operations}\n\n\n' | \
+             ETCDCTL_ENDPOINTS={} raft-ctl txn -w json || true",
+            group.url(3)
+        );
+        let deleted: serde_json::Value =
+            testkit::wait_for("the deletion", || serde_json::from_str(&group.shell(&line)).ok());
         group.ctl(&format!("snapshot save stored.db --endpoints {}", group.url(3)));
         group.crash(3);
         group.put(1, "later", "1").await;
