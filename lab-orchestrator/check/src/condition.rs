@@ -255,12 +255,18 @@ fn is_in_sync(counters: &RunCounters, member: &MemberState) -> bool {
     let state = &counters.state;
     let leader = state.leader().and_then(|leader| state.members[&leader].status.as_ref());
     let (Some(leader), Some((id, _))) = (leader, member.id) else { return false };
+    // The leader does not learn that a disk is lost.
+    if member.has_lost_disk {
+        return false;
+    }
     if !EngineKind::of(&state.engine).reports(ReportKind::Progress) {
         let own = member.status.as_ref().filter(|_| convergence::has_current_status(member));
         return own.is_some_and(|own| own.applied.0 * 10 >= leader.last.0 * 9);
     }
+    // The leader reports no progress of its own.
     let progress = leader.progress.iter().find(|progress| progress.member == id);
-    progress.is_some_and(|progress| progress.matched.0 * 10 >= leader.last.0 * 9)
+    leader.leader == Some(id)
+        || progress.is_some_and(|progress| progress.matched.0 * 10 >= leader.last.0 * 9)
 }
 
 /// The leader. `None` if it has open links to and from a running member that does not follow it.

@@ -42,7 +42,14 @@ const CASES: [(&str, &str, Judgement); 11] = [
 ];
 
 /// Cases with more tables in the file: the name, the tables, the actions, and the judgement.
-const WITH_TABLES: [(&str, &str, &str, Judgement); 26] = [
+const WITH_TABLES: [(&str, &str, &str, Judgement); 27] = [
+    (
+        "a_wiped_member_is_not_in_sync",
+        "",
+        "'wait until all in sync', 'crash a_follower as f', 'wipe f', \
+         'wait until not f in sync within 1s', 'wait 6s', 'remove f'",
+        Valid,
+    ),
     (
         "jitter_makes_a_delay_long",
         "tolerance_kept = { at_least = 0 }",
