@@ -389,6 +389,7 @@ impl DatabaseWriter<'_> {
             result.revision = revision.main;
             if revision.main <= last { add_row(pair) } else { Ok(()) }
         })?;
+        let newest_row = result.revision;
         if let Some(amendment) = amendment {
             amendment.later_rows(&mut |pair| add_row(&pair))?;
             result.revision = last;
@@ -398,7 +399,11 @@ impl DatabaseWriter<'_> {
             Ok::<_, FillError>(meta.read_row(&pair.key, &pair.value)?)
         })?;
         // A compaction can remove the newest row, if that is a deletion.
-        result.revision = result.revision.max(meta.compacted().unwrap_or(0));
+        let compacted = meta.compacted().unwrap_or(0);
+        let needs_placeholder = compacted > newest_row.max(1)
+            && compacted >= result.revision
+            && meta.finished_compact < Some(compacted);
+        result.revision = result.revision.max(compacted);
         if let Some(Bump { by }) = self.bump {
             let revision = result.revision;
             let error = || FillError::Bump { revision, by };
@@ -407,6 +412,8 @@ impl DatabaseWriter<'_> {
             // compaction.
             let row = RevisionKey { main: result.revision, sub: 0, tombstone: false };
             to.pair(&row.to_bytes(), &[])?;
+        } else if needs_placeholder {
+            to.pair(&RevisionKey::placeholder(compacted).to_bytes(), &[])?;
         }
         let mut names = from.buckets()?;
         // etcd's own tools expect all of these buckets.

@@ -15,7 +15,8 @@ pub struct Status {
     /// CRC-32C of all buckets' names, keys and values in order. It depends only on the content, not
     /// on the layout of the pages.
     pub hash: u32,
-    /// Newest revision; 0 if there are no keys.
+    /// Revision of the newest row that is no placeholder; 0 if there are no keys. A backup is named
+    /// by it, so that a bump does not hide that the cluster went back.
     pub revision: i64,
     /// Number of pairs in all buckets: old revisions, members and leases are included.
     pub total_keys: u64,
@@ -63,7 +64,10 @@ impl Status {
                 hash = crc32c::crc32c_append(hash, &pair.value);
                 total_keys += 1;
                 if name == KEY {
-                    revision = RevisionKey::from_bytes(&pair.key)?.main;
+                    let row = RevisionKey::from_bytes(&pair.key)?;
+                    if !row.is_placeholder(&pair.value) {
+                        revision = row.main;
+                    }
                 }
                 Ok::<_, RowsError>(())
             })?;

@@ -155,3 +155,21 @@ fn a_file_of_another_program_is_rejected() {
     let error = check("another program's", &bytes, false).expect("it is not etcd's");
     assert!(error.contains("it has no bucket `key`"), "{error}");
 }
+
+/// etcd 3.4 does not take its revision from a compaction that is only scheduled.
+#[test]
+fn a_revision_without_a_row_gets_a_placeholder() {
+    let fill = |image: &mut Image<'_>| -> Result<(), WriteError> {
+        image.bucket(schema::KEY)?;
+        image.bucket(schema::META)?;
+        let meta = MetaRows { scheduled_compact: Some(9), ..MetaRows::default() };
+        meta.rows().try_for_each(|(name, value)| image.pair(name, &value))
+    };
+    let (folder, mut bytes) = (tempfile::tempdir().expect("a directory"), Vec::new());
+    let plan = Plan::measure(PageSize::default(), fill).expect("the rows are valid");
+    plan.write_with_hash(&mut bytes, fill).expect("it is written");
+    restore(folder.path(), &bytes, false).expect("it is restored");
+    let database = fs::read(folder.path().join("m1.etcd/member/snap/db")).expect("a database");
+    let key = RevisionKey::placeholder(9).to_bytes();
+    assert!(database.windows(key.len()).any(|bytes| bytes == key));
+}

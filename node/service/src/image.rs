@@ -92,6 +92,7 @@ impl StateImage {
                 let key = RevisionKey { main, sub: 0, tombstone: is_tombstone };
                 image.pair(&key.to_bytes(), &zeros[..pair_bytes as usize])?;
             }
+            buckets.add_placeholder(image, i64::MAX)?;
             buckets.fill_other_buckets(image)
         })?;
         Ok(Self { buckets, plan })
@@ -165,7 +166,26 @@ impl StateBuckets {
     fn fill(&self, image: &mut Image<'_>) -> Result<(), ImageError> {
         image.bucket(schema::KEY)?;
         self.pinned.rows(Table::Rows, |key, value| add_row(image, key, value).map(drop))?;
+        self.add_placeholder(image, self.compact_revision())?;
         self.fill_other_buckets(image)
+    }
+
+    /// Writes [`RevisionKey::placeholder`] with the number `main`, if the newest revision has no row.
+    fn add_placeholder(&self, image: &mut Image<'_>, main: i64) -> Result<(), ImageError> {
+        let revision = self.metadata.revision().0;
+        if revision <= 1 || revision > self.compact_revision() {
+            return Ok(());
+        }
+        let before = RowKey { main: revision - 1, sub: i64::MAX };
+        let mut has_row = false;
+        self.pinned.rows_after(Table::Rows, &before.encode(), |_, _| {
+            has_row = true;
+            Ok::<_, ImageError>(())
+        })?;
+        if !has_row {
+            image.pair(&RevisionKey::placeholder(main).to_bytes(), &[])?;
+        }
+        Ok(())
     }
 
     /// Writes the rows after the row `after`, or all rows, to the current bucket of `image`. Calls

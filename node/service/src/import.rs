@@ -250,6 +250,9 @@ fn copy_rows(
     let mut batch = Vec::with_capacity(BATCH_ROWS);
     let mut summary = Summary::default();
     database.rows(|revision, Pair { key: _, value }| {
+        if revision.is_placeholder(&value) {
+            return Ok(());
+        }
         summary.revision = revision.main;
         // `snapshot restore --bump-revision` adds an empty row. It only raises the revision.
         if value.is_empty() {

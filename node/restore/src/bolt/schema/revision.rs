@@ -32,6 +32,20 @@ pub struct RevisionKey {
 pub struct RevisionError(pub Vec<u8>);
 
 impl RevisionKey {
+    /// Returns the key of an empty row that stands for a revision whose own rows a compaction has
+    /// removed. Without it, etcd 3.4 and `etcdutl` go back to the newest other row
+    /// (etcd-io/etcd#17780). The empty row of a bump has position 0.
+    #[must_use]
+    pub fn placeholder(main: i64) -> Self {
+        Self { main, sub: 1, tombstone: false }
+    }
+
+    /// Whether the row with this key and `value` is a [placeholder](Self::placeholder).
+    #[must_use]
+    pub fn is_placeholder(self, value: &[u8]) -> bool {
+        value.is_empty() && self == Self::placeholder(self.main)
+    }
+
     /// Returns the row's key, 17 or 18 bytes long.
     #[must_use]
     pub fn to_bytes(self) -> Vec<u8> {
