@@ -3,6 +3,7 @@
 //! Kubernetes writes a key only if it is absent, or still has the revision that it has read. Whether
 //! such a transaction succeeds or fails, the key is not as it has expected afterwards. So a database
 //! in which the key still is has not seen that entry: its index is from another run of the cluster.
+//! The exception is a client that has expected a revision which a later put has given to the key.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -11,8 +12,11 @@ use etcd_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion}
 use etcd_api::etcdserverpb::request_op::Request as Operation;
 use etcd_api::etcdserverpb::{RequestOp, TxnRequest};
 use etcd_api::mvccpb::KeyValue;
+use node_restore::report::{LoggedPuts, RowSum};
 
-/// Number of the newest transactions that are kept. This limits the memory to about 20 MB.
+use crate::database::as_row;
+
+/// Number of the newest transactions that are kept. This limits the memory to about 30 MB.
 const MAX_GUARDS: usize = 1 << 18;
 
 /// The revision that a key has while it does not exist.
@@ -94,8 +98,8 @@ impl Guards {
             |guard: &Guard| guard.revision != ABSENT || Some(&guard.index) > compacted_at;
         let applied = self.guards.iter().copied().take_while(|guard| guard.index <= stored);
         let guards: Vec<_> = applied.filter(leaves_a_row).collect();
-        let newest_rows = guards.iter().map(|guard| (guard.key_hash, ABSENT)).collect();
-        GuardCheck { guards, newest_rows }
+        let newest_rows = guards.iter().map(|guard| (guard.key_hash, (ABSENT, None))).collect();
+        GuardCheck { guards, stored, newest_rows }
     }
 }
 
@@ -103,21 +107,30 @@ impl Guards {
 #[derive(Debug)]
 pub(super) struct GuardCheck {
     guards: Vec<Guard>,
-    /// Revision of the newest row of each guarded key, also of a deletion; by the hash of the key.
-    newest_rows: HashMap<u64, i64>,
+    stored: u64,
+    /// Revision and sum of each guarded key's newest row, also of a deletion; by the hash of the key.
+    newest_rows: HashMap<u64, (i64, Option<RowSum>)>,
 }
 
 impl GuardCheck {
     pub(super) fn add(&mut self, change: &KeyValue) {
         self.newest_rows.entry(key_hash(&change.key)).and_modify(|newest| {
             // No client can expect the revision of a deletion.
-            *newest = if change.version == 0 { i64::MAX } else { change.mod_revision };
+            let revision = if change.version == 0 { i64::MAX } else { change.mod_revision };
+            *newest = (revision, Some(RowSum::of(as_row(change))));
         });
     }
 
     /// Returns the index of the first transaction whose key is still as it has expected.
-    pub(super) fn first_skipped(&self) -> Option<u64> {
-        let is_skipped = |guard: &&Guard| self.newest_rows[&guard.key_hash] == guard.revision;
+    pub(super) fn first_skipped(&self, puts: &LoggedPuts) -> Option<u64> {
+        // The search is slow, and a client can repeat its failed transaction many times.
+        let mut sources: HashMap<u64, Option<u64>> = HashMap::new();
+        let is_skipped = |guard: &&Guard| {
+            let (revision, row) = self.newest_rows[&guard.key_hash];
+            let find_source = || puts.last_source(row?, self.stored);
+            revision == guard.revision
+                && *sources.entry(guard.key_hash).or_insert_with(find_source) < Some(guard.index)
+        };
         self.guards.iter().find(is_skipped).map(|guard| guard.index)
     }
 }
@@ -153,7 +166,7 @@ mod tests {
                 let key = "key".into();
                 check.add(&KeyValue { key, mod_revision, version, ..KeyValue::default() });
             }
-            check.first_skipped()
+            check.first_skipped(&LoggedPuts::default())
         };
         assert_eq!(check(guarded_put(0, 0), 9, 20, &[]), Some(10));
         assert_eq!(check(guarded_put(0, 0), 21, 20, &[]), Some(10));

@@ -268,10 +268,14 @@ impl Search<'_> {
         if stored == 0 && log.traces.evidence.is_restored && !is_backup {
             refuse!("empty database: {name} lacks the keys of the snapshot that was restored");
         }
-        // etcd 3.4 stores no term, and leaves that of a restore as it is.
-        let has_term = version(&database)? != "3.4";
-        let term = database.meta.term.filter(|_| has_term);
         let logged_term = log.terms.term_at(stored);
+        // etcd 3.4 stores no term. It leaves that of a snapshot as it is, and so does its restore.
+        let has_own_term = match version(&database)? {
+            "3.4" => false,
+            "" => log.is_whole(),
+            _ => is_backup || !log.traces.evidence.is_restored || logged_term != Some(FIRST_TERM),
+        };
+        let term = database.meta.term.filter(|_| has_own_term);
         let is_ahead = logged_term.map_or(stored > log.terms.last, |logged| Some(logged) < term);
         if is_backup && (is_ahead || term.zip(logged_term).is_some_and(|(own, logs)| own != logs)) {
             refuse!("the backup is newer than the log, or from another history");
@@ -409,7 +413,10 @@ impl Search<'_> {
             start.trust = Trust::Unproven;
             start.damage.push(Damage::blocking(format!("damaged backup: {lack}")));
         }
-        let skipped = guards.first_skipped().filter(|_| refuses_nothing).map(Misfit::NotInDatabase);
+        let skipped = guards
+            .first_skipped(&log.traces.puts)
+            .filter(|_| refuses_nothing)
+            .map(Misfit::NotInDatabase);
         start.fit.misfit = start.fit.misfit.or(missing).or(skipped);
         // Rows that a disk has lost leave a gap in the revisions. A skipped entry leaves none.
         start.has_skipped_entries =

@@ -13,7 +13,7 @@ pub use evidence::{Alarm, Evidence, LogBeginning, TermStart, Trust};
 pub use history::{Agreement, History, Row};
 pub use samples::Samples;
 pub use values::{
-    Circumstances, Fit, LoggedPuts, Misfit, Repair, ValueCheck, ValueSum, has_lost_page,
+    Circumstances, Fit, LoggedPuts, Misfit, Repair, RowSum, ValueCheck, ValueSum, has_lost_page,
 };
 
 use serde::{Deserialize, Serialize};

@@ -30,6 +30,17 @@ impl ValueSum {
 /// A hash of a key, and the sum of its value; `None` for a put that keeps the old value.
 type Content = (u64, Option<ValueSum>);
 
+/// Stands for the key and the value of a row.
+#[derive(Clone, Copy, Debug)]
+pub struct RowSum(u64, ValueSum);
+
+impl RowSum {
+    /// Returns the sum of a row.
+    pub fn of(row: Row<'_>) -> Self {
+        Self(key_hash(row.key), ValueSum::of(row.value))
+    }
+}
+
 fn key_hash(key: &[u8]) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
 }
@@ -64,6 +75,13 @@ impl LoggedPuts {
     pub fn may_have(&self, row: Row<'_>) -> bool {
         let content = (key_hash(row.key), Some(ValueSum::of(row.value)));
         self.is_cut || self.puts.iter().any(|put| put.content == content)
+    }
+
+    /// Returns the last entry up to `stored` that can have made a row.
+    pub fn last_source(&self, RowSum(key, value): RowSum, stored: u64) -> Option<u64> {
+        let mut applied = self.puts.iter().filter(|put| put.index <= stored);
+        let source = applied.rfind(|put| [(key, Some(value)), (key, None)].contains(&put.content));
+        source.map(|put| put.index)
     }
 
     /// Adds a put of the entry `index`. `value` is `None` if the put keeps the old value. `is_plain`

@@ -318,3 +318,71 @@ async fn a_transaction_that_ends_etcd_is_left_out_and_needs_a_restore() {
     assert_eq!(plan["restartIsEnough"], false, "{plan:#}");
     assert_eq!(plan["survivors"][0]["member"]["revision"], revision, "{plan:#}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_comparison_with_a_future_revision_is_no_damage() {
+    let mut group = Group::started(&etcd(), 1, "").await;
+    group.shell(
+        r#"printf 'mod("later") = "3"\n\nput later a\n\n\n' | raft-ctl txn; raft-ctl put later b
+           printf 'mod("else") = "4"\n\nput else a\n\nput else b\n\n' | raft-ctl txn
+           raft-ctl snapshot save stored.db"#,
+    );
+    assert_eq!(group.read(0).await.header.unwrap().revision, 4);
+    group.crash(1);
+    let plan = group.json("recover plan m1.etcd");
+    assert_eq!(plan["restartIsEnough"], true, "{plan:#}");
+}
+
+/// Returns the command that restores `file` as a member of `cluster` with the tool of etcd.
+fn restore_by_etcdctl(file: &str, member: usize, cluster: &str) -> String {
+    format!(
+        "{} snapshot restore {file} --name m{member} --initial-cluster {cluster} \
+         --initial-advertise-peer-urls unix://localhost:{member}",
+        testkit::Programs::find().etcdctl.display()
+    )
+}
+
+/// The restore of etcd 3.4 leaves the snapshot's term in the database.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_term_of_a_restored_snapshot_does_not_count_against_the_log() {
+    let mut old = Group::started(&ours(), 1, "").await;
+    for _ in 0..3 {
+        old.start(1);
+        old.put(1, "key", "old").await;
+    }
+    let mut group = Group::new(&etcd(), 3, "");
+    old.ctl(&format!("snapshot save {}", group.path("old.db").display()));
+    let cluster = "m1=unix://localhost:1,m2=unix://localhost:2,m3=unix://localhost:3";
+    (1..=3).for_each(|member| _ = group.shell(&restore_by_etcdctl("old.db", member, cluster)));
+    // Without the third member, the cluster does not decide its version.
+    (1..=2).for_each(|member| group.start(member));
+    group.put(1, "key", "new").await;
+    group.ctl(&format!("snapshot save stored.db --endpoints {}", group.url(1)));
+    group.put(1, "last", "acknowledged").await;
+    (1..=2).for_each(|member| group.crash(member));
+    let plan = group.ctl("recover plan m1.etcd m2.etcd m3.etcd");
+    assert!(!plan.contains("ahead of the log"), "{plan}");
+    assert_has(&plan, "no directory has another history");
+    group.ctl("snapshot save --data-dir m1.etcd rescued.db");
+    assert_has(&group.ctl("recover get rescued.db last"), "acknowledged");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_without_a_row_is_kept_on_the_way_back_to_etcd() {
+    let old = Group::started(&etcd(), 1, "").await;
+    old.shell("raft-ctl put gone 1; raft-ctl del gone; raft-ctl compaction 4 --physical");
+    old.ctl("snapshot save old.db");
+    for (flags, revision) in [("", 4), ("--bump-revision 1000 --mark-compacted", 1004)] {
+        let moved = old.restored(&ours(), &format!("old.db {flags}"));
+        let keys = moved.read(0).await.kvs;
+        let mut by_etcdctl = Group::new(&etcd(), 1, "");
+        moved.ctl(&format!("snapshot save {}", by_etcdctl.path("back.db").display()));
+        by_etcdctl.shell(&restore_by_etcdctl("back.db", 1, "m1=unix://localhost:1"));
+        by_etcdctl.start(1);
+        let by_us = [etcd(), ours()].map(|program| by_etcdctl.restored(&program, "back.db"));
+        for back in by_us.iter().chain([&by_etcdctl]) {
+            let read = back.read(0).await;
+            assert_eq!((read.header.unwrap().revision, &read.kvs), (revision, &keys), "{flags}");
+        }
+    }
+}
