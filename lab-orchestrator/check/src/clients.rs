@@ -408,8 +408,10 @@ impl Check for LoadPerSurvivor {
                 self.is_workload_changed |=
                     self.before_fault.total() > 0 && self.cluster.faults_undone().is_none();
             }
-            Event::Returned { op, .. } => {
+            Event::Returned { op, outcome } => {
+                // A call that begins during a reconnection still names the old member.
                 if let Some((client, member)) = self.sent_to_dead.remove(op)
+                    && !outcome.is_ok()
                     && self.connected_to.get(&client) == Some(&member)
                     && self.cluster.in_first_fault()
                 {
@@ -583,6 +585,7 @@ mod tests {
         let stayed = busy(m3_dies()).get(40, 3, "k", false);
         // The operation has not returned, so the client can connect to another member later.
         check(&mut LoadPerSurvivor::new(5), stayed.clone(), Valid, "m1 1 → ");
+        check(&mut LoadPerSurvivor::new(5), stayed.clone().ok(40, 2, None), Valid, "m1 1 → ");
         check(&mut LoadPerSurvivor::new(5), stayed.fail(40), Invalid, "stayed with m3");
         let spec = lab_protocol::WorkloadSpec::idle();
         let slower = m3_dies().then(Event::WorkloadChanged { spec });
