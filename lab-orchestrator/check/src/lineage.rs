@@ -104,6 +104,9 @@ impl Lineage {
             Event::Process { member, process: Process::Down { .. } | Process::Planned } => {
                 self.running.remove(member);
                 self.joining.retain(|(other, ..)| other != member);
+                if let Some(cluster) = self.of_member(*member) {
+                    self.allow_another_restore(cluster, history);
+                }
             }
             Event::ReadBack(read) if read.failed.is_empty() => {
                 if let Some(cluster) = self.of_member.get(&read.member).copied() {
@@ -114,6 +117,21 @@ impl Lineage {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Lets the next snapshot replace that of a restored cluster which has ended without a write. A
+    /// person can repeat the restore with another file and the same token.
+    fn allow_another_restore(&mut self, cluster: ClusterId, history: &History) {
+        let Some(restore) = self.restore_point(cluster) else { return };
+        let is_running = self.running.iter().any(|member| self.of_member(*member) == Some(cluster));
+        let is_own_write = |one: &Operation| {
+            one.made_revision().is_some()
+                && self.cluster(one) == Some(cluster)
+                && one.returned.as_ref().is_some_and(|(moment, _)| moment.seq > restore.seq)
+        };
+        if !is_running && !history.iter().any(is_own_write) {
+            self.restored.insert(cluster, RestorePoint { has_joined: false, ..restore });
         }
     }
 

@@ -3,13 +3,14 @@
 //! A write is lost if:
 //! - it is newer than the snapshot of a restore, or belongs to a cluster that was given up;
 //! - the cluster's revision went back below it, as after a start with empty disks;
+//! - the snapshot of a restore has another write at its revision;
 //! - in a drill, a large deletion has removed its key; or
 //! - the last read-back of every member lacks it.
 //!
 //! `lost_writes` is *invalid* if these are more than allowed, and *unknown* if no write was
 //! acknowledged, or if no member has answered since a disk was or may have been lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
@@ -46,6 +47,8 @@ pub struct LostWrites {
     is_silent_since_failure: bool,
     /// The writes that each member has lacked in the last read-back since its start.
     missing: BTreeMap<MemberNo, Vec<OpId>>,
+    /// The event that first showed a snapshot file, by the revision of the file.
+    saved_at: BTreeMap<i64, u64>,
 }
 
 impl LostWrites {
@@ -60,6 +63,7 @@ impl LostWrites {
             is_player_alone: false,
             is_silent_since_failure: false,
             missing: BTreeMap::new(),
+            saved_at: BTreeMap::new(),
         }
     }
 
@@ -80,6 +84,7 @@ impl LostWrites {
     pub(crate) fn count_by_restores(&self) -> usize {
         let Some(cluster) = self.lineage.current() else { return 0 };
         self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)).count()
+            + self.displaced(cluster).len()
     }
 
     /// The lost writes, ordered by revision.
@@ -92,9 +97,32 @@ impl LostWrites {
             None => self.taken_back(cluster, i64::MAX),
         };
         lost.extend(self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)));
+        lost.extend(self.displaced(cluster));
         lost.sort_by_key(|operation| (operation.revision(), operation.op));
         lost.dedup_by_key(|operation| operation.op);
         lost
+    }
+
+    /// Returns the writes that the snapshot of a restored cluster lacks, although it has their
+    /// revisions. Members on empty disks have used these revisions again, under the same cluster id.
+    fn displaced(&self, cluster: ClusterId) -> Vec<&Operation> {
+        let Some(restore) = self.lineage.restore_point(cluster) else { return Vec::new() };
+        let limits = self.lineage.revision_limits(cluster);
+        let mut writes = Vec::from_iter(self.history.iter().filter(|one| {
+            one.invoked.seq < restore.seq
+                && one.made_revision().is_some_and(|revision| revision <= restore.snapshot)
+                && self.lineage.contains(&limits, one)
+        }));
+        // If two histories have reached the snapshot's revision, it is of the last one before the file.
+        let saved_at = self.saved_at.get(&restore.snapshot).copied().unwrap_or(restore.seq);
+        let saved = writes.iter().filter(|one| one.invoked.seq < saved_at);
+        let newest = saved.max_by_key(|one| one.revision()).and_then(|one| one.returned.as_ref());
+        let end = newest.map_or(saved_at, |(answered, _)| answered.seq);
+        let mut revisions = BTreeSet::new();
+        writes.reverse();
+        writes
+            .retain(|one| one.invoked.seq > end || !revisions.insert(one.revision().unwrap_or(0)));
+        writes
     }
 
     /// Returns the writes of a cluster that are above its `last_revision`, or after whose answer a
@@ -205,7 +233,15 @@ impl Check for LostWrites {
         self.lineage.observe(numbered, &self.history);
         self.other_clients.observe(numbered);
         match &numbered.event {
-            Event::RunStarted { .. } => self.missing.clear(),
+            Event::RunStarted { .. } => {
+                self.missing.clear();
+                self.saved_at.clear();
+            }
+            Event::Snapshots(files) => {
+                for file in files {
+                    self.saved_at.entry(file.revision).or_insert(numbered.seq);
+                }
+            }
             Event::Drill(_) => self.is_drill = true,
             Event::Process {
                 member,

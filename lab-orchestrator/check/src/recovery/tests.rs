@@ -52,6 +52,35 @@ fn empty_disks_lose_all_writes_although_the_cluster_keeps_its_id() {
 }
 
 #[test]
+fn a_restore_loses_the_writes_of_a_start_on_empty_disks() {
+    let emptied = two_members().down(1).down(2).up(&[1, 2]).put(4, 1, "k", "new").ok(4, 2, None);
+    let restored = |cluster: u64, revision: i64| {
+        let script = emptied.clone().down(1).down(2).up(&[1, 2]);
+        script.restored(1, (21, cluster), revision).restored(2, (22, cluster), revision)
+    };
+    // With the old token, and with a new one.
+    for cluster in [1, 2] {
+        lost(0, restored(cluster, 4), Invalid, "1 of 4 acknowledged writes are lost: operation 4");
+    }
+    // The snapshot is one of the emptied cluster.
+    lost(0, restored(1, 2), Invalid, "3 of 4 acknowledged writes are lost: operation 1");
+}
+
+#[test]
+fn an_unused_restore_can_be_repeated_with_a_better_file_and_the_same_token() {
+    let led = || Status { leader: Some(MemberId(22)), ..Status::default_at(0) };
+    let again = |script: Script| {
+        let script = script.down(1).down(2).up(&[1, 2]);
+        let script = script.restored(1, (21, 2), 4).restored(2, (22, 2), 4).status(2, led());
+        script.put(5, 2, "x", "y").answered_by(5, 2).ok(5, 5, None)
+    };
+    let first = restored().status(2, led());
+    lost(0, again(first.clone()), Valid, "none of 4");
+    let used = first.put(4, 2, "w", "v").answered_by(4, 2).ok(4, 4, None);
+    lost(0, again(used), Invalid, "1 of 5");
+}
+
+#[test]
 fn after_a_failure_the_loss_is_unknown_until_a_member_answers() {
     for wiped in [true, false] {
         let ended = lab_protocol::Ended::Signal { number: 9 };

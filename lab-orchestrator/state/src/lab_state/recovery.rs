@@ -66,6 +66,9 @@ pub struct ClusterRecord {
     ranges: Vec<(i64, i64)>,
     /// Ranges below this revision were dropped. 0 if no range was dropped.
     known_from: i64,
+    /// Number of writes whose revision another write had before, as after a start on empty disks. A
+    /// snapshot has only one of the two.
+    reused: u64,
     /// The newest acknowledged writes, ascending by revision.
     newest: Vec<AcknowledgedWrite>,
     /// The newest acknowledged revision of each 0.1 s interval, ascending by interval.
@@ -170,7 +173,7 @@ impl ClusterHistory {
         self.saved.iter()
     }
 
-    /// Returns the acknowledged writes of a cluster above a revision.
+    /// Returns the acknowledged writes of a cluster that a snapshot with this revision lacks.
     pub fn writes_after(&self, cluster: ClusterId, revision: i64) -> WriteLoss {
         self.cluster(cluster).map_or(
             WriteLoss { count: 0, at_least: false, newest: Vec::new(), span_micros: None },
@@ -264,6 +267,7 @@ impl ClusterHistory {
                 restored: None,
                 ranges: Vec::new(),
                 known_from: 0,
+                reused: 0,
                 newest: Vec::new(),
                 newest_by_time: Vec::new(),
             });
@@ -336,7 +340,7 @@ impl ClusterRecord {
         // The first range that ends at `revision - 1` or later.
         let index = self.ranges.partition_point(|(_, last)| last + 1 < revision);
         match self.ranges.get_mut(index) {
-            Some((first, last)) if *first <= revision && revision <= *last => return,
+            Some((first, last)) if *first <= revision && revision <= *last => self.reused += 1,
             Some((_, last)) if *last + 1 == revision => {
                 *last = revision;
                 let next = self.ranges.get(index + 1).copied();
@@ -366,7 +370,7 @@ impl ClusterRecord {
             (first * BUCKET_MICROS, (last + 1) * BUCKET_MICROS)
         });
         WriteLoss {
-            count: u64::try_from(count).unwrap_or(0),
+            count: u64::try_from(count).unwrap_or(0) + self.reused,
             at_least: revision + 1 < self.known_from,
             newest,
             span_micros,
@@ -450,6 +454,16 @@ mod tests {
             let id = MemberId(cluster.0 * 10 + u64::from(no));
             apply(state, 0, Event::Identified { member: MemberNo(no), id, cluster });
         }
+    }
+
+    #[test]
+    fn a_snapshot_has_only_one_write_of_each_revision() {
+        let mut state = LabState::default();
+        identified(&mut state, OLD);
+        for (op, revision) in (1..).zip([2, 3, 4, 5, 2, 3]) {
+            write(&mut state, op, revision, None);
+        }
+        assert_eq!(state.recovery.writes_after(OLD, 4).count, 3);
     }
 
     #[test]
