@@ -154,7 +154,17 @@ fn entry(line: usize, mut value: Edn<'_>) -> Result<Option<Entry<'_>>, InputErro
         f: function_name(line, &f)?,
         key: take("key").filter(|key| *key != Edn::Nil),
         value,
+        time: ["time", "index"].into_iter().filter_map(take).find_map(comparable_time),
     }))
+}
+
+/// Returns a time in a form in which whole numbers and fractions can be compared.
+fn comparable_time(time: Edn<'_>) -> Option<Edn<'_>> {
+    match time {
+        Edn::Nil => None,
+        Edn::Int(number) => Some(Edn::Double((number as f64).into())),
+        _ => Some(time),
+    }
 }
 
 /// Returns whether a process with this name injects faults, and so is no client.

@@ -17,6 +17,8 @@ pub(crate) struct Entry<'a> {
     /// The key, if it has a field of its own.
     pub(crate) key: Option<Edn<'a>>,
     pub(crate) value: Edn<'a>,
+    /// Its `:time`, or else its `:index`.
+    pub(crate) time: Option<Edn<'a>>,
 }
 
 /// The type of an entry: the progress of its operation.

@@ -54,7 +54,36 @@ pub fn judge(name: &str, text: &str) -> Result<Verdict, InputError> {
     let is_log = log::is_log(text);
     let plain = if is_log { log::operations(text)? } else { text::plain_edn(text, 1)? };
     let entries = if is_log { log::entries(&plain)? } else { edn::entries(&plain)? };
-    Ok(Verdict::of(name, vec![check(&entries)?]))
+    Ok(Verdict::of(name, vec![check_in_both_orders(entries)?]))
+}
+
+/// Judges the entries in the order of their lines, and also in that of their times if it differs.
+///
+/// Either can be the true one: files can have been joined, and clients can have different clocks.
+fn check_in_both_orders(mut entries: Vec<Entry<'_>>) -> Result<CheckResult, InputError> {
+    let by_lines = check(&entries)?;
+    // An entry without a time stays behind the one before it.
+    for position in 1..entries.len() {
+        if entries[position].time.is_none() {
+            entries[position].time = entries[position - 1].time.clone();
+        }
+    }
+    let Some([earlier, later]) = entries.windows(2).find(|pair| pair[0].time > pair[1].time) else {
+        return Ok(by_lines);
+    };
+    let (earlier, later) = (earlier.line, later.line);
+    entries.sort_by(|one, other| one.time.cmp(&other.time));
+    // After an error, the times are those of no clock: an operation ends before it begins.
+    if !check(&entries).is_ok_and(|by_times| by_times.judgement != by_lines.judgement) {
+        return Ok(by_lines);
+    }
+    let because = format!(
+        "line {later} has a lower `time` or `index` than line {earlier}, and the result depends on \
+         the order. If all clients had one clock, sort the entries by it. If the order of the lines \
+         is the true one, remove these fields"
+    );
+    let evidence = vec![earlier as u64, later as u64];
+    Ok(CheckResult { judgement: Judgement::Unknown, because, evidence, ..by_lines })
 }
 
 /// Judges a history without revisions. The kind of its objects decides the check.

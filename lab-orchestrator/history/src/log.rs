@@ -84,5 +84,5 @@ fn entry(line: usize, text: &str) -> Result<Entry<'_>, InputError> {
     let entry_type = read_type(line, &next("type")?)?;
     let f = function_name(line, &next("function")?)?;
     let value = next("value")?;
-    Ok(Entry { line, process: process.to_string(), entry_type, f, key: None, value })
+    Ok(Entry { line, process: process.to_string(), entry_type, f, key: None, value, time: None })
 }

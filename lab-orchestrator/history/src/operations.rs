@@ -99,7 +99,15 @@ impl<'a> Operations<'a> {
             let (key, argument) = key_and_value(invocation)?;
             let end = match completion {
                 Some(entry) if entry.entry_type == EntryType::Ok => {
-                    End::Ok(key_and_value(entry)?.1)
+                    let (last_key, value) = key_and_value(entry)?;
+                    if last_key != key && *last_key != NO_KEY {
+                        let cause = format!(
+                            "the operation of line {} has the key {key}, but ends with {last_key}",
+                            invocation.line
+                        );
+                        return Err(InputError::at(entry.line, cause));
+                    }
+                    End::Ok(value)
                 }
                 Some(entry) if entry.entry_type == EntryType::Fail => End::Fail,
                 _ => End::Unknown,

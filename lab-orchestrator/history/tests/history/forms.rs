@@ -355,3 +355,25 @@ fn a_wrong_order_of_two_additions_names_the_read_that_shows_it() {
         {:process 2, :type :ok, :f :read, :value #{2}}";
     check(text, Invalid, "before the first according to :read #{2}", &[1, 2, 3, 4, 5, 6]);
 }
+
+#[test]
+fn joined_files_get_no_verdict_that_their_times_contradict() {
+    let history = |read: &str| {
+        format!(
+            "{{:time 50 :process 1 :type :invoke :f :read :value nil}}
+             {{:time 60.5 :process 1 :type :ok :f :read :value {read}}}
+             {{:time 10.5 :process 0 :type :invoke :f :write :value 1}}
+             {{:time 20 :process 0 :type :ok :f :write :value 1}}"
+        )
+    };
+    for text in [history("nil"), history("1"), history("1").replace(":time", ":index")] {
+        check(&text, Unknown, "line 3 has a lower `time` or `index` than line 2", &[2, 3]);
+    }
+    // The two orders agree.
+    check(&history("nil").replace(":time 20", ":time 70"), Valid, "1 writes", &[]);
+}
+
+#[test]
+fn an_operation_must_end_with_its_own_key() {
+    check_error("0 :invoke :read [1 nil]\n0 :ok :read [2 nil]", "has the key 1, but ends with 2");
+}
