@@ -20,6 +20,7 @@ use std::io;
 use std::time::Duration;
 
 use clap::builder::styling::{AnsiColor, Styles};
+use clap::builder::{BoolishValueParser, ValueParser};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgAction, Args, Command, CommandFactory as _, FromArgMatches as _, Parser};
@@ -223,6 +224,12 @@ fn with_go_flag_rules(command: Command) -> Command {
             .hide_default_value(true)
             .hide_possible_values(true),
         _ => arg,
+    });
+    // Go also accepts `0`, `1`, `t`, `f` and capitals.
+    let go_bool = ValueParser::new(BoolishValueParser::new());
+    command = command.mut_args(|arg| match arg.get_value_parser().type_id() == go_bool.type_id() {
+        true => arg.value_parser(go_bool.clone()),
+        false => arg,
     });
     let names: Vec<_> =
         command.get_subcommands().map(|subcommand| subcommand.get_name().to_owned()).collect();
@@ -473,5 +480,15 @@ mod tests {
             1,
             "invalid argument \"x\" for \"--command-timeout\" flag: time: invalid duration \"x\"",
         );
+    }
+
+    #[test]
+    fn a_switch_takes_the_spellings_of_go() {
+        for (value, expected) in [("0", false), ("F", false), ("1", true), ("True", true)] {
+            let line = ["raft-ctl", "get", "a", &format!("--prefix={value}")];
+            let matches = parser().try_get_matches_from(line).expect("a valid line");
+            let get = matches.subcommand_matches("get").expect("the subcommand");
+            assert_eq!(get.get_flag("prefix"), expected, "{value}");
+        }
     }
 }
