@@ -44,21 +44,22 @@ use crate::{Check, Finding, Violation, convergence, seconds};
 #[derive(Clone, Debug)]
 pub struct Voters {
     exactly: usize,
+    with: BTreeSet<MemberNo>,
     without: BTreeSet<MemberNo>,
     cluster: Cluster,
 }
 
 impl Voters {
-    /// Takes the expected number of voters, and the members that must not be voters.
+    /// Takes the expected number of voters, and the members that must or must not be voters.
     pub fn new(expected: &VotersAtEnd) -> Self {
-        let VotersAtEnd { exactly, without } = expected;
-        let unwanted = without.iter().filter_map(|target| match target {
+        let VotersAtEnd { exactly, with, without } = expected;
+        let member = |target: &Target| match target {
             Target::Member(member) => Some(*member),
             // Other targets are refused when the scenario file is read.
             _ => None,
-        });
-        let (exactly, without) = (*exactly as usize, unwanted.collect());
-        Self { exactly, without, cluster: Cluster::default() }
+        };
+        let [with, without] = [with, without].map(|list| list.iter().filter_map(member).collect());
+        Self { exactly: *exactly as usize, with, without, cluster: Cluster::default() }
     }
 }
 
@@ -77,6 +78,7 @@ impl Check for Voters {
         let reporting = voters.iter().filter(|(_, member)| convergence::has_current_status(member));
         let running = reporting.filter_map(|(_, member)| member.id).collect::<BTreeSet<_>>().len();
         let unwanted = voters.iter().find(|(no, _)| self.without.contains(no));
+        let missing = self.with.iter().find(|no| voters.iter().all(|(voter, _)| voter != *no));
         let silent = voters.iter().find(|(_, member)| {
             matches!(member.process, Process::Up { .. }) && !convergence::has_current_status(member)
         });
@@ -91,6 +93,8 @@ impl Check for Voters {
             Finding::unknown(format!("{no} runs and has reported nothing since it started"))
         } else if running < count {
             Finding::invalid(format!("of {count} members with a vote {running} run"), [])
+        } else if let Some(no) = missing {
+            Finding::invalid(format!("{no} is not among the voters"), [])
         } else {
             Finding::valid(format!("{count} members have a vote, and all run"))
         };
@@ -455,7 +459,16 @@ mod tests {
 
     fn voters(exactly: u32, without: &[u8]) -> Voters {
         let without = without.iter().map(|no| Target::Member(MemberNo(*no))).collect();
-        Voters::new(&VotersAtEnd { exactly, without })
+        Voters::new(&VotersAtEnd { exactly, with: Vec::new(), without })
+    }
+
+    #[test]
+    fn a_named_member_must_be_a_voter() {
+        for (no, judgement, words) in [(3, Valid, "all run"), (4, Invalid, "m4 is not among")] {
+            let with = vec![Target::Member(MemberNo(no))];
+            let mut voters = Voters::new(&VotersAtEnd { exactly: 3, with, without: Vec::new() });
+            check(&mut voters, three_voters(), judgement, words);
+        }
     }
 
     #[test]

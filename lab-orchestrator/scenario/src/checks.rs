@@ -67,6 +67,9 @@ pub struct BootstrapSteps {
 pub struct VotersAtEnd {
     /// Number of voters.
     pub exactly: u32,
+    /// Members that must be voters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with: Vec<Target>,
     /// Members that must not be voters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<Target>,
@@ -216,7 +219,7 @@ checks! {
     /// After the first total loss, the cluster was restored from the last good backup, and the lab reported
     /// it. It is unknown unless the run has also damaged a backup.
     backups_bound_loss: AtLeast = "{ at_least = 1 }",
-    /// At the end the cluster has this number of voters, and all of them run.
+    /// At the end the cluster has this number of voters, all running; `with` and `without` name members.
     voters: VotersAtEnd = "{ exactly = 3 }",
     /// From the moment when the cluster could first tolerate this number of failures, it always
     /// could. A link that delays by less than 0.5ET, or loses only some messages, counts as working.

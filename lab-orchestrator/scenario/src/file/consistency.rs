@@ -134,7 +134,7 @@ fn check_cluster(cluster: &ClusterSettings, names: &Names, found: &mut Complaint
 
 /// Checks the parameters of the checks, for this number of steps.
 fn check_parameters(checks: &Checks, steps: usize, found: &mut Complaints) {
-    for voter in checks.voters.iter().flat_map(|voters| &voters.without) {
+    for voter in checks.voters.iter().flat_map(|voters| voters.with.iter().chain(&voters.without)) {
         if !matches!(voter, Target::Member(_)) {
             found.add(voter, "voters are named m1 to m9");
         }

@@ -39,7 +39,7 @@ fn a_wrong_number_of_voters_is_found() {
                 lab.run(12);
             }
         }
-        Some((Voters::new(&VotersAtEnd { exactly, without }), lab.journal()))
+        Some((Voters::new(&VotersAtEnd { exactly, with: Vec::new(), without }), lab.journal()))
     });
 }
 
