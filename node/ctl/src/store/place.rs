@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use node_recover::archive::{Archive, CHAIN_PREFIX, LocalFile};
+use node_recover::archive::{Archive, BackupName, CHAIN_PREFIX, LocalFile};
 use node_recover::{At as _, Meter, Result, refuse};
 use node_restore::files::{Files as _, Readers, RealFiles};
 use tempfile::NamedTempFile;
@@ -26,6 +26,23 @@ pub(crate) struct Store {
 }
 
 impl Store {
+    /// Returns the names of all files, with the suffix of encrypted ones.
+    fn stored_names(&self) -> Result<Vec<String>> {
+        match &self.bucket {
+            Some(bucket) => bucket.list().at(self.path.display()),
+            None => list_directory(&self.path).at(self.path.display()),
+        }
+    }
+
+    /// Whether the place has both encrypted and plain snapshots.
+    pub(crate) fn is_partly_encrypted(&self) -> Result<bool> {
+        let names = self.stored_names()?;
+        let has = |suffix: &str| {
+            names.iter().any(|name| name.strip_suffix(suffix).and_then(BackupName::parse).is_some())
+        };
+        Ok(has(SUFFIX) && has(""))
+    }
+
     pub(crate) fn is_remote(path: &Path) -> bool {
         path.to_string_lossy().contains("://")
     }
@@ -122,10 +139,7 @@ fn list_directory(dir: &Path) -> io::Result<Vec<String>> {
 
 impl Archive for Store {
     fn list(&self) -> Result<Vec<String>> {
-        let names = match &self.bucket {
-            Some(bucket) => bucket.list().at(self.path.display())?,
-            None => list_directory(&self.path).at(self.path.display())?,
-        };
+        let names = self.stored_names()?;
         Ok(names.iter().map(|name| name.strip_suffix(SUFFIX).unwrap_or(name).to_owned()).collect())
     }
 

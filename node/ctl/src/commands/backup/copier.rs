@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use node_recover::archive::{Archive as _, BackupName, Catalog, ChainFile};
@@ -34,6 +34,7 @@ pub(super) struct Copier {
     meter: Meter,
     /// The first snapshot in the place that another directory has copied there.
     foreign: OnceLock<String>,
+    encryption_check: Once,
 }
 
 impl Copier {
@@ -64,6 +65,7 @@ impl Copier {
             keep,
             meter,
             foreign: OnceLock::new(),
+            encryption_check: Once::new(),
         })))
     }
 
@@ -182,7 +184,10 @@ impl Copier {
         let missing = local.snapshots.iter().rev().filter(|it| !remote.snapshots.contains(it));
         for name in missing.map(BackupName::to_string) {
             match self.open_snapshot(&name) {
-                Ok(file) => self.copy(to, &name, file)?,
+                Ok(file) => {
+                    self.copy(to, &name, file)?;
+                    self.encryption_check.call_once(|| warn_of_plain_copies(to));
+                }
                 Err(error) => damaged = Err(error),
             }
         }
@@ -208,6 +213,18 @@ impl Copier {
         names.iter().try_for_each(|name| {
             self.meter.add(0).at(to.describe(name)).and_then(|()| to.remove(name))
         })
+    }
+}
+
+/// Warns if `--encrypt-to` was forgotten, or was added later.
+fn warn_of_plain_copies(to: &Store) {
+    // A place that fails is reported by the next copy.
+    if to.is_partly_encrypted().unwrap_or(false) {
+        print_error(&format!(
+            "Warning: only some copies in {} are encrypted. Give --encrypt-to to every run, and \
+             remove the files without .age that you do not need",
+            to.describe("")
+        ));
     }
 }
 
