@@ -55,8 +55,9 @@ pub(crate) struct Lineage {
     /// The cluster that wrote the newest row of a restored cluster's snapshot, known after a
     /// read-back, with the revision of that row.
     parents: BTreeMap<ClusterId, (ClusterId, i64)>,
-    /// The cluster that ran when the lab first saw a snapshot file, by the file's revision.
-    saved_in: BTreeMap<i64, ClusterId>,
+    /// The event that first showed a snapshot file and the cluster that ran then, by the file's
+    /// revision.
+    saved: BTreeMap<i64, (u64, ClusterId)>,
     /// Members whose process runs and has reported its cluster since it started.
     running: BTreeSet<MemberNo>,
     /// The start event of each member's current process.
@@ -76,7 +77,7 @@ impl Lineage {
                 let (snapshot, began_at) = (*revision, *began_at);
                 let seq = self.process_started.get(member).copied().unwrap_or(numbered.seq);
                 let previous = self.clusters.last().copied();
-                let saved_in = self.saved_in.get(&snapshot).copied();
+                let saved_in = self.saved.get(&snapshot).map(|(_, cluster)| *cluster);
                 let point =
                     RestorePoint { snapshot, began_at, seq, has_joined: false, previous, saved_in };
                 self.joining.push((*member, *cluster, point));
@@ -85,7 +86,7 @@ impl Lineage {
             Event::Snapshots(files) => {
                 let Some(current) = self.current() else { return };
                 for file in files {
-                    self.saved_in.entry(file.revision).or_insert(current);
+                    self.saved.entry(file.revision).or_insert((numbered.seq, current));
                 }
             }
             Event::Status { member, status } if status.leader.is_some() => {
@@ -211,6 +212,11 @@ impl Lineage {
     /// The snapshot from which a cluster started, if it was restored.
     pub(crate) fn restore_point(&self, cluster: ClusterId) -> Option<RestorePoint> {
         self.restored.get(&cluster).copied()
+    }
+
+    /// The event that first showed a snapshot file with this revision.
+    pub(crate) fn saved_at(&self, revision: i64) -> Option<u64> {
+        self.saved.get(&revision).map(|(seq, _)| *seq)
     }
 
     /// The cluster from which another one was restored. It is the cluster that wrote the newest row

@@ -109,6 +109,13 @@ impl OtherClients {
         all
     }
 
+    /// The changes of one cluster that no answer of this cluster explains. For a restored cluster
+    /// with a new id, these include the history in its snapshot.
+    pub(crate) fn reported_for(&self, cluster: ClusterId) -> impl Iterator<Item = &WatchEvent> {
+        let changes = self.clusters.get(&cluster).into_iter().flat_map(ClusterChanges::changes);
+        changes.flat_map(|(_, _, changes)| changes)
+    }
+
     /// The changes of a run with a single cluster.
     pub(crate) fn all_changes(&self) -> ClusterChanges {
         self.within(&self.clusters.keys().map(|cluster| (*cluster, i64::MAX)).collect())

@@ -33,6 +33,7 @@
 //! - *unknown* if nothing was restored, or too little was written.
 
 mod lost_writes;
+mod snapshot_rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 

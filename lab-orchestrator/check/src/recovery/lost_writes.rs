@@ -3,7 +3,7 @@
 //! A write is lost if:
 //! - it is newer than the snapshot of a restore, or belongs to a cluster that was given up;
 //! - the cluster's revision went back below it, as after a start with empty disks;
-//! - the snapshot of a restore has another write at its revision;
+//! - the snapshot of a restore has another write at its revision, or at an earlier one;
 //! - in a drill, a large deletion has removed its key; or
 //! - the last read-back of every member lacks it.
 //!
@@ -19,6 +19,7 @@ use lab_protocol::{
 };
 use lab_scenario::{OnlyTheLab, Scenario};
 
+use super::snapshot_rows::SnapshotRows;
 use crate::absent_puts::{Absence, absent_puts};
 use crate::history::{History, Operation};
 use crate::lineage::Lineage;
@@ -45,10 +46,8 @@ pub struct LostWrites {
     /// Whether a disk may have been lost, and no member has answered since. No event shows an `rm`,
     /// so this holds for each member that is down before the read-back.
     is_silent_since_failure: bool,
-    /// The writes that each member has lacked in the last read-back since its start.
-    missing: BTreeMap<MemberNo, Vec<OpId>>,
-    /// The event that first showed a snapshot file, by the revision of the file.
-    saved_at: BTreeMap<i64, u64>,
+    /// The last read-back of each member since its start, with the writes that it has lacked.
+    read_backs: BTreeMap<MemberNo, (ReadBack, Vec<OpId>)>,
 }
 
 impl LostWrites {
@@ -62,8 +61,7 @@ impl LostWrites {
             is_drill: false,
             is_player_alone: false,
             is_silent_since_failure: false,
-            missing: BTreeMap::new(),
-            saved_at: BTreeMap::new(),
+            read_backs: BTreeMap::new(),
         }
     }
 
@@ -82,47 +80,65 @@ impl LostWrites {
 
     /// The part of [`Self::count`] that restores and new clusters have lost.
     pub(crate) fn count_by_restores(&self) -> usize {
-        let Some(cluster) = self.lineage.current() else { return 0 };
-        self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)).count()
-            + self.displaced(cluster).len()
+        self.lineage.current().map_or(0, |cluster| self.dropped_by_restores(cluster).len())
     }
 
     /// The lost writes, ordered by revision.
     fn lost(&self) -> Vec<&Operation> {
         let Some(cluster) = self.lineage.current() else { return Vec::new() };
-        let is_of_cluster = |member: MemberNo| self.lineage.of_member(member) == Some(cluster);
-        let reads = self.missing.iter().filter(|(member, _)| is_of_cluster(**member));
+        let reads = self.read_backs_of(cluster);
         let mut lost = match reads.map(|(_, missing)| missing).min_by_key(|missing| missing.len()) {
             Some(missing) => missing.iter().filter_map(|op| self.history.get(*op)).collect(),
             None => self.taken_back(cluster, i64::MAX),
         };
-        lost.extend(self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)));
-        lost.extend(self.displaced(cluster));
+        lost.extend(self.dropped_by_restores(cluster));
         lost.sort_by_key(|operation| (operation.revision(), operation.op));
         lost.dedup_by_key(|operation| operation.op);
         lost
     }
 
-    /// Returns the writes that the snapshot of a restored cluster lacks, although it has their
-    /// revisions. Members on empty disks have used these revisions again, under the same cluster id.
-    fn displaced(&self, cluster: ClusterId) -> Vec<&Operation> {
-        let Some(restore) = self.lineage.restore_point(cluster) else { return Vec::new() };
+    fn read_backs_of(&self, cluster: ClusterId) -> impl Iterator<Item = &(ReadBack, Vec<OpId>)> {
+        let reads = self.read_backs.values();
+        reads.filter(move |(read, _)| self.lineage.of_member(read.member) == Some(cluster))
+    }
+
+    /// Returns the writes that a cluster lacks because it was restored or began anew. Revisions and
+    /// times give the first answer. The rows that the cluster has shown then correct it.
+    fn dropped_by_restores(&self, cluster: ClusterId) -> Vec<&Operation> {
+        let mut rows = SnapshotRows::of(cluster, &self.lineage, &self.history, &self.other_clients);
+        self.read_backs_of(cluster).for_each(|(read, _)| rows.add_read_back(read));
+        let (expected, mut dropped) = self.expected_and_displaced(cluster);
+        dropped.extend(self.lineage.lost(cluster, &self.history).filter(|one| wrote(one)));
+        // Two histories that differ at one revision never meet again.
+        let replaced = expected.iter().filter(|write| rows.has(write) == Some(false));
+        if let Some(first) = replaced.filter_map(|write| write.revision()).min() {
+            dropped.extend(expected.iter().filter(|write| write.revision() >= Some(first)));
+        }
+        dropped.retain(|write| rows.has(write) != Some(true));
+        dropped
+    }
+
+    /// Divides the writes whose revisions the snapshot of a restored cluster has. It should have the
+    /// first ones. It lacks the others, because members on empty disks have used their revisions
+    /// again, under the same cluster id.
+    fn expected_and_displaced(&self, cluster: ClusterId) -> (Vec<&Operation>, Vec<&Operation>) {
+        let Some(restore) = self.lineage.restore_point(cluster) else { return Default::default() };
         let limits = self.lineage.revision_limits(cluster);
-        let mut writes = Vec::from_iter(self.history.iter().filter(|one| {
+        let writes = Vec::from_iter(self.history.iter().filter(|one| {
             one.invoked.seq < restore.seq
                 && one.made_revision().is_some_and(|revision| revision <= restore.snapshot)
                 && self.lineage.contains(&limits, one)
         }));
         // If two histories have reached the snapshot's revision, it is of the last one before the file.
-        let saved_at = self.saved_at.get(&restore.snapshot).copied().unwrap_or(restore.seq);
+        let saved_at = self.lineage.saved_at(restore.snapshot).unwrap_or(restore.seq);
         let saved = writes.iter().filter(|one| one.invoked.seq < saved_at);
         let newest = saved.max_by_key(|one| one.revision()).and_then(|one| one.returned.as_ref());
         let end = newest.map_or(saved_at, |(answered, _)| answered.seq);
         let mut revisions = BTreeSet::new();
-        writes.reverse();
-        writes
-            .retain(|one| one.invoked.seq > end || !revisions.insert(one.revision().unwrap_or(0)));
-        writes
+        let newest_first = writes.into_iter().rev();
+        newest_first.partition(|one| {
+            one.invoked.seq <= end && revisions.insert(one.revision().unwrap_or(0))
+        })
     }
 
     /// Returns the writes of a cluster that are above its `last_revision`, or after whose answer a
@@ -233,30 +249,23 @@ impl Check for LostWrites {
         self.lineage.observe(numbered, &self.history);
         self.other_clients.observe(numbered);
         match &numbered.event {
-            Event::RunStarted { .. } => {
-                self.missing.clear();
-                self.saved_at.clear();
-            }
-            Event::Snapshots(files) => {
-                for file in files {
-                    self.saved_at.entry(file.revision).or_insert(numbered.seq);
-                }
-            }
+            Event::RunStarted { .. } => self.read_backs.clear(),
             Event::Drill(_) => self.is_drill = true,
             Event::Process {
                 member,
                 process: process @ (Process::Up { .. } | Process::Down { wiped: true, .. }),
             } => {
                 self.is_silent_since_failure |= matches!(process, Process::Down { .. });
-                self.missing.remove(member);
+                self.read_backs.remove(member);
             }
             Event::Process { process: Process::Down { .. }, .. } => {
-                self.is_silent_since_failure |= self.missing.is_empty();
+                self.is_silent_since_failure |= self.read_backs.is_empty();
             }
             Event::Returned { outcome: Outcome::Ok(_), .. } => self.is_silent_since_failure = false,
             Event::ReadBack(read) if read.failed.is_empty() => {
                 self.is_silent_since_failure = false;
-                self.missing.insert(read.member, self.missing_in(read));
+                let missing = self.missing_in(read);
+                self.read_backs.insert(read.member, (ReadBack::clone(read), missing));
             }
             _ => {}
         }

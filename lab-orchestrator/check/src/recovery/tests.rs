@@ -66,6 +66,51 @@ fn a_restore_loses_the_writes_of_a_start_on_empty_disks() {
     lost(0, restored(1, 2), Invalid, "3 of 4 acknowledged writes are lost: operation 1");
 }
 
+/// Regression: only the snapshot's revision counted, so nothing seemed lost once the keys were written
+/// again.
+#[test]
+fn the_log_of_a_cut_off_leader_loses_the_writes_whose_revisions_it_has() {
+    // The snapshot has the unacknowledged put of x at revision 3, where the majority had j.
+    let script = two_members().put(4, 1, "x", "cut off").info(4).down(1).down(2).up(&[1, 2]);
+    let script = script.restored(1, (21, 2), 4).restored(2, (22, 2), 4);
+    let written_again = |script: Script, op| {
+        let script = script.put(op, 1, "j", "new").answered_by(op, 2).ok(op, 5, None);
+        script.put(op + 1, 1, "i", "new").answered_by(op + 1, 2).ok(op + 1, 6, None)
+    };
+    let both = "2 of 5 acknowledged writes are lost: operation 2 (put j";
+
+    let read = script.clone().get(5, 1, "x", false).answered_by(5, 2);
+    lost(0, written_again(read.ok(5, 4, Some(("cut off", 3))), 6), Invalid, both);
+
+    let rows = [("i", "new", 6), ("j", "new", 5), ("k", "one", 2), ("x", "cut off", 3)];
+    lost(0, written_again(script.clone(), 5).read_back(1, 6, &rows), Invalid, both);
+
+    lost(0, written_again(script, 5).then(history_of(2, &[("x", "cut off", 3)])), Invalid, both);
+}
+
+#[test]
+fn the_history_in_a_snapshot_shows_which_of_two_clusters_it_is_from() {
+    // Clusters 1 and 2 both have a revision 4. Cluster 3 overwrites it.
+    let script = restored().put(4, 1, "x", "old").answered_by(4, 2).ok(4, 4, None);
+    let script = script.down(1).down(2).up(&[1]).restored(1, (31, 3), 4);
+    let script = script.put(5, 1, "x", "new").answered_by(5, 3).ok(5, 5, None);
+    let of_first = script.clone().then(history_of(3, &[("i", "three", 4)]));
+    lost(1, of_first, Valid, "1 of 5 acknowledged writes are lost: operation 4 (put x");
+    let of_second = script.then(history_of(3, &[("x", "old", 4)]));
+    lost(1, of_second, Valid, "1 of 5 acknowledged writes are lost: operation 3 (put i");
+}
+
+/// The report of the lab's watch with these puts from the snapshot of a cluster.
+fn history_of(cluster: u64, puts: &[(&str, &str, i64)]) -> Event {
+    let unexplained = Vec::from_iter(puts.iter().map(|&(key, value, mod_revision)| {
+        let row = Row { key: key.into(), value: value.into(), mod_revision, ..Row::default() };
+        WatchEvent { kind: WatchEventKind::Put, row, prev: None }
+    }));
+    let cluster = ClusterId(cluster);
+    let seen = ChangesSeen { cluster, first: 2, last: 4, unexplained, compacted: None };
+    Event::ChangesSeen(seen.into())
+}
+
 #[test]
 fn an_unused_restore_can_be_repeated_with_a_better_file_and_the_same_token() {
     let led = || Status { leader: Some(MemberId(22)), ..Status::default_at(0) };
