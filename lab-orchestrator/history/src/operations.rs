@@ -79,7 +79,10 @@ impl<'a> Operations<'a> {
         let key_in_value = match kind {
             Kind::Lists => false,
             Kind::VersionedRegisters => !has_versions,
-            Kind::Registers | Kind::Locks | Kind::Sets => invocations().any(has_key_in_value),
+            Kind::Registers => {
+                invocations().any(has_key_in_value) || reads_a_key_alone(invocations())
+            }
+            Kind::Locks | Kind::Sets => invocations().any(has_key_in_value),
         };
         let key_and_value = |entry: &'a Entry<'a>| match (&entry.key, &entry.value) {
             (Some(key), value) => Ok((key, value)),
@@ -177,6 +180,15 @@ fn has_key_in_value(entry: &Entry<'_>) -> bool {
         "cas" => matches!(&pair[..], [_, Edn::Vector(_)]),
         _ => false,
     }
+}
+
+/// Returns whether a read has `[key]` beside writes of `[key value]`. Such a read is refused later.
+fn reads_a_key_alone<'a>(mut invocations: impl Iterator<Item = &'a Entry<'a>> + Clone) -> bool {
+    let is_read = |entry: &Entry<'_>| matches!(entry.f.as_str(), "read" | "get");
+    let has_one_part =
+        |entry: &Entry<'_>| matches!(&entry.value, Edn::Vector(parts) if parts.len() == 1);
+    invocations.clone().any(|entry| is_read(entry) && has_one_part(entry))
+        && invocations.all(|entry| is_read(entry) || pair(&entry.value).is_some())
 }
 
 impl Operation<'_> {

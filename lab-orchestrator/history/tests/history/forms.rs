@@ -377,3 +377,10 @@ fn joined_files_get_no_verdict_that_their_times_contradict() {
 fn an_operation_must_end_with_its_own_key() {
     check_error("0 :invoke :read [1 nil]\n0 :ok :read [2 nil]", "has the key 1, but ends with 2");
 }
+
+#[test]
+fn a_read_of_a_key_alone_does_not_make_one_register_of_all_keys() {
+    let text =
+        "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2]\n0 :ok :read [2 nil]";
+    check_error(text, "expected [key value] as in the other entries, found [2]");
+}
