@@ -54,10 +54,11 @@ impl LabPage {
 
     /// Starts a lab, opens its page, and waits until the page is ready.
     pub(crate) async fn open_page(environment: &Environment, arguments: &[&str]) -> Result<Self> {
-        let lab = Lab::start(&environment.program, arguments).await?;
+        // The browser starts first, because a lab skips its questions if no page connects in time.
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
         tab.set_appearance(Appearance::DESKTOP).await?;
+        let lab = Lab::start(&environment.program, arguments).await?;
         // Without `lab`, a lab that performs no scenario shows the start page.
         let has_scenario = arguments.iter().any(|word| ["--lesson", "--drill"].contains(word));
         tab.open(&format!("{}{}", lab.url, if has_scenario { "" } else { "&lab" })).await?;
