@@ -221,8 +221,8 @@ fn warn_of_plain_copies(to: &Store) {
     // A place that fails is reported by the next copy.
     if to.is_partly_encrypted().unwrap_or(false) {
         print_error(&format!(
-            "Warning: only some copies in {} are encrypted. Give --encrypt-to to every run, and \
-             remove the files without .age that you do not need",
+            "Warning: only some copies in {} are encrypted. Give --encrypt-to to every run. A \
+             restore can still need the plain files, so leave them until --keep removes them",
             to.describe("")
         ));
     }
