@@ -10,7 +10,7 @@
 //! `lost_writes` is *invalid* if these are more than allowed, and *unknown* if no write was
 //! acknowledged, or if no member has answered since a disk was or may have been lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
@@ -47,7 +47,7 @@ pub struct LostWrites {
     /// so this holds for each member that is down before the read-back.
     is_silent_since_failure: bool,
     /// The last read-back of each member since its start, with the writes that it has lacked.
-    read_backs: BTreeMap<MemberNo, (ReadBack, Vec<OpId>)>,
+    read_backs: Vec<(ReadBack, Vec<OpId>)>,
 }
 
 impl LostWrites {
@@ -61,7 +61,7 @@ impl LostWrites {
             is_drill: false,
             is_player_alone: false,
             is_silent_since_failure: false,
-            read_backs: BTreeMap::new(),
+            read_backs: Vec::new(),
         }
     }
 
@@ -97,8 +97,12 @@ impl LostWrites {
         lost
     }
 
+    fn forget_read_back(&mut self, member: MemberNo) {
+        self.read_backs.retain(|(read, _)| read.member != member);
+    }
+
     fn read_backs_of(&self, cluster: ClusterId) -> impl Iterator<Item = &(ReadBack, Vec<OpId>)> {
-        let reads = self.read_backs.values();
+        let reads = self.read_backs.iter();
         reads.filter(move |(read, _)| self.lineage.of_member(read.member) == Some(cluster))
     }
 
@@ -256,7 +260,7 @@ impl Check for LostWrites {
                 process: process @ (Process::Up { .. } | Process::Down { wiped: true, .. }),
             } => {
                 self.is_silent_since_failure |= matches!(process, Process::Down { .. });
-                self.read_backs.remove(member);
+                self.forget_read_back(*member);
             }
             Event::Process { process: Process::Down { .. }, .. } => {
                 self.is_silent_since_failure |= self.read_backs.is_empty();
@@ -265,7 +269,8 @@ impl Check for LostWrites {
             Event::ReadBack(read) if read.failed.is_empty() => {
                 self.is_silent_since_failure = false;
                 let missing = self.missing_in(read);
-                self.read_backs.insert(read.member, (ReadBack::clone(read), missing));
+                self.forget_read_back(read.member);
+                self.read_backs.push((ReadBack::clone(read), missing));
             }
             _ => {}
         }
