@@ -36,6 +36,9 @@ const LEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// Longest pause between two chains whose watch contradicts their first snapshot.
+const MAX_CONTRADICTION_PAUSE: Duration = Duration::from_secs(600);
+
 /// The watch counts as stuck if it is behind for so many checks without any progress.
 const STUCK_CHECKS: u32 = 30;
 
@@ -86,10 +89,12 @@ impl<'a> Recorder<'a> {
 
     /// Records until it is dropped. [`Self::write_rest`] must follow.
     pub(super) async fn run(&mut self) -> Infallible {
+        // Number of chains in a row whose watch has contradicted their first snapshot.
+        let mut contradictions = 0;
         loop {
             let Err(interruption) = Box::pin(self.record()).await;
             self.write_rest().await;
-            let revision = self.chain.get_mut().revision;
+            let Chain { revision, pieces, .. } = *self.chain.get_mut();
             match interruption {
                 Interruption::Error(why) => {
                     let text = format!("changes are not recorded; trying again: {why}");
@@ -100,6 +105,9 @@ impl<'a> Recorder<'a> {
                     self.shared.report("chainEnded", &text);
                     self.has_chain = false;
                     self.forget_snapshot_of_chain();
+                    let is_contradiction = why == ChainEnd::OtherChanges && pieces == 0;
+                    contradictions = if is_contradiction { contradictions + 1 } else { 0 };
+                    self.pause_after(contradictions).await;
                     if why == ChainEnd::OtherChanges {
                         self.announce_other_history();
                     }
@@ -108,6 +116,23 @@ impl<'a> Recorder<'a> {
             self.shared.context.client.disconnect().await;
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Waits if new chains keep ending at once. Each one takes a snapshot, so they could fill the disk.
+    async fn pause_after(&self, contradictions: u32) {
+        if contradictions < 2 {
+            return;
+        }
+        let pause = Duration::from_secs(4_u64.saturating_pow(contradictions));
+        let pause = pause.min(MAX_CONTRADICTION_PAUSE);
+        let text = format!(
+            "changes are not recorded, because the watch shows other keys than the snapshots. If \
+             --endpoints names a proxy with a namespace, name the members instead. Otherwise compare \
+             the members with `endpoint hashkv`. The next attempt is in {} s",
+            pause.as_secs()
+        );
+        self.shared.report_error(NOT_RECORDING, &text);
+        sleep(pause).await;
     }
 
     /// Keeps the next chain from beginning with a snapshot of the history that has just ended.
@@ -304,6 +329,7 @@ impl<'a> Recorder<'a> {
         let file = self.chain.borrow().next_piece(now());
         let count = self.chain.borrow().unwritten.len();
         let Chain { cluster, unwritten_bytes, .. } = *self.chain.borrow();
+        leases.add_changes(&self.chain.borrow().unwritten);
         // After an error the next piece has these leases. `confirm` reports a member that fails.
         timeout(LEASE_TIMEOUT, leases.update(&self.shared.context.client, cluster)).await.ok();
         if count == 0 && leases.notes.is_empty() {

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use etcd_api::etcdserverpb::lease_client::LeaseClient;
+use etcd_api::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use jiff::Timestamp;
 use rand::seq::IteratorRandom as _;
 use rustix::process::Signal;
-use testkit::wait_for;
+use testkit::{Process, free_ports, wait_for};
 
 use super::group::{Group, assert_has, edit, etcd, files, ours};
 use super::random_writes::RandomWrites;
@@ -125,6 +127,26 @@ async fn random_revisions_are_restored() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leases_and_users_are_restored_and_a_test_leaves_a_record() {
     leases_users_and_the_record(&ours()).await;
+}
+
+/// Regression: the recorder asked for an id only once, so the restored key expired too early.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_id_that_is_granted_again_is_restored_with_its_new_time_to_live() {
+    let group = Group::started(&ours(), 1, "").await;
+    let mut leases = LeaseClient::new(group.channel(1));
+    leases.lease_grant(LeaseGrantRequest { id: 8, ttl: 3000 }).await.unwrap();
+    let recorder = group.record("");
+    recorder.wait_for_output("new chain");
+    leases.lease_revoke(LeaseRevokeRequest { id: 8 }).await.unwrap();
+    leases.lease_grant(LeaseGrantRequest { id: 8, ttl: 5000 }).await.unwrap();
+    group.ctl("put key 1 --lease 8");
+    group.wait_until_recorded("backups").await;
+    // On a busy machine, the lease can be in a later piece than its key.
+    wait_for("the new time to live in a restored cluster", || {
+        let restored = group.restored(&ours(), "backups");
+        wait_for("a leader", || restored.run("get key").status.success());
+        restored.ctl("lease timetolive 8").contains("TTL(5000s)")
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -249,5 +271,24 @@ mod with_etcd {
     #[tokio::test(flavor = "multi_thread")]
     async fn leases_and_users_are_restored_and_a_test_leaves_a_record() {
         leases_users_and_the_record(&etcd()).await;
+    }
+
+    /// Regression: the recorder took a snapshot every second, and blamed a restore.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_proxy_with_a_namespace_is_named_as_the_cause_of_other_keys() {
+        let group = Group::started(&etcd(), 1, "").await;
+        group.put(1, "team/key", "1").await;
+        let port = free_ports(1)[0];
+        let _proxy = Process::start(
+            std::process::Command::new(etcd())
+                .args(["grpc-proxy", "start", "--namespace=team/"])
+                .arg(format!("--endpoints={}", group.url(1)))
+                .arg(format!("--listen-addr=127.0.0.1:{port}"))
+                .arg(format!("--advertise-client-url=127.0.0.1:{port}"))
+                .current_dir(group.path("")),
+        );
+        let proxy = format!("--endpoints 127.0.0.1:{port}");
+        wait_for("the proxy", || group.run(&format!("get key {proxy}")).status.success());
+        group.record(&proxy).wait_for_output("a proxy with a namespace");
     }
 }
