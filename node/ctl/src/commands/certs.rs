@@ -55,6 +55,13 @@ pub(crate) fn run(args: &Certs) -> Result<(), Failure> {
         let validity = if args.expired { Validity::expired() } else { Validity::days(args.days) };
         let spec = CertificateSpec { validity, ..spec.clone() };
         let issued = authority.issue(&spec).map_err(failed(&cert))?;
+        if cert.exists() && !args.revoke.contains(&spec.common_name) {
+            print_error(&format!(
+                "Warning: the old {} stays valid until it expires. If its key is not safe, put a copy of \
+                 the old certificate into this directory, and --revoke it by its new name.",
+                cert.display()
+            ));
+        }
         replace(&key, |path| write_private_file(path, &issued.key_pem))?;
         replace(&cert, |path| fs::write(path, &issued.certificate_pem))?;
         let hosts = spec.hosts.join(", ");

@@ -55,7 +55,7 @@ use crate::args::{
     plain_parser,
 };
 use crate::client::{Client, Timeout};
-use crate::failure::{Failure, code, error_text, print};
+use crate::failure::{Failure, code, error_text, is_terminal, print, print_error};
 #[cfg(feature = "program")]
 use crate::process::{RealMachine, tls_options};
 use crate::show::Style;
@@ -250,6 +250,16 @@ impl Context {
                 "failed to fetch endpoints from etcd cluster member list: {why}"
             ))
         })?;
+        // Scripts get exactly etcdctl's output.
+        if is_terminal(&io::stderr()) {
+            for member in response.members.iter().filter(|member| member.client_urls.is_empty()) {
+                print_error(&format!(
+                    "warning: member {:x} was added but has never started, so it is left out. As a \
+                     voter it counts as down: start it, or remove it",
+                    member.id
+                ));
+            }
+        }
         Ok(response.members.into_iter().flat_map(|member| member.client_urls).collect())
     }
 }

@@ -209,7 +209,12 @@ fn certs_keeps_keys_private_and_replaces_nothing_silently() {
     fs::remove_file(folder.path("certs/revoked.crl")).expect("a file");
     let printed = folder.run(raft_ctl(), "certs --revoke m3");
     assert!(printed.errors.contains("it has no earlier entries"), "{printed:?}");
-    folder.ctl("certs --revoke root --user root --replace");
+    let printed = folder.run(raft_ctl(), "certs --user root --replace");
+    assert!(printed.errors.contains("stays valid until it expires"), "{printed:?}");
+    fs::write(folder.path("certs/copy.crt"), &root).expect("a copy");
+    folder.ctl("certs --revoke copy");
+    let printed = folder.run(raft_ctl(), "certs --revoke root --user root --replace");
+    assert!(printed.out.contains("revoked root") && !printed.errors.contains("stays valid"));
     assert_ne!(folder.read("certs/root.crt"), root);
     assert_eq!(folder.read("certs/ca.crt"), ca);
     for name in names.iter().filter(|name| name.ends_with(".key")) {
