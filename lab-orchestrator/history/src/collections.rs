@@ -104,8 +104,17 @@ pub(crate) fn judge(operations: &Operations<'_>) -> Result<Finding, InputError> 
     let reads: usize = objects.values().map(|object| object.reads.len()).sum();
     let kind = if operations.kind == Kind::Sets { "sets" } else { "lists" };
     let counted = format!("{added} elements and {reads} reads of {} {kind}", objects.len());
-    Ok(if added == 0 || reads == 0 {
-        Finding::of(Judgement::Unknown, format!("{counted} do not show an order"))
+    let unread: usize = objects.values().map(|object| object.unread_elements(all)).sum();
+    let mut all_reads = objects.values().flat_map(|object| &object.reads);
+    Ok(if all_reads.all(|read| read.found.is_empty()) {
+        let because = format!("{counted} do not show an order, because no read found an element");
+        Finding::of(Judgement::Unknown, because)
+    } else if unread > 0 {
+        let because = format!(
+            "{counted} in one order; {unread} acknowledged elements are not checked, because no \
+             read of them began later"
+        );
+        Finding::of(Judgement::Valid, because)
     } else {
         Finding::of(Judgement::Valid, format!("{counted} in one order"))
     })
@@ -199,6 +208,15 @@ impl<'a> Object<'a> {
         } else {
             self.added.entry(element).or_default().push(operation);
         }
+    }
+
+    /// Counts the acknowledged elements that no read has found.
+    fn unread_elements(&self, all: &[Operation<'_>]) -> usize {
+        let longest = self.reads.iter().max_by_key(|read| read.found.len());
+        let found = BTreeSet::from_iter(longest.iter().flat_map(|read| &read.found));
+        let is_acknowledged = |adder: &usize| matches!(all[*adder].end, End::Ok(_));
+        let unread = self.added.iter().filter(|(element, _)| !found.contains(element));
+        unread.filter(|(_, adders)| adders.iter().any(is_acknowledged)).count()
     }
 
     /// Returns all versions that were read, from short to long, the empty one first.

@@ -234,7 +234,7 @@ impl Register<'_> {
         let mut possible = Vec::new();
         for value in values.iter().take(SHOWN) {
             let shown = value.as_deref().map_or("nil".into(), shortened);
-            possible.push(match self.writer(value.as_deref(), step.until) {
+            possible.push(match self.writer(value.as_deref(), step) {
                 Some(writer) => {
                     lines.extend(writer.lines());
                     format!("{shown} after {}", writer.describe())
@@ -253,7 +253,7 @@ impl Register<'_> {
         let found = found_value(step);
         let writes = |effect: &Effect| found.is_some() && new_value(effect) == found;
         let failed = self.failed.iter().find(|(failed, effect)| {
-            writes(effect) && failed.from < step.until && self.writer(found, step.until).is_none()
+            writes(effect) && failed.from < step.until && self.writer(found, step).is_none()
         });
         if let Some((failed, _)) = failed {
             lines.extend(failed.lines());
@@ -262,8 +262,8 @@ impl Register<'_> {
         Finding::with_lines(Judgement::Invalid, because, lines)
     }
 
-    /// Returns the last operation before `until` that may have written this value.
-    fn writer(&self, value: Option<&str>, until: usize) -> Option<&Operation<'_>> {
+    /// Returns the last operation before the end of `blocked` that may have written this value.
+    fn writer(&self, value: Option<&str>, blocked: &Step) -> Option<&Operation<'_>> {
         let can_write = |effect: &Effect| match effect {
             Effect::Write(new) | Effect::Cas(_, new) => new.as_deref() == value,
             Effect::Append(text) => value.is_some_and(|value| value.ends_with(text.as_str())),
@@ -275,7 +275,8 @@ impl Register<'_> {
             }),
             Effect::Read(_) => false,
         };
-        let mut before = self.steps.iter().rev().filter(|(_, step)| step.from < until);
+        let is_earlier = |step: &Step| step.from < blocked.until && step.from != blocked.from;
+        let mut before = self.steps.iter().rev().filter(|(_, step)| is_earlier(step));
         before.find(|(_, step)| can_write(&step.effect)).map(|(operation, _)| *operation)
     }
 }

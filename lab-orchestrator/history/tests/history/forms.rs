@@ -384,3 +384,19 @@ fn a_read_of_a_key_alone_does_not_make_one_register_of_all_keys() {
         "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2]\n0 :ok :read [2 nil]";
     check_error(text, "expected [key value] as in the other entries, found [2]");
 }
+
+#[test]
+fn elements_that_no_read_has_followed_are_not_called_complete() {
+    let read = |found: &str| format!("1 :invoke :read nil\n1 :ok :read {found}\n");
+    let add = |element: u8| format!("0 :invoke :add {element}\n0 :ok :add {element}\n");
+    check(&(read("#{}") + &add(1)), Unknown, "no read found an element", &[]);
+    let text = add(1) + &read("#{1}") + &add(2) + &add(3);
+    check(&text, Valid, "2 acknowledged elements are not checked", &[]);
+}
+
+#[test]
+fn a_second_holder_of_a_lock_is_shown_with_the_first() {
+    let acquire =
+        |client: u8| format!("{client} :invoke :acquire nil\n{client} :ok :acquire nil\n");
+    check(&(acquire(0) + &acquire(1)), Invalid, "after :acquire nil by client 0", &[1, 2, 3, 4]);
+}
