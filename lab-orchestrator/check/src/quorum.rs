@@ -119,9 +119,11 @@ impl Check for WritesStopWithoutQuorum {
                 format!("{operation} was sent and acknowledged while a majority was down"),
                 evidence.as_slice(),
             ),
-            None if self.attempts < self.at_least as usize => {
-                Finding::too_few(self.attempts, self.at_least, "writes sent without a majority")
-            }
+            None if self.attempts < self.at_least as usize => Finding::too_few(
+                self.attempts,
+                self.at_least,
+                "writes sent while a majority was down",
+            ),
             None => Finding::valid(format!(
                 "{} writes sent without a majority, none acknowledged",
                 self.attempts
