@@ -1,5 +1,6 @@
 //! Runs the command that was typed.
 
+use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -32,10 +33,12 @@ pub fn main(commit: Option<&str>) -> ExitCode {
     let command = arguments::read(commit);
     // Simulated members run in this process. They would only warn about the faults that the
     // scenario injects.
-    let default =
-        Targets::new().with_default(LevelFilter::WARN).with_target("node_core", LevelFilter::OFF);
+    let members = [("node_core", LevelFilter::OFF), ("node_service", LevelFilter::OFF)];
+    let default = Targets::new().with_default(LevelFilter::WARN).with_targets(members);
     let filter = std::env::var("RUST_LOG").ok().and_then(|text| text.parse().ok());
     let log = tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE);
+    // The default follows only `NO_COLOR`.
+    let log = if std::io::stderr().is_terminal() { log } else { log.with_ansi(false) };
     log.with_writer(std::io::stderr).finish().with(filter.unwrap_or(default)).init();
     match run(command) {
         Ok(code) => code,

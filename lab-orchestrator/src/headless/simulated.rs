@@ -129,7 +129,8 @@ fn perform(performance: &Performance, say: &mut (dyn FnMut(&str) + Send)) -> Res
         return Ok(performance.perform_puzzle(say));
     }
     let (began, seed) = (Instant::now(), *seed);
-    let settings = match LabSettings::of_scenario(scenario, seed) {
+    let checked = |settings: LabSettings| settings.check_flags().map(|()| settings);
+    let settings = match LabSettings::of_scenario(scenario, seed).and_then(checked) {
         Ok(settings) => settings,
         Err(why) => return Ok(report_without_run(name, scenario, seed, why.to_string())),
     };

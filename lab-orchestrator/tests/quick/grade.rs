@@ -43,9 +43,11 @@ fn a_drill_gets_its_points_and_a_test_for_each_check() {
 fn the_results_say_why_a_file_has_no_points() {
     let too_short = "title = 't'\nabout = 'a'\n[checks]\nacked_not_lost = { at_least = 1000 }\n\
                      [[step]]\nsay = 's'\ndo = ['put leader']\n";
+    let wrong_flag = format!("{too_short}[cluster]\nflags = ['--prevote=false']\n");
     for (mine, option, expected_code, why) in [
         ("title = 7", "--simulated", 3, "mine.toml:1:"),
         (too_short, "--simulated", 2, "Unknown: "),
+        (&wrong_flag, "--simulated", 2, "not defined: -prevote"),
         (too_short, "--node=./missing", 3, "the lab failed to"),
     ] {
         let (code, results) = grade(mine, &["mine.toml", option]);

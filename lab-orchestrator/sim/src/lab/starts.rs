@@ -57,16 +57,7 @@ impl SimulatedLab {
         member: MemberNo,
         last_flags: &[String],
     ) -> Result<(), SimulationError> {
-        let own = addresses(member);
-        let mut flags = self.settings.member_flags();
-        flags.extend([
-            format!("--name={member}"),
-            format!("--data-dir={}", self.data_dir(member).display()),
-            format!("--listen-client-urls={}", own.client_url),
-            format!("--advertise-client-urls={}", own.client_url),
-            format!("--listen-peer-urls={}", own.listen_peer_url),
-            format!("--initial-advertise-peer-urls={}", own.peer_url),
-        ]);
+        let mut flags = self.settings.member_flags(member, &self.data_dir(member));
         // The last value of a repeated flag counts.
         flags.extend_from_slice(last_flags);
         match Config::read(flags, std::iter::empty::<(String, String)>()) {
@@ -131,8 +122,21 @@ impl SimulatedLab {
 }
 
 impl LabSettings {
-    /// Returns the flags that all members get.
-    fn member_flags(&self) -> Vec<String> {
+    /// Checks that a member can read [`Self::flags`].
+    ///
+    /// # Errors
+    /// Every member would end at its start, with this message.
+    pub fn check_flags(&self) -> Result<(), SimulationError> {
+        let flags = self.member_flags(MemberNo(1), Path::new(DESK));
+        match Config::read(flags, std::iter::empty::<(String, String)>()) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(format!("the members refuse `flags` in [cluster]: {error}").into()),
+        }
+    }
+
+    /// Returns the flags of a member, except those that name its cluster.
+    fn member_flags(&self, member: MemberNo, data_dir: &Path) -> Vec<String> {
+        let own = addresses(member);
         let mut flags = vec![
             format!("--heartbeat-interval={}", self.heartbeat_millis),
             format!("--election-timeout={}", self.election_timeout_millis),
@@ -142,6 +146,14 @@ impl LabSettings {
             format!("--strict-reconfig-check={}", self.strict_reconfig_check),
         ];
         flags.extend_from_slice(&self.flags);
+        flags.extend([
+            format!("--name={member}"),
+            format!("--data-dir={}", data_dir.display()),
+            format!("--listen-client-urls={}", own.client_url),
+            format!("--advertise-client-urls={}", own.client_url),
+            format!("--listen-peer-urls={}", own.listen_peer_url),
+            format!("--initial-advertise-peer-urls={}", own.peer_url),
+        ]);
         flags
     }
 }
