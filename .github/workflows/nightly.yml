@@ -65,6 +65,23 @@ jobs:
           PROPTEST_RNG_SEED: ${{ github.run_id }}
           PROPTEST_CASES: 1000
 
+  # `cargo install` builds one package. In the workspace, others can supply a feature that it lacks.
+  single-packages:
+    name: Each program by itself
+    timeout-minutes: 60
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo check --locked -p raft-ctl
+      - run: cargo check --locked -p raft-node
+      - run: cargo check --locked -p raft-node --features training
+      - run: cargo check --locked -p raft-lab
+      - run: cargo check --locked -p raftlab
+
   advisories:
     timeout-minutes: 15
     runs-on: ubuntu-latest
