@@ -331,6 +331,8 @@ impl ShortDeadlineEndsUnknown {
                     unknown += 1;
                     false
                 }
+                // On a busy machine, connecting can take longer than a short deadline.
+                Some((_, outcome)) if outcome.is_unconnected() => false,
                 Some((_, Outcome::Fail { .. })) => !put.may_be_unsent(&self.gaps),
                 // A busy client can notice its deadline after the answer.
                 Some((_, Outcome::Ok(_) | Outcome::Txn(_))) => put.acknowledged_without_leader(),
@@ -471,5 +473,15 @@ mod tests {
         check(&mut ShortDeadlineEndsUnknown::new(1), over, Invalid, "failed: refused");
         let long_deadline = put_to_m2(leader_dies(), 1, 9_000).wait(900).leads(2, 3).ok(1, 5, None);
         check(&mut ShortDeadlineEndsUnknown::new(1), long_deadline, Unknown, "0 puts");
+    }
+
+    #[test]
+    fn a_write_whose_client_was_still_connecting_is_not_judged() {
+        let both = put_to_m2(put_to_m2(leader_dies(), 1, 200), 2, 200).wait(250);
+        // The text is that of stored recordings.
+        let ended = both.fail_with(1, "no member was reached in time").info(2);
+        let elected = ended.wait(700).leads(2, 3);
+        check(&mut ShortDeadlineEndsUnknown::new(1), elected.clone(), Valid, "all 1 puts");
+        check(&mut ShortDeadlineEndsUnknown::new(2), elected, Unknown, "at least 2");
     }
 }

@@ -135,7 +135,20 @@ pub enum Outcome {
     Txn(Box<TxnAnswer>),
 }
 
+/// The error of [`Outcome::unconnected`]. Recordings store only this text, so it must not change.
+const UNCONNECTED: &str = "no member was reached in time";
+
 impl Outcome {
+    /// The deadline passed while the client was still connecting, so no member got the request.
+    pub fn unconnected() -> Self {
+        Self::Fail { error: UNCONNECTED.into() }
+    }
+
+    /// Whether this is [`Self::unconnected`].
+    pub fn is_unconnected(&self) -> bool {
+        matches!(self, Self::Fail { error } if error == UNCONNECTED)
+    }
+
     /// Whether the operation has certainly happened.
     pub fn is_ok(&self) -> bool {
         match self {

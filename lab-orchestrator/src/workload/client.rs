@@ -145,7 +145,7 @@ impl Client {
                     }
                     continue;
                 }
-                None => return Outcome::Fail { error: "no member was reached in time".into() },
+                None => return Outcome::unconnected(),
             };
             let error = match until(deadline, used.connection.call(call)).await {
                 Some(Ok(outcome)) => {

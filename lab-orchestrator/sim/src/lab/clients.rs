@@ -369,7 +369,7 @@ impl SimulatedLab {
                     false => Outcome::Fail { error },
                 }
             }
-            None => Outcome::Fail { error: "no member was reached in time".into() },
+            None => Outcome::unconnected(),
         };
         self.end_operation(op, outcome);
     }
