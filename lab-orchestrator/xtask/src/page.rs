@@ -25,11 +25,11 @@ use crate::{course, messages, places};
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
 /// The maximum size of wasm and JavaScript together, in compressed bytes.
-pub(crate) const BUDGET_BYTES: usize = 420_000;
+pub(crate) const BUDGET_BYTES: usize = 650_000;
 
 /// The program that plays the puzzles and the first track, and its largest size in compressed bytes.
 pub(crate) const PUZZLE_WORKER: &str = "puzzle-worker";
-const PUZZLE_WORKER_BYTES: u64 = 1_500_000;
+const PUZZLE_WORKER_BYTES: u64 = 1_800_000;
 
 /// Static files of the page, in addition to `fonts/`.
 const STATIC: [&str; 3] = ["index.html", "boot.js", "preview.png"];

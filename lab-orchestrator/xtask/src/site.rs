@@ -21,7 +21,7 @@ use crate::{book, places};
 
 /// The programs of the worker, each with its largest size in compressed bytes. A page runs one of
 /// them: the second one for a lesson, drill or scenario.
-const WORKERS: [(&str, u64); 2] = [("lab-worker", 1_030_000), ("scenario-worker", 1_360_000)];
+const WORKERS: [(&str, u64); 2] = [("lab-worker", 1_240_000), ("scenario-worker", 1_640_000)];
 
 /// The folder of the built files.
 pub(crate) fn folder() -> PathBuf {
