@@ -356,6 +356,20 @@ pub struct Message {
     pub fate: Delivery,
 }
 
+impl Message {
+    /// Whether it asks for a vote or a pre-vote, answers such a request, or hands the leadership over.
+    pub fn is_of_election(&self) -> bool {
+        matches!(
+            self.kind,
+            FrameKind::PreVote
+                | FrameKind::PreVoteResponse
+                | FrameKind::Vote
+                | FrameKind::VoteResponse
+                | FrameKind::TimeoutNow
+        )
+    }
+}
+
 /// Whether and when a message arrives.
 #[expect(missing_docs, reason = "the fields' names say it")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

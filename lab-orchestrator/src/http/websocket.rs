@@ -179,7 +179,7 @@ pub(super) fn last_event(frame: &ServerFrame) -> Option<u64> {
 }
 
 /// Returns the events of a batch with at most [`MESSAGES_IN_BATCH`] messages, and the number of
-/// messages that were left out. Held messages are always included.
+/// messages that were left out. Held messages and those of elections are always included.
 fn limit_messages(events: &[Arc<Numbered>]) -> (Vec<Numbered>, u32) {
     let (mut messages, mut unsent) = (0, 0);
     let kept = events
@@ -187,7 +187,7 @@ fn limit_messages(events: &[Arc<Numbered>]) -> (Vec<Numbered>, u32) {
         .filter(|numbered| {
             let is_limited = matches!(
                 &numbered.event,
-                Event::Message(message) if message.fate != Delivery::Held
+                Event::Message(message) if message.fate != Delivery::Held && !message.is_of_election()
             );
             if !is_limited {
                 return true;

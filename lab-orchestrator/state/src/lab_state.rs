@@ -12,6 +12,7 @@ pub(crate) mod disk_origin;
 pub(crate) mod drill;
 pub(crate) mod lesson;
 pub(crate) mod programs;
+pub mod quorum;
 pub mod recovery;
 pub mod story;
 pub mod subjects;
@@ -35,9 +36,10 @@ use lab_protocol::{
 };
 use lesson::LessonState;
 use programs::ProgramState;
+use quorum::QuorumLoss;
 use recovery::{ClusterHistory, Origin};
 use story::Story;
-use subjects::Subjects;
+use subjects::{KeyChange, Subjects};
 use tape::Tape;
 use terminal::Terminal;
 
@@ -106,6 +108,10 @@ pub struct LabState {
     pub subjects: Subjects,
     /// The copies of the scenario's programs.
     pub programs: Vec<ProgramState>,
+    /// The times without a quorum, oldest first.
+    pub quorum_losses: Vec<QuorumLoss>,
+    /// The changes that [`Self::subjects`] had before the newest restore.
+    pub changes_before_restore: Vec<KeyChange>,
 }
 
 /// A current fault.
@@ -213,6 +219,11 @@ impl LabState {
         }
         self.seq = numbered.seq;
         self.at_micros = numbered.at_micros;
+        if let Event::Restored { cluster, .. } = &numbered.event
+            && !self.restored.contains_key(cluster)
+        {
+            self.changes_before_restore.clone_from(&self.subjects.changes);
+        }
         let mut subjects = mem::take(&mut self.subjects);
         subjects.observe(self, numbered.at_micros, &numbered.event);
         self.subjects = subjects;
@@ -227,6 +238,7 @@ impl LabState {
         disk_origin::observe(self, &numbered.event);
         self.update(numbered.at_micros, &numbered.event);
         (self.story, self.tape) = (story, tape);
+        quorum::observe(self, &numbered.event);
         Applied::Yes
     }
 

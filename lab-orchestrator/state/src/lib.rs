@@ -27,7 +27,7 @@ pub use lab_state::{
     drill::DrillState,
     lesson::LessonState,
     programs::{NewestCalls, ProgramState},
-    recovery, story, subjects, tape, terminal, write_flow,
+    quorum, recovery, story, subjects, tape, terminal, write_flow,
 };
 pub use past::{Landmark, LandmarkKind, MAX_PAST_BYTES, Past};
 pub use run_file::{MAX_RUN_BYTES, OpenedRun, RunFileError, RunHead, RunReader, write_run};

@@ -117,14 +117,34 @@ pub struct Board {
     pub links: Vec<Piece>,
     /// The oldest waiting message in each direction, and those on their way.
     pub messages: Vec<Piece>,
-    /// Outlines around groups of members. Each part joins two of them, and has the label.
-    pub groups: Vec<Vec<Piece>>,
+    /// Outlines around groups of members.
+    pub groups: Vec<Group>,
+    /// Number of the voters, for the label of a side. With 0, no side has a label.
+    pub voters: u8,
     /// Number of the entries that have left the beginning of each log's row.
     pub hidden_entries: u32,
     /// The clients' requests and their results.
     pub clients: Vec<Piece>,
     /// The effects of the last move, in order.
     pub story: Vec<Piece>,
+}
+
+/// Members with an outline around them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    /// The words and the colour.
+    pub label: Piece,
+    /// Positions in [`Board::members`], ascending.
+    pub members: Vec<u8>,
+}
+
+/// The election timer of a member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Timer {
+    /// The time until the member asks for votes, at most `whole_micros`.
+    pub left_micros: u64,
+    /// The time that the member has drawn at random.
+    pub whole_micros: u64,
 }
 
 /// A member.
@@ -138,6 +158,10 @@ pub struct BoardMember {
     pub keys: String,
     /// Its entries since the start of the puzzle.
     pub log: Vec<Piece>,
+    /// Its election timer; `None` if it has none, or if the picture leaves it out.
+    pub timer: Option<Timer>,
+    /// Whether it is a voter that works, and so counts for the majority of its side.
+    pub counts: bool,
 }
 
 /// One thing on the board.
@@ -168,12 +192,5 @@ impl Piece {
     pub fn classes(&self) -> String {
         let look = self.look.class().to_owned();
         self.accents.iter().fold(look, |classes, accent| classes + " is-" + accent.class())
-    }
-
-    /// Returns the outline of a group with this label: one part between each member and the next.
-    pub fn outline(&self, positions: &[u8]) -> Vec<Self> {
-        let next = positions.iter().skip(usize::from(positions.len() > 1));
-        let parts = positions.iter().zip(next);
-        parts.map(|(from, to)| Self { ends: [*from, *to], ..self.clone() }).collect()
     }
 }

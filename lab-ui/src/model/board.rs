@@ -8,7 +8,7 @@ use lab_protocol::{
 };
 use lab_state::{
     LabState, MemberState, Standing,
-    puzzle::{Accent, Board, BoardMember, Piece, PieceLook},
+    puzzle::{Accent, Board, BoardMember, Group, Piece, PieceLook},
     tape::{FaultSpan, TapeFault},
 };
 use node_protocol::{EntryContent, Role, Status};
@@ -96,16 +96,16 @@ impl BoardView<'_> {
                 ..Piece::default()
             },
             notes: vec!["not started".into()],
-            keys: String::new(),
-            log: Vec::new(),
+            ..BoardMember::default()
         }));
         messages::thin_out(&mut board.messages);
         for (name, members) in parts::zones(self.state) {
             let label =
                 Piece { text: parts::zone_label(name), look: PieceLook::Plain, ..Piece::default() };
-            board
-                .groups
-                .push(label.outline(&Vec::from_iter(members.iter().map(|no| self.position(*no)))));
+            board.groups.push(Group {
+                label,
+                members: Vec::from_iter(members.iter().map(|no| self.position(*no))),
+            });
         }
         board
     }
@@ -157,7 +157,12 @@ impl BoardView<'_> {
             term: status.map_or(0, |status| status.term.0),
             ..Piece::default()
         };
-        BoardMember { piece, notes, keys: keys.join(", ").replace('=', " = "), log: Vec::new() }
+        BoardMember {
+            piece,
+            notes,
+            keys: keys.join(", ").replace('=', " = "),
+            ..BoardMember::default()
+        }
     }
 
     /// Returns the look and the notes of a running member.

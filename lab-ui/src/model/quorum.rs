@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Fault, Link, LinkCondition, Mangling, MemberNo, MessageKinds, Process, gather};
-use lab_state::{DiskOrigin, LabState, tolerated_failures};
+use lab_protocol::{Fault, LinkCondition, Mangling, MemberNo, MessageKinds, gather};
+use lab_state::quorum::{are_connected, is_up, largest_group, voters, works};
+use lab_state::{LabState, tolerated_failures};
 
 use super::observed;
 
@@ -107,40 +108,6 @@ impl Quorum {
     }
 }
 
-/// Returns the voters that are members of this lab, and the number of all voters. Before a member
-/// has reported a configuration, all planned members count as voters.
-pub(super) fn voters(state: &LabState) -> (BTreeSet<MemberNo>, usize) {
-    let configured = &state.configuration.voters;
-    if configured.is_empty() {
-        return (gather::to_set(state.members.keys().copied()), state.members.len());
-    }
-    (gather::to_set(configured.iter().filter_map(|&id| state.member_of(id))), configured.len())
-}
-
-/// Returns whether a member runs. A wiped member that tries to start does not count.
-pub(super) fn is_up(state: &LabState, no: MemberNo) -> bool {
-    let member = state.members.get(&no);
-    member.is_some_and(|it| matches!(it.process, Process::Up { .. }) && !it.has_lost_disk)
-}
-
-/// Returns whether a member runs and can store the leader's entries.
-pub(super) fn works(state: &LabState, member: MemberNo) -> bool {
-    is_up(state, member)
-        && state.members[&member].disk_origin != DiskOrigin::Earlier
-        && state.faults.iter().all(|it| it.fault != Fault::StuckSync { member })
-}
-
-/// Returns whether neither link between two members loses all its messages.
-pub(super) fn are_connected(state: &LabState, one: MemberNo, other: MemberNo) -> bool {
-    let is_open = |from, to| {
-        state.links.get(&Link { from, to }).is_none_or(|link| {
-            !matches!(link.condition, LinkCondition::Cut | LinkCondition::Refused)
-                && link.condition.always_dropped() != Some(MessageKinds::Any)
-        })
-    };
-    is_open(one, other) && is_open(other, one)
-}
-
 /// Returns whether a link loses all messages of one kind. The number of voters that may fail then
 /// depends on their roles and logs.
 fn drops_one_kind(state: &LabState) -> bool {
@@ -175,16 +142,9 @@ pub(super) fn has_slow_link(state: &LabState, members: &BTreeSet<MemberNo>) -> b
     })
 }
 
-/// Returns the size of the largest group that one voter can lead: itself and all voters that it can
-/// reach in both directions.
-fn largest_group(state: &LabState, up: &BTreeSet<MemberNo>) -> usize {
-    let connected = |leader| up.iter().filter(|&&no| are_connected(state, leader, no)).count();
-    up.iter().map(|&leader| connected(leader)).max().unwrap_or(0)
-}
-
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{Event, Numbered};
+    use lab_protocol::{Event, Link, Numbered, Process};
     use node_protocol::{ClusterId, MemberId, Role, Status};
 
     use super::*;

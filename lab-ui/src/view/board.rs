@@ -3,7 +3,7 @@
 //! The style sheet computes all places from three classes: `n3` is the number of members, and `a0`
 //! and `b2` are the positions of a thing's two ends.
 
-use lab_state::puzzle::{Board, NamedMove, Piece};
+use lab_state::puzzle::{Board, Group, NamedMove, Piece};
 use yew::prelude::*;
 use yew::virtual_dom::VTag;
 
@@ -102,7 +102,10 @@ fn render_spot(kind: &str, piece: &Piece, beside: Html, controls: Controls<'_>) 
 }
 
 /// Renders the outline of a group. All fills cover all edges, so its parts look like one shape.
-fn render_group(parts: &[Piece]) -> Html {
+fn render_group(Group { label, members }: &Group) -> Html {
+    let next = members.iter().skip(usize::from(members.len() > 1));
+    let part = |(from, to): (&u8, &u8)| Piece { ends: [*from, *to], ..label.clone() };
+    let parts = &Vec::from_iter(members.iter().zip(next).map(part));
     let mut bands = Vec::new();
     for layer in ["band edge", "band"] {
         for part in parts {
@@ -117,7 +120,7 @@ fn render_group(parts: &[Piece]) -> Html {
 pub(super) fn render_ring(board: &Board, controls: Controls<'_>) -> Html {
     let spot = |kind: &str, piece: &Piece, beside: Html| render_spot(kind, piece, beside, controls);
     let mut parts = Vec::new();
-    parts.push(tag("div", "", board.groups.iter().map(|group| render_group(group)).collect()));
+    parts.push(tag("div", "", board.groups.iter().map(render_group).collect()));
     for link in &board.links {
         parts.push(with(
             tag("i", &classes("wire", link), Vec::new()),

@@ -74,7 +74,11 @@ fn texts(store: &Store, board: &Board) -> String {
         texts.push(format!("{} {:?} {}", member.piece.text, member.notes, member.keys));
         texts.extend(member.log.iter().map(of_piece));
     }
-    let others = board.messages.iter().chain(&board.clients).chain(board.groups.iter().flatten());
+    let others = board
+        .messages
+        .iter()
+        .chain(&board.clients)
+        .chain(board.groups.iter().map(|group| &group.label));
     texts.extend(others.map(of_piece));
     // A key is named both as `x = 1` and as `x=1`.
     let all = texts.join(" | ").to_lowercase();

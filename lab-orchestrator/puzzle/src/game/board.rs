@@ -57,6 +57,10 @@ impl Game {
             self.story.iter().map(|line| Piece { text: line.text.clone(), ..Piece::default() });
         let mut board =
             Board { clients: self.client_pieces(), story: story.collect(), ..Board::default() };
+        // Members that can have different lists of the voters have no common majority.
+        if !self.signs.contains(&Sign::Voters) {
+            board.voters = self.members.len() as u8;
+        }
         for &from in &self.members {
             board.members.push(self.describe_member(from));
             for to in self.peers(from) {
@@ -118,9 +122,9 @@ impl Game {
             let note = match self.destroyed.contains(&member) {
                 true => "its data is lost",
                 false if !voters.is_empty() && !voters.contains(&member) => "was removed",
-                false => "does not run",
+                false => "crashed",
             };
-            return BoardMember { piece, notes: vec![note.into()], keys: String::new(), log };
+            return BoardMember { piece, notes: vec![note.into()], log, ..BoardMember::default() };
         };
         let (state, term) = (driver.state(), driver.state().term.0);
         let (look, with_term) = match state.role {
@@ -154,6 +158,8 @@ impl Game {
             notes: notes.into_iter().flatten().collect(),
             keys: keys.join(", "),
             log: self.describe_log(driver),
+            timer: None,
+            counts: !self.has_fault(Fault::StuckSync { member }),
         }
     }
 

@@ -33,7 +33,7 @@ impl Game {
         for group in groups {
             let (label, positions) = self.find(group).ok_or(format!("there is no {group:?}"))?;
             positions.iter().for_each(|position| memberships[usize::from(*position)] += 1);
-            board.groups.push(label.outline(&positions));
+            board.groups.push(lab_state::puzzle::Group { label, members: positions });
         }
         for (member, _) in board.members.iter_mut().zip(memberships).filter(|(_, count)| *count > 1)
         {

@@ -54,7 +54,7 @@ fn describe(board: &Board) -> String {
         format!("[{} {} {}: {} {}]", it.place, it.text, it.term, it.classes(), it.detail)
     };
     let mut text = String::new();
-    for BoardMember { piece: own, notes, keys, log } in &board.members {
+    for BoardMember { piece: own, notes, keys, log, .. } in &board.members {
         let log = String::from_iter(log.iter().map(piece));
         text += &format!("  {} {notes:?} {keys} {log}\n", own.text);
     }

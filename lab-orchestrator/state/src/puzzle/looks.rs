@@ -34,8 +34,10 @@ pub enum PieceLook {
     Compacted,
     /// A link that works.
     Open,
-    /// A cut link.
+    /// A link that is cut in both directions.
     Cut,
+    /// A link that is cut only from its first end to its second.
+    OneWay,
     /// A link that holds its messages.
     Held,
     /// A link with another fault.
@@ -79,6 +81,7 @@ impl PieceLook {
             Self::Compacted => "compacted",
             Self::Open => "open",
             Self::Cut => "cut",
+            Self::OneWay => "one-way",
             Self::Held => "held",
             Self::Slow => "slow",
             Self::Waiting => "waiting",
@@ -109,6 +112,10 @@ pub enum Accent {
     Dot,
     /// A dot that does not arrive.
     Lost,
+    /// A dot that stands for heartbeats.
+    Heartbeat,
+    /// A member whose disk is gone.
+    NoDisk,
 }
 
 impl Accent {
@@ -120,6 +127,8 @@ impl Accent {
             Self::Harm => "harm",
             Self::Plain => "plain",
             Self::Dot => "dot",
+            Self::Heartbeat => "heartbeat",
+            Self::NoDisk => "no-disk",
             Self::Lost => "lost",
         }
     }

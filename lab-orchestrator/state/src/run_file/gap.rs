@@ -14,7 +14,8 @@ use crate::socket::LAB_PROTOCOL_VERSION;
 
 /// The versions whose state can be read, each with the number of fields that were appended since.
 /// The default of each field is the byte 0.
-const READABLE: [(u32, usize); 5] = [(LAB_PROTOCOL_VERSION, 0), (13, 1), (12, 4), (11, 5), (10, 6)];
+const READABLE: [(u32, usize); 6] =
+    [(LAB_PROTOCOL_VERSION, 0), (17, 2), (13, 3), (12, 6), (11, 7), (10, 8)];
 
 /// A state in two encodings.
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,10 +1,10 @@
 //! The facts about a cluster from which the headline takes its reasons.
 
 use lab_protocol::{Fault, Link, LinkCondition, MemberNo, Process};
-use lab_state::{LabState, MemberState, Standing};
+use lab_state::{LabState, MemberState, Standing, quorum};
 use node_protocol::{Role, Status, Term};
 
-use crate::model::quorum::{self, Quorum};
+use crate::model::quorum::Quorum;
 
 /// A state, with its quorum and its leader.
 pub(super) struct Cluster<'a> {

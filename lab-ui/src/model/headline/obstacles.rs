@@ -1,11 +1,11 @@
 //! Finds the reason why no write can commit, if the state shows one.
 
 use lab_protocol::{Command, Fault, LinkCondition, MemberNo, Process};
-use lab_state::story::join_names;
+use lab_state::{quorum, story::join_names};
 use node_protocol::{Role, Term};
 
 use super::{Availability, Offer, cluster::Cluster, writes::Writes};
-use crate::model::{quorum, step};
+use crate::model::{quorum::has_slow_link, step};
 
 /// A reason why no write can commit.
 pub(super) struct Obstacle {
@@ -187,7 +187,7 @@ fn no_leader(cluster: &Cluster<'_>) -> String {
             let names = join_names(candidates.iter().map(|(no, _)| *no));
             return format!("There is no leader. {names} compete for the votes.");
         }
-        ([], Some((no, _))) if quorum::has_slow_link(state, &quorum::voters(state).0) => {
+        ([], Some((no, _))) if has_slow_link(state, &quorum::voters(state).0) => {
             return format!(
                 "There is no leader. {no} asks the others whether it could win, and a link is \
                  disturbed."
