@@ -7,6 +7,7 @@ mod frames;
 mod marks;
 mod moves;
 mod story;
+mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +32,8 @@ const QUIET_MICROS: u64 = 12_000;
 /// Longest time that a cluster gets to come to rest. With a broken rule, two members can refuse
 /// each other's messages for ever.
 const RESTLESS_MICROS: u64 = 300_000;
+/// The term of the first leader of a new cluster.
+pub(crate) const FIRST_TERM: u64 = 2;
 
 /// Whether the members follow the puzzle's rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +42,21 @@ pub enum Rule {
     Off,
     /// The members are as they ship.
     On,
+}
+
+/// The cluster before the setup. A puzzle has the default, on which its shared links depend.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Beginning {
+    /// Selects the random choices of the members, such as the lengths of their timers.
+    pub(crate) seed: u8,
+    /// The term in which m1 leads, at least [`FIRST_TERM`].
+    pub(crate) term: u64,
+}
+
+impl Default for Beginning {
+    fn default() -> Self {
+        Self { seed: 0, term: FIRST_TERM }
+    }
 }
 
 /// A game.
@@ -51,8 +69,11 @@ pub struct Game {
     members: Vec<MemberNo>,
     wait_millis: u32,
     delay_millis: u32,
+    tick_micros: u64,
     /// Index of the entry `x=0`. The board leaves out the entries before it.
     first_index: Index,
+    /// The term in which m1 leads before the setup.
+    first_term: u64,
     /// The newest leader so far.
     newest_leader: (Term, MemberNo),
     /// Members whose clock stays stopped during a wait.
@@ -82,7 +103,7 @@ impl Game {
     /// # Errors
     /// The scenario is no puzzle that can be played.
     pub fn start(scenario: &Scenario, rule: Rule) -> Result<Self, String> {
-        let mut game = Self::before_setup(scenario, rule)?;
+        let mut game = Self::before_setup(scenario, rule, Beginning::default())?;
         for one in game.puzzle.setup.clone() {
             if !game.play(&one) && rule == Rule::Off {
                 return Err(format!("`{one}` is not possible at its place in `setup`"));
@@ -93,9 +114,13 @@ impl Game {
     }
 
     /// Starts a cluster in which m1 leads and every member has `x = 0`.
-    pub(crate) fn before_setup(scenario: &Scenario, rule: Rule) -> Result<Self, String> {
+    pub(crate) fn before_setup(
+        scenario: &Scenario,
+        rule: Rule,
+        beginning: Beginning,
+    ) -> Result<Self, String> {
         let puzzle = scenario.puzzle.clone().ok_or("this scenario has no [puzzle]")?;
-        let settings = settings(scenario, &puzzle, rule)?;
+        let settings = settings(scenario, &puzzle, rule, beginning.seed)?;
         let heartbeat_millis = settings.heartbeat_millis;
         // Expectations count during steps, so the game is one step.
         let mut judged = Scenario { steps: vec![Step::default()], ..scenario.clone() };
@@ -105,11 +130,13 @@ impl Game {
             members: (1..=settings.members).map(MemberNo).collect(),
             wait_millis: puzzle.wait_millis(scenario),
             delay_millis: (2 * settings.election_timeout_millis).min(60_000),
+            tick_micros: u64::from(heartbeat_millis) * 1_000 / timers::HEARTBEAT_TICKS,
             bug: scenario.cluster.bug.clone().filter(|_| rule == Rule::Off),
             lab: SimulatedLab::start(settings).map_err(|error| error.to_string())?,
             signs: Sign::of_puzzle(&puzzle),
             puzzle,
             first_index: Index(0),
+            first_term: beginning.term,
             newest_leader: (Term(0), MemberNo(1)),
             frozen: BTreeSet::new(),
             destroyed: BTreeSet::new(),
@@ -122,6 +149,9 @@ impl Game {
             stop_micros: u64::MAX,
         };
         game.wait(2 * heartbeat_millis);
+        for _ in FIRST_TERM..beginning.term {
+            game.elect_again(MemberNo(1));
+        }
         game.write(MemberNo(1));
         // A member saves its commit index at a tick.
         game.wait(2 * heartbeat_millis);
@@ -133,6 +163,16 @@ impl Game {
         game.read_back();
         game.lab.append(Event::Step { number: 1, text: game.puzzle.goal.clone() });
         Ok(game)
+    }
+
+    /// Lets the leader win the next term.
+    fn elect_again(&mut self, member: MemberNo) {
+        for command in
+            [Command::Crash { member }, Command::Restart { member }, Command::Campaign { member }]
+        {
+            self.submit(&command);
+            self.settle();
+        }
     }
 
     /// Makes a move, and runs the cluster until it is at rest. Returns whether the move was possible.
@@ -258,7 +298,12 @@ fn is_shown(kind: FrameKind) -> bool {
     )
 }
 
-fn settings(scenario: &Scenario, puzzle: &Puzzle, rule: Rule) -> Result<LabSettings, String> {
+fn settings(
+    scenario: &Scenario,
+    puzzle: &Puzzle,
+    rule: Rule,
+    seed: u8,
+) -> Result<LabSettings, String> {
     let names = BROKEN_RULES.map(|(name, _)| name);
     if let Some(bug) = scenario.cluster.bug.as_deref().filter(|bug| !names.contains(bug)) {
         return Err(format!(
@@ -266,7 +311,7 @@ fn settings(scenario: &Scenario, puzzle: &Puzzle, rule: Rule) -> Result<LabSetti
             names.join(", ")
         ));
     }
-    let seed = LabSettings::seed_with_m1_leading(scenario.cluster.members);
+    let seed = LabSettings::seed_with_m1_leading(scenario.cluster.members, seed);
     let mut settings =
         LabSettings::of_scenario(scenario, seed).map_err(|error| error.to_string())?;
     // Each message has at most one entry.

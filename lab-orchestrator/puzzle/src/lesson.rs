@@ -6,14 +6,18 @@
 
 use std::collections::BTreeSet;
 
-use lab_scenario::{ClusterSettings, Move, Puzzle, Scenario};
+use lab_scenario::{ClusterSettings, Move, MoveKind, Puzzle, Scenario, Span};
 use lab_state::puzzle::{Choice, LessonStep, LessonView};
 use serde::Deserialize;
 
-use crate::game::{Game, Group, Rule, Sign};
+use crate::game::{Beginning, FIRST_TERM, Game, Group, Rule, Sign};
 
 /// Maximum number of moves and steps in a file.
 const MAX_LENGTH: usize = 200;
+/// The highest term with which a scene can begin. Each term costs an election.
+const MAX_FIRST_TERM: u64 = 9;
+/// Twice the usual time between heartbeats, so that a timer visibly runs down between two of them.
+const HEARTBEAT: Span = Span::Millis(200);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,6 +34,11 @@ struct LessonFile {
 #[serde(deny_unknown_fields)]
 struct Scene {
     members: u8,
+    /// Selects the lengths of the timers.
+    #[serde(default)]
+    seed: u8,
+    /// The term in which m1 leads before the setup.
+    term: Option<u64>,
     /// The moves before the first step. Before them m1 leads, and every member has `x = 0`.
     #[serde(default)]
     setup: Vec<Move>,
@@ -92,12 +101,17 @@ impl Scene {
         if !(1..=5).contains(&self.members) {
             return Err("a scene has 1 to 5 members".into());
         }
+        let term = self.term.unwrap_or(FIRST_TERM);
+        if !(FIRST_TERM..=MAX_FIRST_TERM).contains(&term) {
+            return Err(format!("a scene begins in term {FIRST_TERM} to {MAX_FIRST_TERM}"));
+        }
         if let Some(one) = self.setup.iter().chain(self.moves()).find(is_wrong) {
             return Err(format!("`{one}` does not name members of its scene"));
         }
         let scenario = Scenario {
             cluster: ClusterSettings {
                 members: self.members,
+                heartbeat: HEARTBEAT,
                 // This check waits for time to pass.
                 strict_reconfig_check: false,
                 ..ClusterSettings::default()
@@ -105,14 +119,15 @@ impl Scene {
             puzzle: Some(Puzzle { moves: self.moves().cloned().collect(), ..Puzzle::default() }),
             ..Scenario::default()
         };
-        let mut game = Game::before_setup(&scenario, Rule::On)?;
+        let mut game =
+            Game::before_setup(&scenario, Rule::On, Beginning { seed: self.seed, term })?;
         game.signs = signs
             .iter()
             .chain(self.steps.iter().take(1).flat_map(|it| &it.shows))
             .copied()
             .collect();
         match self.setup.iter().find(|one| !game.play(one)) {
-            Some(one) => Err(format!("`{one}` is not possible at its place in `setup`")),
+            Some(one) => Err(format!("in `setup`: {}", refusal(&game, one))),
             None => Ok(game),
         }
     }
@@ -139,10 +154,22 @@ impl Scene {
                 choices: step.choices.clone(),
             });
             for one in &step.moves {
-                let impossible = || format!("step {number}: `{one}` is not possible");
-                frames.extend(game.play_slowly(one).ok_or_else(impossible)?);
+                let played = game.play_slowly(one);
+                frames.extend(
+                    played.ok_or_else(|| format!("step {number}: {}", refusal(&game, one)))?,
+                );
             }
         }
         Ok(())
+    }
+}
+
+/// Describes a move that is not possible.
+fn refusal(game: &Game, one: &Move) -> String {
+    match one.kind == MoveKind::Timeout && game.shows_timers() {
+        true => format!(
+            "`{one}` is not possible: this timer does not end first; another `seed` draws other timers"
+        ),
+        false => format!("`{one}` is not possible"),
     }
 }

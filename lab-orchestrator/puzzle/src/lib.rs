@@ -5,8 +5,9 @@
 //!                                                                          └─► story, frames, board
 //! ```
 //!
-//! The members' clocks stand still, except in the move `wait`. A game depends only on its file and
-//! its moves. So an undo, a shared link and the twin with the rule on all play the moves again.
+//! The members' clocks stand still, except in the move `wait`, and in the move `timeout` of a lesson
+//! that shows the timers. A game depends only on its file and its moves. So an undo, a shared link
+//! and the twin with the rule on all play the moves again.
 
 mod game;
 mod lesson;

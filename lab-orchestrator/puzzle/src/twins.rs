@@ -3,13 +3,13 @@
 use lab_scenario::{Move, Puzzle, Scenario};
 use lab_state::puzzle::{Board, Piece, PieceLook, Twin};
 
-use crate::game::{Game, Line, Rule};
+use crate::game::{Beginning, Game, Line, Rule};
 
 /// Returns the twin at the first of the player's moves with different effects.
 pub(crate) fn first_difference(scenario: &Scenario, played: &[Move]) -> Option<Twin> {
     let Puzzle { setup, instead, .. } = scenario.puzzle.as_ref()?;
     let moves = [setup, played].concat();
-    let start = |rule| Game::before_setup(scenario, rule).ok();
+    let start = |rule| Game::before_setup(scenario, rule, Beginning::default()).ok();
     let (mut off, mut on) = (start(Rule::Off)?, start(Rule::On)?);
     let mut frames = Vec::new();
     let position = moves.iter().position(|one| {

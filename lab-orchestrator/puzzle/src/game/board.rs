@@ -14,9 +14,6 @@ use serde::Deserialize;
 
 use super::Game;
 
-/// The term in which m1 leads before the setup.
-const FIRST_TERM: u64 = 2;
-
 /// A part of the picture. A lesson draws it only after it has named it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -26,6 +23,10 @@ pub(crate) enum Sign {
     Logs,
     /// Terms and votes, and the fields of figure 2.
     Terms,
+    /// Election timers and heartbeats. With them, time passes in the moves `timeout` and `wait`.
+    Timers,
+    /// Whether each side of a partition has a majority.
+    Majority,
     /// The entry that a message names before its own one.
     PreviousEntry,
     /// The last entry that a candidate names in its request.
@@ -42,7 +43,7 @@ impl Sign {
         let mut texts = [&puzzle.goal, &puzzle.harm].into_iter().chain(&puzzle.hints);
         let revisions = texts.any(|text| text.contains("revision")).then_some(Self::Revisions);
         let has_removal = puzzle.moves.iter().any(|it| it.kind == MoveKind::Remove);
-        [Self::Roles, Self::Logs, Self::Terms, Self::HeldLinks]
+        [Self::Roles, Self::Logs, Self::Terms, Self::Majority, Self::HeldLinks]
             .into_iter()
             .chain(revisions)
             .chain(has_removal.then_some(Self::Voters))
@@ -57,9 +58,8 @@ impl Game {
             self.story.iter().map(|line| Piece { text: line.text.clone(), ..Piece::default() });
         let mut board =
             Board { clients: self.client_pieces(), story: story.collect(), ..Board::default() };
-        // Members that can have different lists of the voters have no common majority.
-        if !self.signs.contains(&Sign::Voters) {
-            board.voters = self.members.len() as u8;
+        if self.signs.contains(&Sign::Majority) {
+            board.voters = self.count_common_voters();
         }
         for &from in &self.members {
             board.members.push(self.describe_member(from));
@@ -109,6 +109,24 @@ impl Game {
         voters
     }
 
+    /// The number of the voters; 0 while the running members have different lists of them, and so
+    /// have no common majority.
+    fn count_common_voters(&self) -> u8 {
+        let running = self.members.iter().filter(|member| self.driver(**member).is_some());
+        let lists = BTreeSet::from_iter(running.map(|member| self.voters(*member)));
+        match lists.first() {
+            Some(voters) if lists.len() == 1 => voters.len() as u8,
+            _ => 0,
+        }
+    }
+
+    /// Whether a running member is a voter that confirms entries.
+    fn counts(&self, member: MemberNo) -> bool {
+        let needs_disk = self.bug.as_deref() != Some("promise-before-fsync");
+        let is_silent = needs_disk && self.has_fault(Fault::StuckSync { member });
+        !is_silent && self.voters(member).contains(&member)
+    }
+
     pub(super) fn describe_member(&self, member: MemberNo) -> BoardMember {
         let piece = Piece {
             place: member.to_string(),
@@ -119,12 +137,14 @@ impl Game {
         let Some(driver) = self.driver(member) else {
             let log = self.stored_logs.get(&member).cloned().unwrap_or_default();
             let voters = self.voters(self.newest_leader.1);
-            let note = match self.destroyed.contains(&member) {
-                true => "its data is lost",
-                false if !voters.is_empty() && !voters.contains(&member) => "was removed",
-                false => "crashed",
+            let notes = match self.destroyed.contains(&member) {
+                true => vec!["crashed".into(), "its data is lost".into()],
+                false if !voters.is_empty() && !voters.contains(&member) => {
+                    vec!["was removed".into()]
+                }
+                false => vec!["crashed".into()],
             };
-            return BoardMember { piece, notes: vec![note.into()], log, ..BoardMember::default() };
+            return BoardMember { piece, notes, log, ..BoardMember::default() };
         };
         let (state, term) = (driver.state(), driver.state().term.0);
         let (look, with_term) = match state.role {
@@ -143,10 +163,12 @@ impl Game {
         };
         let vote = state.vote.and_then(|id| self.lab.state().member_of(id));
         let voters: Vec<_> = self.voters(member).iter().map(MemberNo::to_string).collect();
+        let timer = self.timer(member);
         let notes = [
             role,
-            vote.filter(|vote| *vote != member && term > FIRST_TERM)
+            vote.filter(|vote| *vote != member && term > self.first_term)
                 .map(|vote| format!("voted for {vote}")),
+            timer.map(|timer| format!("timer: {:.2} s left", timer.left_micros as f64 / 1e6)),
             self.signs.contains(&Sign::Voters).then(|| format!("its voters: {}", voters.join(" "))),
             self.has_fault(Fault::StuckSync { member }).then(|| "its disk hangs".into()),
             self.frozen.contains(&member).then(|| "its clock is stopped".into()),
@@ -158,8 +180,8 @@ impl Game {
             notes: notes.into_iter().flatten().collect(),
             keys: keys.join(", "),
             log: self.describe_log(driver),
-            timer: None,
-            counts: !self.has_fault(Fault::StuckSync { member }),
+            timer,
+            counts: self.counts(member),
         }
     }
 
@@ -191,6 +213,10 @@ impl Game {
             && let Some(member) = self.lab.state().member_of(MemberId(single.node_id))
         {
             return format!("remove {member}");
+        }
+        // With its term, the first entry of one leader differs from that of another.
+        if entry.data.is_empty() {
+            return format!("new term {}", entry.term);
         }
         describe_command(&entry.data)
     }
@@ -228,6 +254,7 @@ impl Game {
         let has_logs = self.signs.contains(&Sign::Logs);
         let text = match (message.kind, message.reject, packet, entry) {
             (FrameKind::Vote | FrameKind::PreVote, ..) => "vote for me".into(),
+            (FrameKind::Heartbeat, ..) if self.shows_timers() => "heartbeat".into(),
             (FrameKind::Heartbeat, ..) => "I am the leader".into(),
             (FrameKind::AppendResponse, false, ..) => "I have it".into(),
             (FrameKind::AppendResponse, true, ..) => "does not fit".into(),
@@ -294,7 +321,6 @@ impl Game {
 fn describe_command(command: &[u8]) -> String {
     let text = brief(command);
     match text.split(' ').collect::<Vec<_>>()[..] {
-        _ if command.is_empty() => "new term",
         ["put", write] => write,
         ["lease", "grant", ..] => "new lease",
         ["lease", "revoke", ..] => "end lease",

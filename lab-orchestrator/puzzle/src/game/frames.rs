@@ -1,7 +1,7 @@
 //! Records a move round by round, so that the page can show its messages on their way.
 //!
 //! A frame has the members as they were when its messages left. So it never shows the effect of one
-//! of these messages.
+//! of these messages. While time passes, a frame can also have only the timers and no message.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +32,8 @@ pub(super) struct Frames {
     confirmed: BTreeMap<Link, Index>,
     /// The lost messages. A member repeats them.
     lost: Vec<(Link, String)>,
+    /// Whether the clocks have advanced since the last frame, so that no message can join it.
+    pub(super) has_ticked: bool,
 }
 
 impl Frames {
@@ -58,8 +60,9 @@ impl Frames {
         let can_join =
             |links: &[Link]| links.iter().all(|other| other.to != link.from && *other != link);
         let sender = usize::from(link.from.0 - 1);
+        let has_ticked = std::mem::take(&mut self.has_ticked);
         match self.boards.last_mut() {
-            Some((board, links)) if can_join(links) => {
+            Some((board, links)) if !has_ticked && can_join(links) => {
                 board.members[sender] = now.members.swap_remove(sender);
                 links.push(link);
             }
@@ -84,6 +87,14 @@ impl Game {
         for (from, to) in directions {
             let oldest = self.waiting(from, to).next().copied();
             oldest.inspect(|message| self.record_message(message, look));
+        }
+    }
+
+    /// Records the cluster as it is, without a message on its way.
+    pub(super) fn record_timers(&mut self) {
+        if let Some(mut frames) = self.frames.take() {
+            frames.boards.push((Board { story: Vec::new(), ..self.board() }, Vec::new()));
+            self.frames = Some(frames);
         }
     }
 
@@ -121,17 +132,18 @@ impl Game {
     /// Returns how a new message is drawn; `None` if it is not drawn on its way.
     fn look_of_flight(&self, message: &Message) -> Option<FlightLook> {
         let Link { from, to } = message.link;
-        // A heartbeat is drawn only if it brings a new term.
+        // A heartbeat is drawn only if it brings a new term, or is meant to fill a timer.
         let has_new_term = self.driver(to).is_some_and(|it| it.state().term < message.term);
-        let is_wanted =
-            is_shown(message.kind) || message.kind == FrameKind::Heartbeat && has_new_term;
+        let is_heartbeat = message.kind == FrameKind::Heartbeat;
+        let is_awaited = is_heartbeat && self.awaits_heartbeat(to, message.term);
+        let is_wanted = is_shown(message.kind) || is_awaited || is_heartbeat && has_new_term;
         let is_empty = message.kind == FrameKind::Append && message.entries == 0;
         match (self.condition(from, to), message.fate) {
             (LinkCondition::Open, Delivery::Lands { .. }) => {
                 is_wanted.then_some(FlightLook::Flying)
             }
             (LinkCondition::Cut, _) => {
-                (is_shown(message.kind) && !is_empty).then_some(FlightLook::Lost)
+                (is_shown(message.kind) && !is_empty || is_awaited).then_some(FlightLook::Lost)
             }
             // The message waits, or is still on its way when the move ends.
             _ => None,

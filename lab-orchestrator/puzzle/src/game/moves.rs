@@ -35,6 +35,7 @@ impl Game {
         let is_stuck = self.has_fault(Fault::StuckSync { member });
         let is_cut = |peer| self.condition(member, peer) == LinkCondition::Cut;
         match one.kind {
+            Kind::Timeout if self.shows_timers() => self.ends_first(member),
             // The election timer of a member stands still while it waits for its disk.
             Kind::Timeout => {
                 driver.is_some_and(|it| !it.is_leader() && it.last() == it.persisted())
@@ -64,6 +65,7 @@ impl Game {
     pub(super) fn perform(&mut self, one: &Move) {
         let [member, other] = ends(one);
         match one.kind {
+            Kind::Timeout if self.shows_timers() => self.run_out(member),
             Kind::Timeout => self.submit(&Command::Campaign { member }),
             Kind::Write => self.write(member),
             Kind::Read => self.read(member),
@@ -109,6 +111,7 @@ impl Game {
                     if one.kind == Kind::Drop { HeldOrder::Drop } else { HeldOrder::Release };
                 self.submit(&Command::Held { number, order });
             }
+            Kind::Wait if self.shows_timers() => self.wait_for_heartbeats(),
             Kind::Wait => self.wait(self.wait_millis),
         }
     }
@@ -140,6 +143,7 @@ impl Game {
             Kind::Delay => format!("Delay {a}–{b} by {} s", self.delay_millis.div_ceil(1_000)),
             Kind::Deliver => format!("Deliver the message from {a} to {b}"),
             Kind::Drop => format!("Drop the message from {a} to {b}"),
+            Kind::Wait if self.shows_timers() => "Let time pass".to_owned(),
             Kind::Wait => format!("Let {} seconds pass", self.wait_millis.div_ceil(1_000)),
         };
         let words = one.to_string();

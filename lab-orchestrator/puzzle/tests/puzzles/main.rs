@@ -1,5 +1,6 @@
 //! Plays every file of `scenarios/puzzles`: its solution, no moves, and random moves.
 
+mod timers;
 mod track;
 
 use std::path::Path;
@@ -44,6 +45,8 @@ fn main() {
         test("true_refusal", &files[1], true_refusal),
         test("no_false_commit", &files[9], no_false_commit),
         test("last_log", &files[13], last_log),
+        test("stuck_disk_and_majority", &files[9], stuck_disk_and_majority),
+        test("changed_voters_and_majority", &files[13], changed_voters_and_majority),
     ];
     for (position, file) in files.iter().enumerate() {
         tests.push(test("solution", file, solution));
@@ -60,6 +63,7 @@ fn main() {
         Ok(())
     }));
     tests.extend(track::tests());
+    tests.extend(timers::tests());
     libtest_mimic::run(&Arguments::from_args(), tests).exit();
 }
 
@@ -120,7 +124,25 @@ fn no_false_commit(File { bytes, .. }: &File) {
 fn last_log(File { bytes, puzzle, .. }: &File) {
     let moves: Vec<_> = puzzle.solution.iter().map(ToString::to_string).collect();
     let board = PuzzleSession::open(bytes).expect("it opens").show(&moves.join(",")).board;
-    assert_eq!(board.members[1].log.last().expect("an entry").text, "new term");
+    assert_eq!(board.members[1].log.last().expect("an entry").text, "new term 3");
+}
+
+/// A member with a stuck disk counts only while the rule is off, because it then confirms entries.
+fn stuck_disk_and_majority(File { scenario, .. }: &File) {
+    for (rule, counts) in [(Rule::Off, true), (Rule::On, false)] {
+        let mut game = Game::start(scenario, rule).expect("it starts");
+        game.play(&"write m1".parse().expect("a move"));
+        let board = game.board();
+        assert_eq!((board.voters, board.members[1].counts), (3, counts));
+        assert_eq!(board.clients[0].detail == "OK", counts);
+    }
+}
+
+/// Sides have no label while the members have different lists of the voters.
+fn changed_voters_and_majority(File { bytes, .. }: &File) {
+    let mut session = PuzzleSession::open(bytes).expect("it opens");
+    assert_eq!(session.show("remove m3").board.voters, 3);
+    assert_eq!(session.show("remove m3,deliver m1>m2,deliver m2>m1").board.voters, 0);
 }
 
 /// Makes random moves. Returns them if they win.

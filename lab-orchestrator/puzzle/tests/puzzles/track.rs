@@ -7,7 +7,7 @@ use lab_state::puzzle::{Board, BoardMember, Choice, LessonStep, LessonView, Piec
 use libtest_mimic::Trial;
 
 /// The lessons, in the order of the course.
-const LESSONS: [&str; 8] = [
+pub(crate) const LESSONS: [&str; 8] = [
     "why-copies",
     "one-write",
     "one-election",
@@ -30,6 +30,8 @@ pub(crate) fn tests() -> Vec<Trial> {
     };
     let mut tests = vec![
         trial("as_a_whole".into(), Box::new(as_a_whole)),
+        trial("numbers_of_entries_are_no_terms".into(), Box::new(numbers_of_entries_are_no_terms)),
+        trial("sides_count_the_voters".into(), Box::new(sides_count_the_voters)),
         trial("mistakes_are_named".into(), Box::new(mistakes_are_named)),
     ];
     for name in LESSONS.into_iter().chain(["start"]) {
@@ -44,7 +46,7 @@ fn file(name: &str) -> String {
     std::fs::read_to_string(path).expect("a file")
 }
 
-fn play(name: &str) -> LessonView {
+pub(crate) fn play(name: &str) -> LessonView {
     play_lesson(file(name).as_bytes()).unwrap_or_else(|why| panic!("{name}: {why}"))
 }
 
@@ -88,7 +90,7 @@ fn texts_agree_with_pictures(name: &str) {
     }
 }
 
-fn flying(frame: &Board) -> impl Iterator<Item = &Piece> {
+pub(crate) fn flying(frame: &Board) -> impl Iterator<Item = &Piece> {
     frame.messages.iter().filter(|message| message.classes() == "flying")
 }
 
@@ -101,6 +103,8 @@ fn flying(frame: &Board) -> impl Iterator<Item = &Piece> {
 /// | `x = N` | the key of each member that the sentence names before it, and of at least one |
 /// | `term N` | the term of a member or of an entry |
 /// | `mN leads`, `mN is a ROLE` | its role; with `in term N`, also its term |
+/// | `mN has the shorter timer` | the timer with the least time left |
+/// | `timer`, `timers` | a member with a timer |
 /// | `x=N is committed`, `committed x=N` | a committed entry |
 fn false_claims(step: &LessonStep) -> Vec<String> {
     let Board { members, messages, clients, .. } = &step.board;
@@ -141,6 +145,13 @@ fn false_claims(step: &LessonStep) -> Vec<String> {
                 }
                 [name, "leads", ..] => has_role(name, "leader"),
                 [name, "is", "a", role @ ("candidate" | "follower"), ..] => has_role(name, role),
+                [name, "has", "the", "shorter", "timer", ..] => {
+                    let timers = members.iter().filter_map(|it| Some((it.timer?.left_micros, it)));
+                    timers
+                        .min_by_key(|(left, _)| *left)
+                        .is_some_and(|(_, it)| it.piece.text == name)
+                }
+                ["timer" | "timers", ..] => members.iter().any(|member| member.timer.is_some()),
                 ["term", term, ..] if term.parse::<u64>().is_ok() => {
                     let mut all = members.iter().map(|member| &member.piece).chain(entries());
                     all.any(|piece| piece.term.to_string() == term)
@@ -195,6 +206,8 @@ fn as_a_whole() {
     assert_eq!(first_member(|it| !it.log.is_empty()), first_word(" log"));
     assert_eq!(first_member(|it| it.notes.concat().contains("term")), first_word("term"));
     assert_eq!(first_member(|it| it.piece.classes() == "candidate"), first_word("candidate"));
+    assert_eq!(first_member(|it| it.timer.is_some()), first_word("timer"));
+    assert_eq!(first(&|step| step.board.voters > 0), first_word("majority"));
 
     let questions =
         Vec::from_iter(steps.iter().map(|step| &step.choices).filter(|it| !it.is_empty()));
@@ -230,10 +243,42 @@ fn as_a_whole() {
     assert!(minutes <= 20.0);
 }
 
+/// A message named "entry 2 of term 3" beside an entry 3 of term 2, and two entries had one name.
+fn numbers_of_entries_are_no_terms() {
+    for step in LESSONS.into_iter().flat_map(|name| play(name).steps) {
+        let Board { members, messages, .. } = &step.board;
+        let entries = Vec::from_iter(members.iter().flat_map(|member| &member.log));
+        for entry in &entries {
+            let mut namesakes = entries.iter().filter(|other| other.text == entry.text);
+            assert!(namesakes.all(|other| other.term == entry.term), "{}", step.say);
+        }
+        if messages.iter().any(|message| !message.note.is_empty()) {
+            let highest = members.iter().map(|member| member.log.len() as u64).max();
+            assert!(entries.iter().all(|entry| Some(entry.term) > highest), "{}", step.say);
+        }
+    }
+}
+
+/// A crashed member is a voter that does not count. A removed one is no voter.
+fn sides_count_the_voters() {
+    let count = |step: &LessonStep| {
+        (step.board.members.iter().filter(|member| member.counts).count(), step.board.voters)
+    };
+    assert_eq!(play("why-copies").steps.last().map(count), Some((2, 3)));
+    let shrinking = Vec::from_iter(play("one-at-a-time").steps.iter().map(count));
+    assert_eq!(shrinking, [(5, 5), (5, 5), (5, 5), (4, 4), (4, 4), (3, 3)]);
+    for name in LESSONS.into_iter().skip(1) {
+        assert!(play(name).steps.iter().all(|step| step.board.voters > 0), "{name}");
+    }
+}
+
 fn mistakes_are_named() {
     let text = file("one-election");
     for (old, new, cause) in [
-        ("\"timeout m2\"]", "\"timeout m1\"]", "step 2: `timeout m1` is not possible"),
+        ("\"timeout m2\"]", "\"timeout m1\"]", "step 4: `timeout m1` is not possible"),
+        ("\"timeout m2\"]", "\"timeout m3\"]", "this timer does not end first"),
+        ("\"wait\"]", "\"timeout m2\"]", "step 2: `timeout m2` is not possible"),
+        ("members = 3", "members = 3\nterm = 1", "begins in term 2 to 9"),
         ("\"crash m1\"]", "\"crash m4\"]", "does not name members"),
         ("members = 3", "members = 0", "1 to 5 members"),
         ("entries = [2]", "entries = [9]", "no log has an entry 9"),

@@ -8,13 +8,14 @@ use super::{LabSettings, SimulatedLab, cluster_token, index_of};
 use crate::member::Common;
 
 impl LabSettings {
-    /// Returns the first seed with which m1 has the lowest id, and so becomes the first leader.
-    pub fn seed_with_m1_leading(members: u8) -> u64 {
+    /// Returns a seed with which m1 has the lowest id, and so becomes the first leader. `position`
+    /// counts these seeds, from 0.
+    pub fn seed_with_m1_leading(members: u8, position: u8) -> u64 {
         let is_lowest = |seed: &u64| {
             let all = Common::members(members.into(), 0, &cluster_token(*seed));
             all.iter().all(|member| all[0].id <= member.id)
         };
-        (1..).find(is_lowest).expect("the ids are hashes of the seed")
+        (1..).filter(is_lowest).nth(position.into()).expect("the ids are hashes of the seed")
     }
 }
 
@@ -47,6 +48,13 @@ impl SimulatedLab {
     /// Lets the members try their missing connections now.
     pub fn connect_now(&mut self) {
         self.world.connect_now();
+    }
+
+    /// Advances the stopped clock of a member by one tick, unless the member does not run.
+    pub fn tick(&mut self, member: MemberNo) {
+        // The only error is a member that has ended, and the journal reports that.
+        self.world.grant_tick(index_of(member)).ok();
+        self.process_results();
     }
 
     /// Lets each leader send a heartbeat. No clock advances.
