@@ -1,9 +1,12 @@
 //! The course and the user's progress in it. Both are read from lines with tabs between the fields.
 
+/// Number of tracks that are paths.
+const PATHS: usize = 3;
+
 /// The tracks of the course, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Course {
-    /// The tracks.
+    /// The three paths, and then the other tracks.
     pub tracks: Vec<Track>,
     /// The puzzles, in order.
     pub puzzles: Vec<Entry>,
@@ -11,7 +14,7 @@ pub struct Course {
     pub chapters: Vec<Track>,
     /// The rules of Raft, by topic. Each entry has a rule as its title, and names its puzzle.
     pub topics: Vec<Track>,
-    /// Lessons that were merged into another one, each with the name of that one.
+    /// Lessons and drills that were merged into another one, each with the name of that one.
     merged: Vec<(String, String)>,
 }
 
@@ -22,7 +25,7 @@ pub struct Track {
     pub title: String,
     /// Summary in one sentence.
     pub about: String,
-    /// Lessons and drills, in order.
+    /// Lessons and drills, in order. A path can end with a puzzle.
     pub entries: Vec<Entry>,
 }
 
@@ -61,16 +64,30 @@ pub struct Progress(Vec<(String, Achieved)>);
 impl Entry {
     /// Returns the address that starts it.
     pub fn link(&self) -> String {
-        match self {
-            Self { is_puzzle: true, name, .. } => ["#puzzle=", name].concat(),
-            Self { is_by_hand: true, name, .. } => ["#lesson=", name].concat(),
-            _ => self.run_link(),
-        }
+        if self.is_by_hand { format!("#lesson={}", self.name) } else { self.run_link() }
     }
 
-    /// Returns the address that runs it in a lab whose time passes.
+    /// Returns the address that runs it in a lab whose time passes. A puzzle has only one address.
     pub fn run_link(&self) -> String {
-        ["#scenario=", &self.name].concat()
+        let kind = if self.is_puzzle { "puzzle" } else { "scenario" };
+        format!("#{kind}={}", self.name)
+    }
+}
+
+impl Track {
+    /// Returns the first entry that is not finished.
+    pub fn first_open(&self, progress: &Progress) -> Option<&Entry> {
+        self.entries.iter().find(|entry| progress.of(&entry.name).is_none())
+    }
+
+    /// Returns the number of finished entries.
+    pub fn count_done(&self, progress: &Progress) -> usize {
+        self.entries.iter().filter(|entry| progress.of(&entry.name).is_some()).count()
+    }
+
+    /// Returns the usual time that a learner needs for all entries.
+    pub fn minutes(&self) -> u32 {
+        self.entries.iter().map(|entry| entry.minutes).sum()
     }
 }
 
@@ -116,6 +133,7 @@ impl Course {
             }
             [kind, name, title, level, minutes] => self.tracks.last_mut()?.entries.push(Entry {
                 is_drill: kind == "drill",
+                is_puzzle: kind == "last-puzzle",
                 is_by_hand: kind == "by-hand",
                 minutes: minutes.parse().unwrap_or(0),
                 ..entry(name, title, level)
@@ -134,7 +152,17 @@ impl Course {
         progress
     }
 
-    /// Returns all lessons and drills, in order.
+    /// Returns the paths: how Raft works, how it fails, and how it is recovered.
+    pub fn paths(&self) -> &[Track] {
+        &self.tracks[..PATHS.min(self.tracks.len())]
+    }
+
+    /// Returns the tracks that are not paths.
+    pub fn more(&self) -> &[Track] {
+        &self.tracks[self.paths().len()..]
+    }
+
+    /// Returns the entries of all tracks, in order.
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.tracks.iter().flat_map(|track| &track.entries)
     }
@@ -156,9 +184,8 @@ impl Course {
     /// Returns the first entry that is not finished. Tracks before the first one that the user has
     /// begun come last.
     pub fn first_open(&self, progress: &Progress) -> Option<&Entry> {
-        let is_open = |entry: &&Entry| progress.of(&entry.name).is_none();
-        let begun = self.tracks.iter().skip_while(|it| it.entries.iter().all(|it| is_open(&it)));
-        begun.flat_map(|track| &track.entries).chain(self.entries()).find(is_open)
+        let begun = self.tracks.iter().skip_while(|track| track.count_done(progress) == 0);
+        begun.chain(&self.tracks).find_map(|track| track.first_open(progress))
     }
 }
 
@@ -200,6 +227,14 @@ mod tests {
         assert_eq!(["a", "b"].map(|name| course.after_lesson(name).0), ["#lesson=b", "#rules"]);
         assert_eq!(course.after("a").map(Entry::run_link).as_deref(), Some("#scenario=b"));
         assert_eq!(course.topics[0].entries[0].link(), "#puzzle=p");
+    }
+
+    #[test]
+    fn a_path_can_end_with_a_puzzle() {
+        let course = Course::parse("track\tT\tA\nby-hand\ta\tA\t1\t2\nlast-puzzle\tp\tP\t2\t5");
+        assert_eq!(course.after("a").map(Entry::run_link).as_deref(), Some("#puzzle=p"));
+        assert_eq!(course.after_lesson("a").0, "#rules");
+        assert_eq!((course.paths()[0].minutes(), course.more()), (7, &[][..]));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The list of everything: ways to begin, all tracks of the course, and the puzzles.
+//! The list of the course: its three paths, and the other lessons, drills and puzzles in folds.
 
 use yew::prelude::*;
 
@@ -7,6 +7,9 @@ use crate::{
     feed::has_no_server,
     model::course::{Achieved, Course, Entry, Progress, Track},
 };
+
+/// Names of the links that start the paths, for the tests in a browser.
+const WAYS: [&str; 3] = ["raft", "first", "drill"];
 
 /// Properties of the pages that show the course.
 #[derive(Clone, PartialEq, Properties)]
@@ -19,22 +22,18 @@ pub struct CourseProps {
     pub problem: Option<String>,
 }
 
-/// The list of everything.
+/// The list of the course.
 #[component]
 pub fn CoursePage(props: &CourseProps) -> Html {
     let CourseProps { course, progress, problem } = props;
-    let (first, open) = (course.entries().next(), course.first_open(progress));
-    let started = open.filter(|open| Some(*open) != first);
-    let failure = course.tracks.get(1).and_then(|track| track.entries.first());
-    // The last track has the recovery drills.
-    let drills =
-        || course.tracks.last().into_iter().flat_map(|it| &it.entries).filter(|it| it.is_drill);
-    let drill = drills().find(|it| progress.of(&it.name).is_none()).or(drills().next());
+    let has_only_drills = |track: &&Track| track.entries.iter().all(|entry| entry.is_drill);
+    let (drills, lessons): (Vec<_>, Vec<_>) = course.more().iter().partition(has_only_drills);
+    let paths = course.paths().iter().zip(WAYS);
     let members = match has_no_server() {
         true => {
             "The members run their real code in this browser, with simulated time, network and disks."
         }
-        false => "The members are real processes on this machine, each with its own disk.",
+        false => "From the second path on, the members are real processes on this machine.",
     };
     html! {
         <div class="start">
@@ -43,29 +42,23 @@ pub fn CoursePage(props: &CourseProps) -> Html {
                 if let Some(problem) = problem {
                     <p class="banner" role="alert"><b>{"The run did not start."}</b>{" "}{problem.clone()}</p>
                 }
-                <h1>{"All lessons, drills and puzzles"}</h1>
-                <p class="lead">{"Predict what a failure will do. Then watch it happen, and compare."}{" "}{members}</p>
-                <nav class="ways" aria-label="Ways to begin">
-                    {started.map(|entry| render_way("continue", &entry.link(), "Continue", &entry.title))}
-                    {first.map(|entry| render_way("raft", &entry.link(), "See it work", "New to Raft? Follow one key through a cluster."))}
-                    {failure.map(|entry| render_way("first", &entry.link(), "See it fail", "Kill a leader while clients write. Two minutes."))}
-                    {drill.map(|entry| render_way("drill", &entry.link(), "Practise a recovery", &entry.title))}
-                    {render_way("lab", "#lab", "Free lab", "Break whatever you like.")}
-                    if !has_no_server() {
-                        {render_way("secured", "#secured", "Secured lab", "A free lab with TLS and users.")}
-                    }
-                </nav>
+                <h1>{"The course"}</h1>
+                <p class="lead">{"Three short paths. If you know Raft, begin with the second."}{" "}{members}</p>
                 if course.tracks.is_empty() {
                     <p role="alert">{"The course could not be loaded. Reload the page."}</p>
                 }
-                <div class="tracks">
-                    {for course.tracks.iter().map(|track| render_track(track, progress))}
+                <div class="paths">
+                    {for paths.map(|(path, way)| render_path(path, way, progress))}
                 </div>
-                <h2 class="part">{"Break Raft"}</h2>
-                <div class="tracks">
-                    {for course.chapters.iter().map(|chapter| render_track(chapter, progress))}
-                </div>
+                <h2 class="part">{"More"}</h2>
+                {render_fold("Lessons", &lessons, progress)}
+                {render_fold("Drills", &drills, progress)}
+                {render_fold("Puzzles", &Vec::from_iter(&course.chapters), progress)}
                 <p class="more">
+                    <a href="#lab" data-way="lab">{"Free lab"}</a>
+                    if !has_no_server() {
+                        <a href="#secured" data-way="secured">{"Secured lab"}</a>
+                    }
                     <a href="#rules">{"All rules on one page"}</a>
                     <a href="book/teaching.html">{"For teachers: plans, worksheets and votes in class"}</a>
                     if has_no_server() {
@@ -90,41 +83,72 @@ pub(super) fn render_top(crumb: Html) -> Html {
     }
 }
 
-/// Renders one of the large links at the top.
-fn render_way(id: &'static str, link: &str, title: &'static str, text: &str) -> Html {
-    html! {
-        <a class="card" data-way={id} href={link.to_owned()}>
-            <b>{title}</b><span>{text.to_owned()}</span>
-        </a>
-    }
-}
-
-fn render_track(track: &Track, progress: &Progress) -> Html {
-    let Track { title, about, entries } = track;
-    let done = entries.iter().filter(|entry| progress.of(&entry.name).is_some()).count();
-    let minutes: u32 = entries.iter().map(|entry| entry.minutes).sum();
-    let summary = match minutes {
-        0 => format!("{done} of {} done", entries.len()),
-        _ => format!("{done} of {} done, {minutes} minutes in all", entries.len()),
-    };
+/// Renders a path, with a link to its first entry that is not finished.
+fn render_path(path: &Track, way: &'static str, progress: &Progress) -> Html {
+    let words = if path.count_done(progress) == 0 { "Start" } else { "Continue" };
     html! {
         <section class="track card">
-            <h2>{title.clone()}</h2>
-            <p class="sub">{about.clone()}</p>
-            <p class="track-progress">
-                <progress value={done.to_string()} max={entries.len().to_string()} aria-hidden="true" />
-                {summary}
-            </p>
-            <ol>{for entries.iter().map(|entry| render_entry(entry, progress.of(&entry.name)))}</ol>
+            <h2>{path.title.clone()}</h2>
+            <p class="sub">{path.about.clone()}</p>
+            <div class="path-start">
+                {render_progress(path, progress)}
+                if let Some(next) = path.first_open(progress) {
+                    <a class="button strong" data-way={way} href={next.link()}>{words}</a>
+                }
+            </div>
+            {render_entries(path, progress, true)}
         </section>
     }
 }
 
-fn render_entry(entry: &Entry, result: Option<Achieved>) -> Html {
+/// Renders tracks that are hidden until the user opens them.
+fn render_fold(title: &'static str, tracks: &[&Track], progress: &Progress) -> Html {
+    let done: usize = tracks.iter().map(|track| track.count_done(progress)).sum();
+    let count: usize = tracks.iter().map(|track| track.entries.len()).sum();
+    let render_track = |track: &&Track| {
+        html! {
+            <section class="track card">
+                <h3>{track.title.clone()}</h3>
+                <p class="sub">{track.about.clone()}</p>
+                {render_progress(track, progress)}
+                {render_entries(track, progress, false)}
+            </section>
+        }
+    };
+    html! {
+        <details class="course-fold">
+            <summary>{title}<span class="entry-facts">{format!("{done} of {count} done")}</span></summary>
+            <div class="tracks">{for tracks.iter().map(render_track)}</div>
+        </details>
+    }
+}
+
+fn render_progress(track: &Track, progress: &Progress) -> Html {
+    let (done, count) = (track.count_done(progress), track.entries.len());
+    let summary = match track.minutes() {
+        0 => format!("{done} of {count} done"),
+        minutes => format!("{done} of {count} done, {minutes} minutes in all"),
+    };
+    html! {
+        <p class="track-progress">
+            <progress value={done.to_string()} max={count.to_string()} aria-hidden="true" />
+            {summary}
+        </p>
+    }
+}
+
+fn render_entries(track: &Track, progress: &Progress, is_path: bool) -> Html {
+    let render = |entry: &Entry| render_entry(entry, progress.of(&entry.name), is_path);
+    html! { <ol>{for track.entries.iter().map(render)}</ol> }
+}
+
+/// The entries of a path are taken in order, so they show no level.
+fn render_entry(entry: &Entry, result: Option<Achieved>, is_in_path: bool) -> Html {
     let Entry { name, title, is_drill, is_puzzle, level, minutes, .. } = entry;
     let facts = match result {
         Some(Achieved { score, .. }) if *is_drill || *is_puzzle => format!("won, {score} points"),
         Some(_) => "done".to_owned(),
+        None if is_in_path => format!("{minutes} min"),
         None if *is_puzzle => format!("level {level}"),
         None => format!("level {level}, {minutes} min"),
     };
@@ -134,6 +158,8 @@ fn render_entry(entry: &Entry, result: Option<Achieved>) -> Html {
                 <span class="entry-title">{title.clone()}</span>
                 if *is_drill {
                     <span class="entry-kind">{"Drill"}</span>
+                } else if *is_puzzle && is_in_path {
+                    <span class="entry-kind">{"Puzzle"}</span>
                 }
                 <span class="entry-facts">{facts}</span>
             </a>
