@@ -14,7 +14,7 @@ use crate::places;
 /// Returns the name and the text of the file for the page.
 pub(crate) fn file() -> Result<(String, String)> {
     let outline = read_toml(&places::ui().join("course.toml"))?;
-    let files = [places::lessons()?, places::drills()?].concat();
+    let files = [places::lessons()?, places::drills()?, places::puzzles()?].concat();
     let mut text = String::new();
     for track in outline["track"].as_array().context("find [[track]] in course.toml")? {
         text += &line(&["track", &words(&track["title"]), &words(&track["about"])]);
@@ -22,12 +22,13 @@ pub(crate) fn file() -> Result<(String, String)> {
             let name = words(&entry["name"]);
             let path = files.iter().find(|path| path.file_stem() == Some(name.as_ref()));
             let path = path.with_context(|| {
-                format!("find `{name}` of course.toml in scenarios/lessons or scenarios/drills")
+                format!("find `{name}` of course.toml among the lessons, drills and puzzles")
             })?;
             let by_hand = places::ui().join(format!("track/{name}.toml"));
             let file = read_toml(if by_hand.is_file() { &by_hand } else { path })?;
             let kind = match file.get("drill") {
                 Some(_) => "drill",
+                None if file.get("puzzle").is_some_and(Value::is_object) => "last-puzzle",
                 None if by_hand.is_file() => "by-hand",
                 None => "lesson",
             };
@@ -82,7 +83,9 @@ mod tests {
     fn every_lesson_drill_and_puzzle_is_in_the_course_once() {
         let (_, text) = file().expect("the course");
         let is_entry = |line: &&str| {
-            ["track", "chapter", "topic", "rule"].iter().all(|kind| !line.starts_with(kind))
+            // The last puzzle of a path is also in a chapter.
+            let others = ["track", "chapter", "topic", "rule", "last-puzzle"];
+            others.iter().all(|kind| !line.starts_with(kind))
         };
         let entries = text.lines().filter(is_entry);
         let mut names: Vec<_> = entries.filter_map(|line| line.split('\t').nth(1)).collect();
@@ -98,5 +101,27 @@ mod tests {
             assert!(puzzle.is_empty() || stems.contains(&puzzle), "{rule}");
         }
         assert!(!text.contains("\tnull"), "each entry has `level` and `minutes`");
+    }
+
+    #[test]
+    fn three_short_paths_end_with_practice_and_no_other_track_mixes_lessons_and_drills() {
+        let (_, text) = file().expect("the course");
+        let mut tracks: Vec<Vec<&str>> = Vec::new();
+        for kind in text.lines().filter_map(|line| line.split('\t').next()) {
+            match kind {
+                "track" => tracks.push(Vec::new()),
+                "merged" => {}
+                "chapter" => break,
+                _ => tracks.last_mut().expect("a track").push(kind),
+            }
+        }
+        let (paths, more) = tracks.split_at(3);
+        assert!(paths.concat().len() <= 27, "{paths:?}");
+        for kinds in paths {
+            assert!(matches!(kinds.last(), Some(&("drill" | "last-puzzle"))), "{kinds:?}");
+        }
+        for kinds in more {
+            assert!(kinds.iter().all(|kind| *kind == kinds[0]), "{kinds:?}");
+        }
     }
 }
