@@ -124,7 +124,8 @@ pub struct WrongSolution {
     /// Earlier names, which `--play` still accepts.
     #[serde(default)]
     pub earlier_names: Vec<String>,
-    /// The explanation of the mistake, which the person reads at the end.
+    /// A general fact that explains the mistake. Every person who violates the same checks reads it
+    /// at the end, so it must not say what the person did.
     pub why: String,
     /// The names of the checks that this mistake violates. All others must hold. If it violates
     /// none, but the members do not agree at the end: `the end`. A step of `after` that fails can be

@@ -40,5 +40,5 @@ fn the_variable_backup_leads_to_the_users_own_backups() {
     let output = command.output().expect("raft-lab runs");
     // The cluster was restored, but a single backup is too old.
     let verdict = String::from_utf8_lossy(&output.stdout);
-    assert!(verdict.contains("One backup was taken, and then none"), "{output:?}");
+    assert!(verdict.contains("The interval between good backups"), "{output:?}");
 }

@@ -83,11 +83,11 @@ fn the_runbook_of_the_book_wins_and_loses_with_an_old_snapshot_or_a_deletion() {
     assert!(code == 0 && text.contains("--solution") && !text.contains("--play"), "{text}");
     let old = block(3).replace("restore survivor.db", "restore nightly.db");
     let (code, text) = solve(folder.path(), "two-disks", &old);
-    assert!(code == 1 && text.contains("The nightly snapshot lost all later writes"), "{text}");
+    assert!(code == 1 && text.contains("A snapshot lacks all later writes"), "{text}");
     let deletes = format!("{}\nraft-ctl --endpoints \"$M3\" del '' --prefix", block(3));
     let (code, text) = solve(folder.path(), "two-disks", &deletes);
     assert!(code == 1 && text.contains("writes are lost"), "{text}");
-    assert!(!text.contains("The nightly snapshot lost"), "{text}");
+    assert!(!text.contains("A snapshot lacks all later writes"), "{text}");
 }
 
 #[tokio::test]
