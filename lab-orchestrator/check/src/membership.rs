@@ -92,7 +92,10 @@ impl Check for Voters {
         } else if let Some((no, _)) = silent {
             Finding::unknown(format!("{no} runs and has reported nothing since it started"))
         } else if running < count {
-            Finding::invalid(format!("of {count} members with a vote {running} run"), [])
+            Finding::invalid(
+                format!("the cluster is left with {running} of its {count} voters"),
+                [],
+            )
         } else if let Some(no) = missing {
             Finding::invalid(format!("{no} is not among the voters"), [])
         } else {
@@ -475,20 +478,15 @@ mod tests {
     fn all_expected_voters_must_run() {
         check(&mut voters(3, &[]), three_voters(), Valid, "3 members have a vote");
         check(&mut voters(3, &[3]), three_voters(), Invalid, "m3 still has a vote");
-        check(
-            &mut voters(3, &[]),
-            three_voters().down(3),
-            Invalid,
-            "of 3 members with a vote 2 run",
-        );
+        check(&mut voters(3, &[]), three_voters().down(3), Invalid, "with 2 of its 3 voters");
         check(&mut voters(3, &[]), Script::new(3).up(&[1, 2, 3]), Unknown, "no member reported");
         let four = reports_voters(three_voters(), 1, &[1, 2, 3, 4]);
         check(&mut voters(3, &[]), four.clone(), Invalid, "4 members have a vote, 3");
-        check(&mut voters(4, &[]), four.clone(), Invalid, "of 4 members with a vote 3 run");
+        check(&mut voters(4, &[]), four.clone(), Invalid, "with 3 of its 4 voters");
         let started = reports_status(added(four, 4).up(&[4]), 4);
         check(&mut voters(4, &[]), started, Valid, "4 members");
         let two_processes_of_m2 = reports_voters(three_voters().identified(3, 2, 1), 1, &[1, 2, 3]);
-        check(&mut voters(3, &[]), two_processes_of_m2, Invalid, "of 3 members with a vote 2 run");
+        check(&mut voters(3, &[]), two_processes_of_m2, Invalid, "with 2 of its 3 voters");
         check(
             &mut voters(3, &[]),
             three_voters().down(3).up(&[3]),

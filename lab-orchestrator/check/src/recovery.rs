@@ -110,8 +110,8 @@ impl Check for IdentityChanged {
         let same = running.iter().find(|(_, (_, cluster))| old.contains(cluster));
         let finding = match (same, clusters.len()) {
             _ if running.is_empty() => Finding::unknown("no member runs at the end"),
-            (Some((member, (id, cluster))), _) => {
-                Finding::invalid(format!("{member} is still {id} of the cluster {cluster}"), [])
+            (Some((member, (_, cluster))), _) => {
+                Finding::invalid(format!("{member} has the old cluster id, {cluster}"), [])
             }
             (None, 1) => {
                 let new = clusters.first().expect("one");
@@ -153,7 +153,7 @@ impl Check for IdentityKept {
             (_, None) => Finding::unknown("no member reported its identity"),
             _ if running.is_empty() => Finding::unknown("no member runs at the end"),
             (Some((member, (_, cluster))), _) => {
-                Finding::invalid(format!("{member} belongs to the cluster {cluster}"), [])
+                Finding::invalid(format!("{member} has another cluster id, {cluster}"), [])
             }
             (None, Some(old)) => {
                 Finding::valid(format!("{} members of the same cluster {old}", running.len()))

@@ -242,7 +242,7 @@ fn a_restore_with_the_old_token_still_counts_lost_writes() {
     let script = two_members().down(1).down(2).up(&[1, 2]);
     let script = script.restored(1, (11, 1), 3).restored(2, (12, 1), 3);
     lost(0, script.clone(), Invalid, "put i");
-    check(&mut IdentityChanged::default(), script.clone(), Invalid, "m1 is still");
+    check(&mut IdentityChanged::default(), script.clone(), Invalid, "m1 has the old cluster id");
     check(&mut IdentityKept::default(), script, Valid, "2 members of the same");
 }
 
@@ -251,21 +251,21 @@ fn a_restore_with_the_old_token_still_counts_lost_writes() {
 fn both_clusters_of_a_failed_bootstrap_are_old() {
     let failed = Script::new(2).up(&[1, 2]).identified(2, 92, 9).identified(1, 11, 1);
     let repaired = failed.down(2).up(&[2]).identified(2, 12, 1);
-    check(&mut IdentityChanged::default(), repaired.clone(), Invalid, "m1 is still");
+    check(&mut IdentityChanged::default(), repaired.clone(), Invalid, "m1 has the old cluster id");
     check(&mut IdentityKept::default(), repaired, Valid, "2 members of the same");
 }
 
 #[test]
 fn identity_changed_requires_new_members_in_one_new_cluster() {
     check(&mut IdentityChanged::default(), restored(), Valid, "2 members, all new");
-    check(&mut IdentityKept::default(), restored(), Invalid, "m1 belongs");
+    check(&mut IdentityKept::default(), restored(), Invalid, "m1 has another cluster id");
     let half = two_members().down(1).up(&[1]).restored(1, (21, 2), 3);
-    check(&mut IdentityChanged::default(), half, Invalid, "m2 is still");
+    check(&mut IdentityChanged::default(), half, Invalid, "m2 has the old cluster id");
     // m1 starts for the first time in the new cluster.
     let joined = Script::new(2).up(&[2]).identified(2, 12, 1).down(2).up(&[1, 2]);
     let joined = joined.restored(1, (21, 2), 3).restored(2, (22, 2), 3);
     check(&mut IdentityChanged::default(), joined.clone(), Valid, "2 members, all new");
-    check(&mut IdentityKept::default(), joined, Invalid, "m1 belongs");
+    check(&mut IdentityKept::default(), joined, Invalid, "m1 has another cluster id");
     let two = restored().down(2).up(&[2]).restored(2, (32, 3), 3);
     check(&mut IdentityChanged::default(), two.clone(), Invalid, "2 clusters");
     let read = two.read_back(1, 3, &SNAPSHOT).read_back(2, 3, &SNAPSHOT);
