@@ -35,7 +35,7 @@
 //! | `quorum` | no writes without a majority; serializable reads work without one |
 //! | `partition` | a leader without a majority steps down; its uncommitted tail is truncated |
 //! | `bootstrap` | the cost of a failed bootstrap |
-//! | `score` | points of a drill |
+//! | `score` | points and debrief of a drill |
 //! | `recovery` | after a recovery: lost writes, cluster identity, whether the cluster serves |
 //! | `measure` | measurements of a lesson, and the reader's predictions |
 //! | `disturbances` | the faults that can explain a failed operation |
@@ -119,7 +119,7 @@ pub use quorum::{SerializableReadsAnswer, WritesStopWithoutQuorum};
 pub use recovery::{
     IdentityChanged, IdentityKept, LostWrites, NoUnexpectedExit, WatchesResume, WritesResumed,
 };
-pub use score::Scorer;
+pub use score::{Scorer, goal_words};
 pub use sets::SetComplete;
 pub use suite::CheckSuite;
 pub use watch::WatchGuarantees;

@@ -4,16 +4,22 @@
 //! A drill is won only if its verdict is *valid*. Points are lost for damage that the events prove,
 //! and for hints.
 
+mod action;
 mod debrief;
+mod goals;
+mod turn;
+mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId, Role};
 use lab_protocol::{DrillEvent, Event, Judgement, MemberNo, Numbered, Score, THE_END, Verdict};
-use lab_scenario::{CHECK_NAMES, Deductions, Drill, Scenario, WrongSolution};
+use lab_scenario::{CHECK_NAMES, Deductions, Drill, Scenario, Step, Verb, WrongSolution};
 use lab_state::LabState;
 
+use self::action::Action;
 use self::debrief::Debrief;
+pub use self::goals::goal_words;
 use crate::Check as _;
 use crate::recovery::{IdentityKept, LostWrites};
 
@@ -28,6 +34,8 @@ pub struct Scorer {
     identity: IdentityKept,
     forced: ForcedCluster,
     hints: u32,
+    /// Whether a member has run on restored data.
+    has_seen_restore: bool,
     debrief: Debrief,
 }
 
@@ -65,21 +73,26 @@ impl ForcedCluster {
 impl Scorer {
     /// Creates the scorer of a drill. It must see all events from the first one.
     pub fn new(scenario: &Scenario, drill: &Drill) -> Self {
+        // A solution can also restore a snapshot beside the cluster, to copy some keys.
+        let needs_restore =
+            restores(&drill.solution) && scenario.checks.names().contains(&"identity_changed");
         Self {
             drill: drill.clone(),
             lost: LostWrites::new(0).in_scenario(scenario),
             identity: IdentityKept::default(),
             forced: ForcedCluster::default(),
             hints: 0,
-            debrief: Debrief::default(),
+            has_seen_restore: false,
+            debrief: Debrief::new(needs_restore),
         }
     }
 
-    /// Takes the next event of the journal.
-    pub fn observe(&mut self, numbered: &Numbered) {
+    /// Takes the next event of the journal. `state` includes it.
+    pub fn observe(&mut self, numbered: &Numbered, state: &LabState) {
         self.lost.observe(numbered);
         self.identity.observe(numbered);
-        self.debrief.observe(numbered);
+        self.debrief.observe(numbered, state);
+        self.has_seen_restore |= matches!(numbered.event, Event::Restored { .. });
         self.forced.observe(&numbered.event);
     }
 
@@ -130,7 +143,7 @@ impl Scorer {
     }
 
     /// The explanation of the known wrong solution that breaks the same checks as the reader's
-    /// solution.
+    /// solution. The reader may have done something else, so the explanation is a general fact.
     fn explain_known_mistake(&self, verdict: &Verdict) -> Option<String> {
         // A failed step counts only if a wrong solution names it.
         let named = self.drill.wrong.iter().flat_map(|wrong| &wrong.breaks);
@@ -151,9 +164,21 @@ impl Scorer {
         }
         let fits = |wrong: &&WrongSolution| {
             wrong.breaks.iter().map(String::as_str).collect::<BTreeSet<_>>() == broken
+                && (self.has_seen_restore || !restores(&wrong.steps))
         };
         self.drill.wrong.iter().find(fits).map(|wrong| wrong.why.clone())
     }
+}
+
+/// Returns whether these steps restore a snapshot.
+fn restores(steps: &[Step]) -> bool {
+    let state = LabState::default();
+    steps.iter().flat_map(|step| &step.actions).any(|action| match action.verb() {
+        Verb::Type { line, .. } => {
+            matches!(Action::of_line(line, &state), Some(Action::Restore(_)))
+        }
+        _ => false,
+    })
 }
 
 /// Formats a count with its noun: `1 hint`, `2 hints`.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use lab_check::{CheckSuite, LessonObserver, RunCounters, Scorer};
+use lab_check::{CheckSuite, LessonObserver, RunCounters, Scorer, goal_words};
 use lab_protocol::{
     CheckResult, Command, DrillBrief, DrillEvent, Event, Goal, Judgement, MemberNo, Score,
     TerminalOutput, Verdict,
@@ -342,21 +342,23 @@ impl<'a> Runner<'a> {
     /// Returns the current results of the checks, which a person sees as goals in a drill.
     fn goals(&self, scenario: &Scenario) -> Vec<Goal> {
         let goal = |result: CheckResult| {
-            let CheckResult { check, guards, judgement, because, evidence: _ } = result;
+            let guards = goal_words(&result).to_owned();
+            let CheckResult { check, judgement, because, .. } = result;
             Goal { check, guards, judgement, because }
         };
         // The verdict has this goal only if it is missed.
         let agrees = self.session.holds(&Condition::AllAgree);
-        let the_end = Goal {
+        let the_end = CheckResult {
             check: THE_END.to_owned(),
             guards: "as it was left, the cluster converges".to_owned(),
             judgement: if agrees { Judgement::Valid } else { Judgement::Unknown },
             because: String::new(),
+            evidence: Vec::new(),
         };
         persons_results(scenario, self.session.checks.suite.results())
             .into_iter()
-            .map(goal)
             .chain([the_end])
+            .map(goal)
             .collect()
     }
 

@@ -143,7 +143,8 @@ impl JournalSession {
                 }
                 let SessionChecks { suite, scorer, lesson } = &mut *self.checks;
                 suite.observe(event);
-                scorer.iter_mut().for_each(|scorer| scorer.observe(event));
+                let state = &self.observed.counters.state;
+                scorer.iter_mut().for_each(|scorer| scorer.observe(event, state));
                 lesson.iter_mut().for_each(|lesson| lesson.observe(event));
             }
             if events.len() < BATCH {

@@ -1,25 +1,38 @@
 //! The debrief of a drill: sentences about this run, each with the moment that shows it.
 //!
-//! It says how long no write succeeded, where the data of the final cluster came from, which writes
-//! were lost, and where they still were. A sentence is left out if the events do not show it.
+//! It has three parts, in this order: the goals that a lost drill has missed (`goals`), the player's
+//! commands (`turn`), and the consequences: how long no write succeeded, the state of the members at
+//! the end, which writes were lost, and where they still were.
+//!
+//! Each sentence states a fact of the events, and none names a cause. A restore is mentioned only if
+//! one took place, or if the drill needs one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    DrillEvent, Event, Integrity, Judgement, MemberNo, Numbered, OpId, Process, Verdict,
+    DrillEvent, Ended, EngineKind, Event, Integrity, Judgement, MemberNo, Numbered, OpId, Process,
+    Verdict,
 };
-use lab_state::{LabState, Standing};
+use lab_state::{LabState, MemberState};
+
+use super::goals::{counts_lost_writes, describe_reason, reasons};
+use super::turn::Turn;
+use super::wording::{duration, listed};
+use crate::convergence::has_current_status;
 
 /// Longest time without a write that is not called an outage.
 const SHORT_PAUSE_MICROS: u64 = 1_000_000;
 
 /// A sentence, and the moment that shows it in microseconds of the run.
-type Sentence = (String, Option<u64>);
+pub(super) type Sentence = (String, Option<u64>);
 
 /// Collects the facts of a debrief.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Debrief {
+    /// The task cannot be solved without a restore.
+    needs_restore: bool,
+    turn: Turn,
     open_writes: BTreeSet<OpId>,
     /// The time since the last acknowledged write; `None` before the first step and after the end.
     pause: Option<Pause>,
@@ -27,14 +40,28 @@ pub(super) struct Debrief {
     has_begun: bool,
     /// The person has finished, so the next stop of the clients ends the measurement.
     is_judged: bool,
-    are_clients_off: bool,
-    /// For each member and cluster, the revision of its snapshot and the time of its first report.
-    restores: BTreeMap<(MemberNo, ClusterId), (i64, u64)>,
+    are_clients_on: bool,
+    /// The newest restore that each member has reported, as long as the member has its data.
+    restores: BTreeMap<MemberNo, Restore>,
+    /// The clusters that were known when the person's turn began.
+    old_clusters: BTreeSet<ClusterId>,
     /// The member with a disk and the highest revision when the person's turn began.
     survivor: Option<(i64, MemberNo)>,
     /// The undamaged snapshot with the highest revision at that time.
     best_file: Option<(i64, String)>,
     turn_micros: u64,
+}
+
+/// The restore from which the data of a member came.
+#[derive(Clone, Copy, Debug)]
+struct Restore {
+    cluster: ClusterId,
+    /// Newest revision in the snapshot.
+    revision: i64,
+    /// Time of the first report.
+    at_micros: u64,
+    /// Number of voters in the first status after it.
+    first_voters: Option<usize>,
 }
 
 /// A time without an acknowledged write.
@@ -49,7 +76,13 @@ struct Pause {
 }
 
 impl Debrief {
-    pub(super) fn observe(&mut self, numbered: &Numbered) {
+    pub(super) fn new(needs_restore: bool) -> Self {
+        Self { needs_restore, ..Self::default() }
+    }
+
+    /// Takes the next event. `state` includes it.
+    pub(super) fn observe(&mut self, numbered: &Numbered, state: &LabState) {
+        self.turn.observe(numbered, state);
         let now = numbered.at_micros;
         match &numbered.event {
             Event::Step { .. } if !self.has_begun => {
@@ -58,11 +91,11 @@ impl Debrief {
             }
             Event::Drill(DrillEvent::Judging { .. }) => self.is_judged = true,
             Event::WorkloadChanged { spec } => {
-                self.are_clients_off = spec.is_idle();
-                if self.are_clients_off && self.is_judged {
+                self.are_clients_on = !spec.is_idle();
+                if !self.are_clients_on && self.is_judged {
                     self.end_pause(now, false);
                 } else if let Some(pause) = &mut self.pause {
-                    pause.had_no_clients |= self.are_clients_off;
+                    pause.had_no_clients |= !self.are_clients_on;
                 }
             }
             Event::Invoked { op, call, .. } if call.is_write() => _ = self.open_writes.insert(*op),
@@ -74,11 +107,28 @@ impl Debrief {
                 }
             }
             Event::Restored { member, cluster, revision, .. } => {
-                let restore = self.restores.entry((*member, *cluster)).or_insert((*revision, now));
-                if restore.0 != *revision {
-                    *restore = (*revision, now);
+                let (cluster, revision) = (*cluster, *revision);
+                // A member repeats the report at each start.
+                let is_known =
+                    |known: &Restore| (known.cluster, known.revision) == (cluster, revision);
+                if !self.restores.get(member).is_some_and(is_known) {
+                    let restore = Restore { cluster, revision, at_micros: now, first_voters: None };
+                    self.restores.insert(*member, restore);
                 }
             }
+            Event::Process { member, process: Process::Down { wiped: true, .. } } => {
+                self.restores.remove(member);
+            }
+            Event::Status { member, status } => match self.restores.get_mut(member) {
+                // No event shows an `rm`, but the revision shows that the data is gone.
+                Some(restore) if status.revision.0 < restore.revision => {
+                    self.restores.remove(member);
+                }
+                Some(restore) if !status.voters.is_empty() => {
+                    restore.first_voters.get_or_insert(status.voters.len());
+                }
+                Some(_) | None => {}
+            },
             _ => {}
         }
     }
@@ -90,6 +140,7 @@ impl Debrief {
         self.survivor = with_disk.map(|member| (member.revision, member.no)).max();
         let files = state.snapshots.iter().filter(|file| file.integrity == Integrity::Verified);
         self.best_file = files.map(|file| (file.revision, file.name.clone())).max();
+        self.old_clusters = state.recovery.clusters().map(|record| record.cluster).collect();
         self.turn_micros = state.at_micros;
     }
 
@@ -100,31 +151,117 @@ impl Debrief {
         verdict: &Verdict,
         lost: u64,
     ) -> Vec<Sentence> {
-        let running =
-            state.members.iter().filter(|(_, it)| matches!(it.process, Process::Up { .. }));
-        let running: Vec<_> = running.filter_map(|(no, it)| Some((*no, it.id?.1))).collect();
-        let restores: BTreeMap<_, _> =
-            running.iter().filter_map(|member| self.restores.get(member).copied()).collect();
-        let clusters: BTreeSet<_> = running.iter().map(|(_, cluster)| *cluster).collect();
-        // The revision of the snapshot, if all members were restored from the same one.
-        let restored = restores.keys().next().copied();
-        let restored = restored.filter(|_| restores.len() == 1 && clusters.len() == 1);
-        let mut sentences: Vec<_> = self.outage().into_iter().collect();
-        sentences.push(origin(state, &clusters, &restores));
-        if verdict.judgement != Judgement::Valid {
-            sentences.extend(mistakes(state).into_iter().map(|text| (text, None)));
+        let is_lost = verdict.judgement != Judgement::Valid;
+        let reasons = reasons(verdict);
+        let mut sentences: Vec<_> =
+            reasons.iter().map(|reason| (describe_reason(reason, state, lost), None)).collect();
+        sentences.extend(self.turn.sentences(EngineKind::of(&state.engine)));
+        sentences.extend(self.outage(state.at_micros));
+        if is_lost {
+            sentences.extend(self.stopped_members(state));
+        }
+        let running = running_members(state);
+        let restored = self.restored_members(&running);
+        sentences.extend(self.clusters(&running).map(|text| (text, None)));
+        sentences.extend(restored.iter().map(|(revision, members)| {
+            let at_micros = members.iter().map(|no| self.restores[no].at_micros).max();
+            (origin(state, members, *revision), at_micros)
+        }));
+        if is_lost && !running.is_empty() {
+            sentences.extend(self.wrong_restores(state, &restored).map(|text| (text, None)));
         }
         if lost > 0 {
-            sentences.push(loss(state, lost, restored));
-            sentences.extend(restored.and_then(|revision| self.better_source(revision)));
+            // The revision of the snapshot, if all running members have the data of the same one.
+            let common = restored.iter().find(|(_, members)| members.len() == running.len());
+            let common = common.map(|(revision, _)| *revision);
+            if !reasons.into_iter().any(counts_lost_writes) {
+                sentences.push((loss(lost), None));
+            }
+            sentences.extend(common.and_then(|revision| time_of_loss(state, lost, revision)));
+            sentences.extend(common.and_then(|revision| self.better_source(revision)));
         } else if state.leader().is_some() && shows_no_loss(verdict) {
             sentences.push(("The lab's clients lost no acknowledged write.".to_owned(), None));
         }
         sentences
     }
 
+    /// Names the members that do not run at the end.
+    fn stopped_members(&self, state: &LabState) -> Vec<Sentence> {
+        let has_exited = |member: &MemberState| {
+            // A member exits after its removal, as it should. A second exit follows a new start.
+            let is_expected = member.removed_micros.is_some_and(|removed| {
+                removed >= self.turn_micros || member.process_since_micros <= self.turn_micros
+            });
+            !is_expected
+                && matches!(
+                    member.process,
+                    Process::Down { ended: Ended::Exit { .. }, asked: false, wiped: false }
+                )
+        };
+        let mut sentences = Vec::new();
+        let stopped = state.current_members();
+        let stopped = stopped.filter(|(_, member)| !matches!(member.process, Process::Up { .. }));
+        let stopped: Vec<_> = stopped.map(|(no, _)| no).collect();
+        if !stopped.is_empty() {
+            let members = listed(&stopped);
+            sentences.push((format!("Not running at the end: {members}."), None));
+        }
+        for (no, member) in state.members.iter().filter(|(_, member)| has_exited(member)) {
+            let text = format!("{no} exited by itself. `logs {no}` shows its last lines.");
+            sentences.push((text, Some(member.process_since_micros)));
+        }
+        sentences
+    }
+
+    /// Says that the running members belong to several clusters, or to a new one.
+    fn clusters(&self, running: &[(MemberNo, ClusterId)]) -> Option<String> {
+        let mut clusters: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (no, cluster) in running {
+            clusters.entry(*cluster).or_default().push(*no);
+        }
+        let count = clusters.len();
+        if count < 2 {
+            let is_new = !self.old_clusters.contains(clusters.keys().next()?);
+            return is_new.then(|| "The running members have a new cluster id.".to_owned());
+        }
+        let groups: BTreeSet<_> = clusters.values().map(|members| listed(members)).collect();
+        let groups = Vec::from_iter(groups).join("; ");
+        Some(format!("The running members belong to {count} different clusters: {groups}."))
+    }
+
+    /// Returns the running members that have restored data, by the revision of its snapshot.
+    fn restored_members(&self, running: &[(MemberNo, ClusterId)]) -> BTreeMap<i64, Vec<MemberNo>> {
+        let mut restored: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (no, cluster) in running {
+            if let Some(restore) = self.restores.get(no).filter(|it| it.cluster == *cluster) {
+                restored.entry(restore.revision).or_default().push(*no);
+            }
+        }
+        restored
+    }
+
+    /// Says that restored data is missing, or that members were restored alone.
+    fn wrong_restores(
+        &self,
+        state: &LabState,
+        restored: &BTreeMap<i64, Vec<MemberNo>>,
+    ) -> impl Iterator<Item = String> {
+        let is_missing = restored.is_empty() && (self.needs_restore || self.turn.has_restored());
+        let missing = is_missing.then(|| "No running member has restored data.".to_owned());
+        let is_alone = |no: &&MemberNo| {
+            let status = state.members[*no].status.as_ref();
+            self.restores[*no].first_voters == Some(1)
+                && status.is_some_and(|status| status.voters.len() == 1)
+                && state.members.len() > 1
+        };
+        let alone = restored.values().flatten().filter(is_alone).map(|no| {
+            format!("{no} was restored as a cluster of one. Each restore needs `--initial-cluster` with all members.")
+        });
+        missing.into_iter().chain(alone)
+    }
+
     fn begin_pause(&mut self, from_micros: u64) {
-        let had_no_clients = self.are_clients_off;
+        let had_no_clients = !self.are_clients_on;
         self.pause = Some(Pause { from_micros, micros: 0, had_no_clients, has_ended: false });
     }
 
@@ -137,13 +274,19 @@ impl Debrief {
     }
 
     /// Describes the longest time without an acknowledged write.
-    fn outage(&self) -> Option<Sentence> {
-        let Pause { from_micros, micros, had_no_clients, has_ended } = self.longest_pause?;
+    fn outage(&self, now_micros: u64) -> Option<Sentence> {
+        // The last pause has no end if the clients were not stopped.
+        let open = self.pause.filter(|_| self.are_clients_on);
+        let open = open.map(|it| Pause { micros: now_micros.saturating_sub(it.from_micros), ..it });
+        let longest = open.into_iter().chain(self.longest_pause).max_by_key(|pause| pause.micros);
+        let Pause { from_micros, micros, had_no_clients, has_ended } = longest?;
         let time = duration(micros);
         let mut text = match (micros < SHORT_PAUSE_MICROS, has_ended) {
             (true, _) => return Some((format!("The longest pause of writes was {time}."), None)),
-            (false, true) => format!("No write succeeded for {time}."),
-            (false, false) => format!("No write succeeded in the last {time} of the drill."),
+            (false, true) => format!("No write of the lab's clients succeeded for {time}."),
+            (false, false) => {
+                format!("No write of the lab's clients succeeded in the last {time} of the drill.")
+            }
         };
         if had_no_clients {
             text.push_str(" The clients were switched off for a part of this time.");
@@ -168,91 +311,55 @@ impl Debrief {
     }
 }
 
-/// Names the mistakes that the members show at the end.
-fn mistakes(state: &LabState) -> Vec<String> {
-    let mut texts = Vec::new();
-    let mut running = 0;
-    for (no, member) in state.current_members() {
-        let (Process::Up { .. }, Some((_, cluster)), Some(status)) =
-            (&member.process, member.id, &member.status)
-        else {
-            continue;
-        };
-        running += usize::from(member.standing == Standing::Voter);
-        if status.voters.len() == 1 && state.restored.contains_key(&cluster) {
-            texts.push(format!("{no} was restored as a cluster of one. Each restore needs `--initial-cluster` with all members."));
-        } else if member.standing == Standing::Elsewhere {
-            texts.push(format!(
-                "{no} runs with the id of another cluster, so the others refuse its messages."
-            ));
-        }
-    }
-    let voters = state.configuration.voters.len();
-    if (1..voters).contains(&running) {
-        texts.push(format!("Only {running} of the {voters} voters ran at the end. Start the others, or replace them."));
-    }
-    texts
+/// Returns the members that run and have reported since their start, each with its cluster.
+fn running_members(state: &LabState) -> Vec<(MemberNo, ClusterId)> {
+    let running = state.members.iter().filter(|(_, member)| has_current_status(member));
+    running.filter_map(|(no, member)| Some((*no, member.id?.1))).collect()
 }
 
-/// Says where the data of the running members came from. `restores` has the revision of each
-/// restored snapshot, with a time of its restore.
-fn origin(
-    state: &LabState,
-    clusters: &BTreeSet<ClusterId>,
-    restores: &BTreeMap<i64, u64>,
-) -> Sentence {
-    let first = state.recovery.clusters().next().map(|record| record.cluster);
-    let revisions: Vec<_> = restores.keys().copied().collect();
-    let text = match (clusters.len(), &*revisions) {
-        (0, _) => "No member ran at the end.".to_owned(),
-        (count @ 2.., _) => format!("The running members belong to {count} different clusters."),
-        (_, [oldest, .., newest]) => format!(
-            "The members were restored from different snapshots, with revisions {oldest} and \
-             {newest}."
-        ),
-        (_, [revision]) => match restored_file(state, *revision) {
-            Some(file) => {
-                format!("The cluster was restored from {file}, with revision {revision}.")
-            }
-            None => format!("The cluster was restored from a snapshot with revision {revision}."),
-        },
-        (_, []) if clusters.first() == first.as_ref() => {
-            "The running members have the cluster id of the start. They were not restored."
-                .to_owned()
+/// Says from which snapshot the data of these members came.
+fn origin(state: &LabState, members: &[MemberNo], revision: i64) -> String {
+    let members = listed(members);
+    match restored_file(state, revision) {
+        Some(file) => {
+            format!(
+                "The data of {members} comes from a restore of {file}, with revision {revision}."
+            )
         }
-        (_, []) => "The running members form a new cluster. They were not restored.".to_owned(),
-    };
-    (text, restores.values().max().copied())
+        None => format!("The data of {members} comes from a snapshot with revision {revision}."),
+    }
 }
 
-/// Returns the file with this revision that the newest successful restore command named.
+/// Returns the file with this revision that successful restore commands named, if there is only one.
 fn restored_file(state: &LabState, revision: i64) -> Option<&str> {
-    let lines = state.terminal.lines().rev();
-    lines.filter_map(|line| line.arguments_of(["snapshot", "restore"])).flatten().find_map(|word| {
-        let file = state.snapshots.iter().find(|it| it.name == word && it.revision == revision)?;
-        Some(file.name.as_str())
-    })
+    let lines = state.terminal.lines();
+    let words = lines.filter_map(|line| line.arguments_of(["snapshot", "restore"])).flatten();
+    let files = words.filter_map(|word| {
+        state.snapshots.iter().find(|file| file.name == word && file.revision == revision)
+    });
+    let names: BTreeSet<_> = files.map(|file| file.name.as_str()).collect();
+    names.first().copied().filter(|_| names.len() == 1)
 }
 
-/// Says how many writes were lost, and when they were acknowledged.
-fn loss(state: &LabState, lost: u64, restored: Option<i64>) -> Sentence {
-    let mut text = match lost {
+/// Says how many writes were lost.
+fn loss(lost: u64) -> String {
+    match lost {
         1 => "One acknowledged write was lost.".to_owned(),
         lost => format!("{lost} acknowledged writes were lost."),
-    };
-    let first = state.recovery.clusters().next().zip(restored);
-    let missing =
-        first.map(|(first, revision)| state.recovery.writes_after(first.cluster, revision));
-    // With another count, the lost writes are not exactly those after the snapshot.
-    let span = missing.filter(|missing| missing.count == lost).and_then(|it| it.span_micros);
-    if let Some((from, until)) = span {
-        let (from, until) = (duration(from), duration(until));
-        text = format!(
-            "{text} The clients got these acknowledgements between {from} and {until} of the run, \
-             after the last write in the snapshot."
-        );
     }
-    (text, span.map(|(from, _)| from))
+}
+
+/// Says when the lost writes were acknowledged, if they are exactly those after the snapshot.
+fn time_of_loss(state: &LabState, lost: u64, restored: i64) -> Option<Sentence> {
+    let first = state.recovery.clusters().next()?;
+    let missing = state.recovery.writes_after(first.cluster, restored);
+    let (from_micros, until_micros) = missing.span_micros.filter(|_| missing.count == lost)?;
+    let (from, until) = (duration(from_micros), duration(until_micros));
+    let text = format!(
+        "The lost writes were acknowledged between {from} and {until} of the run, after the last \
+         write in the snapshot."
+    );
+    Some((text, Some(from_micros)))
 }
 
 /// Returns whether a check has looked for lost writes, and none has doubts.
@@ -263,34 +370,32 @@ fn shows_no_loss(verdict: &Verdict) -> bool {
     about_loss.peek().is_some() && about_loss.all(|it| it.judgement == Judgement::Valid)
 }
 
-/// Formats a time: `250 ms`, `12.5 s`, `3 min 20 s`.
-fn duration(micros: u64) -> String {
-    match micros / 1_000_000 {
-        0 => format!("{} ms", micros / 1_000),
-        seconds @ 1..60 => format!("{seconds}.{} s", micros % 1_000_000 / 100_000),
-        seconds => format!("{} min {} s", seconds / 60, seconds % 60),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use lab_protocol::WorkloadSpec;
+
     use super::*;
     use crate::script::Script;
 
     fn outage(script: &Script) -> Option<String> {
         let mut debrief = Debrief::default();
-        script.events.iter().for_each(|event| debrief.observe(event));
-        debrief.outage().map(|(text, _)| text)
+        script.events.iter().for_each(|event| debrief.observe(event, &LabState::default()));
+        debrief.outage(0).map(|(text, _)| text)
     }
 
     #[test]
     fn the_outage_is_the_longest_pause_after_the_first_step() {
-        let before = Script::new(1).up(&[1]).put(1, 1, "k", "v").ok(1, 2, None).wait(60_000);
+        let clients = Event::WorkloadChanged { spec: WorkloadSpec::default() };
+        let before =
+            Script::new(1).up(&[1]).then(clients).put(1, 1, "k", "v").ok(1, 2, None).wait(60_000);
         assert_eq!(outage(&before), None);
         let short = before.step(1).put(2, 1, "k", "v").ok(2, 3, None);
         assert!(outage(&short).expect("measured").starts_with("The longest pause"));
         let long = short.put(3, 1, "k", "v").wait(12_500).ok(3, 4, None);
-        assert_eq!(outage(&long).as_deref(), Some("No write succeeded for 12.5 s."));
+        assert_eq!(
+            outage(&long).as_deref(),
+            Some("No write of the lab's clients succeeded for 12.5 s.")
+        );
     }
 
     #[test]

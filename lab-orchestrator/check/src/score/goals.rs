@@ -1,0 +1,135 @@
+//! The goals of a drill in plain words, and the reasons for a loss.
+
+use lab_protocol::{CheckResult, Judgement, THE_END, Verdict};
+use lab_scenario::Condition;
+use lab_state::LabState;
+use lab_state::terminal::LineResult;
+
+use super::wording::shortened;
+
+/// The goals in plain words, by the names of their checks.
+const GOALS: [(&str, &str); 16] = [
+    ("election_safety", "No term has two leaders"),
+    ("acked_not_lost", "The members have every write that they must have"),
+    ("linearizable", "Clients see the writes in one order"),
+    ("members_equal", "All members have the same data"),
+    ("lost_writes", "No more writes are lost than necessary"),
+    ("identity_changed", "All members belong to one new cluster"),
+    ("identity_kept", "The cluster keeps its identity"),
+    ("writes_resumed", "Clients can write again"),
+    ("watches_see", "Watching clients see new changes"),
+    ("nobody_ended_by_itself", "No member exits with an error"),
+    ("voters", "The cluster has the right voters, and all of them run"),
+    ("tolerance_kept", "Enough members work all the time"),
+    ("leadership_handed_over", "Each leader hands over before it stops"),
+    ("restarted", "Every member was restarted"),
+    ("your script", "Your script ends in time, with exit code 0"),
+    (THE_END, "All members run and agree at the end"),
+];
+
+/// Checks that describe a loss of data by single operations. Other goals say it more plainly.
+const DETAILED_CHECKS: [&str; 2] = ["acked_not_lost", "linearizable"];
+
+/// Maximum number of reasons in a debrief. The verdict has all results.
+const MAX_REASONS: usize = 3;
+
+/// Returns the goal that a check or a step of a drill stands for, in words for the player.
+pub fn goal_words(result: &CheckResult) -> &str {
+    let CheckResult { check, guards, .. } = result;
+    match GOALS.iter().find(|(name, _)| name == check) {
+        Some((_, words)) => words,
+        None => match guards.rsplit_once(": ") {
+            // The condition of a step follows its text.
+            Some((text, condition)) if condition.parse::<Condition>().is_ok() => text,
+            Some(_) | None => guards,
+        },
+    }
+}
+
+/// Returns the results that explain a loss, and none for a win.
+pub(super) fn reasons(verdict: &Verdict) -> Vec<&CheckResult> {
+    // A step that could not be performed explains a loss too, although it is only unknown.
+    let is_missed = |result: &&CheckResult| {
+        result.judgement != Judgement::Valid
+            && (result.judgement == verdict.judgement || is_unnamed_step(result))
+    };
+    let mut missed: Vec<_> = verdict.checks.iter().filter(is_missed).collect();
+    if !missed.iter().copied().all(is_secondary) {
+        missed.retain(|result| !is_secondary(result));
+    }
+    missed.truncate(MAX_REASONS);
+    missed
+}
+
+/// Names a missed goal, and what the lab saw. `lost` is the number of lost writes.
+pub(super) fn describe_reason(result: &CheckResult, state: &LabState, lost: u64) -> String {
+    let goal = goal_words(result);
+    let seen = seen(result, state, lost);
+    let text = match result.is_violated() {
+        true => format!("You missed the goal “{goal}”: {seen}"),
+        false => format!("The lab could not confirm the goal “{goal}”: {seen}"),
+    };
+    format!("{}.", text.trim_end_matches('.'))
+}
+
+/// Returns whether the sentence about this reason has the number of lost writes.
+pub(super) fn counts_lost_writes(result: &CheckResult) -> bool {
+    result.check == "lost_writes" && result.is_violated()
+}
+
+fn is_unnamed_step(result: &CheckResult) -> bool {
+    result.check.starts_with("step ")
+}
+
+/// Returns whether a result usually follows from another missed goal.
+fn is_secondary(result: &CheckResult) -> bool {
+    result.check == THE_END
+        || DETAILED_CHECKS.contains(&&*result.check)
+        || is_unnamed_step(result) && FailedWait::of(result).is_some()
+}
+
+/// Describes what the lab saw instead of the goal.
+fn seen(result: &CheckResult, state: &LabState, lost: u64) -> String {
+    if counts_lost_writes(result) {
+        return match lost {
+            1 => "one acknowledged write was lost".to_owned(),
+            lost => format!("{lost} acknowledged writes were lost"),
+        };
+    }
+    match FailedWait::of(result) {
+        Some(wait) if wait.is_for_output() => last_output(state).unwrap_or(wait.seen.to_owned()),
+        Some(wait) => wait.seen.to_owned(),
+        None => result.because.clone(),
+    }
+}
+
+/// Describes the output of the last line in the terminal.
+fn last_output(state: &LabState) -> Option<String> {
+    let last = state.terminal.lines().next_back()?;
+    let Some(LineResult::Said(output)) = &last.result else { return None };
+    let line = shortened(&last.line);
+    Some(match shortened(&output.out) {
+        output if output.is_empty() => format!("`{line}` printed nothing"),
+        output => format!("`{line}` printed `{output}`"),
+    })
+}
+
+/// The parts of the reason that the runner gives for a wait that ran out.
+struct FailedWait<'a> {
+    /// The condition, in the words of scenario files.
+    condition: &'a str,
+    /// The error of the last write, or else the state of the members at the end of the wait.
+    seen: &'a str,
+}
+
+impl<'a> FailedWait<'a> {
+    fn of(result: &'a CheckResult) -> Option<Self> {
+        let (wait, members) = result.because.split_once("`; then ")?;
+        let seen = members.find("the last write got `").map_or(members, |at| &members[at..]);
+        Some(Self { condition: wait.split_once('`')?.1, seen })
+    }
+
+    fn is_for_output(&self) -> bool {
+        self.condition.contains("said \"")
+    }
+}

@@ -1,0 +1,224 @@
+//! The commands of the player's turn, and their summary in a few sentences.
+//!
+//! An action is named only if its command has succeeded. The journal has no command of the player's
+//! own shell, so on real processes the summary never says that nothing has changed.
+
+use lab_protocol::{
+    Command, CommandId, CommandSource, EngineKind, Event, MemberNo, Numbered, Process,
+};
+use lab_state::LabState;
+
+use super::action::{Action, MemberVerb, without_chain};
+use super::debrief::Sentence;
+use super::wording::{duration, listed, shortened};
+
+/// Maximum number of sentences about actions that succeeded.
+const MAX_SENTENCES: usize = 8;
+
+/// Collects the commands of the player.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Turn {
+    attempts: Vec<Attempt>,
+}
+
+/// A command that can change something.
+#[derive(Clone, Debug)]
+struct Attempt {
+    id: CommandId,
+    at_micros: u64,
+    /// The typed line, or the name of the command.
+    text: String,
+    action: Action,
+    /// `None` until the command ends.
+    has_succeeded: Option<bool>,
+}
+
+impl Turn {
+    /// Takes the next event. `state` includes it.
+    pub(super) fn observe(&mut self, numbered: &Numbered, state: &LabState) {
+        let (id, has_succeeded) = match &numbered.event {
+            Event::Asked { id, by: CommandSource::Page | CommandSource::Call, command } => {
+                return self.begin_attempt(*id, command, state);
+            }
+            Event::Said(output) => (output.id, output.code == 0),
+            Event::Done { id } => (*id, true),
+            Event::Refused { id, .. } => (*id, false),
+            _ => return,
+        };
+        if let Some(attempt) = self.attempts.iter_mut().rfind(|attempt| attempt.id == id) {
+            attempt.has_succeeded.get_or_insert(has_succeeded);
+        }
+    }
+
+    fn begin_attempt(&mut self, id: CommandId, command: &Command, state: &LabState) {
+        let Some(action) = Action::of(command, state) else { return };
+        if is_done_already(&action, state) {
+            return;
+        }
+        let text = match command {
+            Command::Type { line } => shortened(without_chain(line)),
+            other => other.name().to_owned(),
+        };
+        let at_micros = state.at_micros;
+        self.attempts.push(Attempt { id, at_micros, text, action, has_succeeded: None });
+    }
+
+    /// Returns whether the player has restored a data directory.
+    pub(super) fn has_restored(&self) -> bool {
+        self.ended(true).any(|attempt| matches!(attempt.action, Action::Restore(_)))
+    }
+
+    /// Says what the player did, and then what failed.
+    pub(super) fn sentences(&self, engine: EngineKind) -> Vec<Sentence> {
+        if self.attempts.is_empty() {
+            let text = match engine {
+                EngineKind::Simulation => "You changed nothing.",
+                EngineKind::RaftNode | EngineKind::Etcd | EngineKind::Observed => {
+                    "You changed nothing through the lab. It does not see the commands of your own \
+                     shell."
+                }
+            };
+            return vec![(text.to_owned(), None)];
+        }
+        [self.successes(), self.failures(), self.unfinished()].into_iter().flatten().collect()
+    }
+
+    fn ended(&self, has_succeeded: bool) -> impl Iterator<Item = &Attempt> {
+        self.attempts.iter().filter(move |attempt| attempt.has_succeeded == Some(has_succeeded))
+    }
+
+    /// Names the actions in their order. Neighbours of one kind share a sentence.
+    fn successes(&self) -> Option<Sentence> {
+        let first = self.ended(true).next()?;
+        let actions: Vec<_> = self.ended(true).map(|attempt| &attempt.action).collect();
+        let groups = actions.chunk_by(|one, next| match (one, next) {
+            (Action::Member(verb, _), Action::Member(next_verb, _)) => verb == next_verb,
+            _ => one == next,
+        });
+        let mut texts: Vec<_> = groups.map(describe).collect();
+        if texts.len() > MAX_SENTENCES {
+            let middle = MAX_SENTENCES / 2..=texts.len() - MAX_SENTENCES / 2;
+            texts.splice(middle, ["More commands followed.".to_owned()]);
+        }
+        Some((texts.join(" "), Some(first.at_micros)))
+    }
+
+    fn failures(&self) -> Option<Sentence> {
+        let Attempt { text: line, at_micros, .. } = self.ended(false).last()?;
+        let text = match self.ended(false).count() {
+            1 => format!("Your command `{line}` failed."),
+            count => format!("{count} of your commands failed, the last was `{line}`."),
+        };
+        Some((text, Some(*at_micros)))
+    }
+
+    fn unfinished(&self) -> Option<Sentence> {
+        let open = self.attempts.iter().rfind(|attempt| attempt.has_succeeded.is_none())?;
+        let line = &open.text;
+        Some((format!("Your command `{line}` had not ended."), Some(open.at_micros)))
+    }
+}
+
+/// Returns whether a process is in the requested state already. The terminal accepts such a
+/// command, and does nothing.
+fn is_done_already(action: &Action, state: &LabState) -> bool {
+    let Action::Member(verb, member) = action else { return false };
+    matches!(
+        (verb, state.members.get(member).map(|member| &member.process)),
+        (MemberVerb::Stop | MemberVerb::Crash, Some(Process::Planned | Process::Down { .. }))
+            | (MemberVerb::Start | MemberVerb::Resume, Some(Process::Up { .. }))
+    )
+}
+
+/// Describes actions of one kind. There is at least one.
+fn describe(actions: &[&Action]) -> String {
+    let member_of = |action: &&Action| match action {
+        Action::Member(_, member) => Some(*member),
+        Action::Save(_) | Action::Restore(_) | Action::Backups { .. } | Action::Other(_) => None,
+    };
+    match (actions[0], actions.len()) {
+        (Action::Member(verb, _), _) => {
+            let mut members: Vec<_> = actions.iter().filter_map(member_of).collect();
+            members.dedup();
+            describe_verb(*verb, &members)
+        }
+        (Action::Save(file), _) => format!("You saved the snapshot {file}."),
+        (Action::Restore(file), 1) => format!("You restored one data directory from {file}."),
+        (Action::Restore(file), count) => {
+            format!("You restored {count} data directories from {file}.")
+        }
+        (Action::Backups { every_millis: 0 }, _) => "You switched the backups off.".to_owned(),
+        (Action::Backups { every_millis }, _) => {
+            let time = duration(every_millis.saturating_mul(1_000));
+            format!("You set the interval of backups to {time}.")
+        }
+        (Action::Other(line), _) => format!("You ran `{line}`."),
+    }
+}
+
+fn describe_verb(verb: MemberVerb, members: &[MemberNo]) -> String {
+    let members = listed(members);
+    match verb {
+        MemberVerb::Start => format!("You started {members}."),
+        MemberVerb::StartForced => format!("You started {members} with `--force-new-cluster`."),
+        MemberVerb::Stop => format!("You stopped {members}."),
+        MemberVerb::Crash => format!("You killed {members}."),
+        MemberVerb::Pause => format!("You paused {members}."),
+        MemberVerb::Resume => format!("You resumed {members}."),
+        MemberVerb::Wipe => format!("You wiped {members}."),
+        MemberVerb::AddVoter => format!("You added {members} with a vote."),
+        MemberVerb::AddLearner => format!("You added {members} without a vote."),
+        MemberVerb::Promote => format!("You promoted {members}."),
+        MemberVerb::Remove => format!("You removed {members} from the cluster."),
+        MemberVerb::MakeLeader => format!("You transferred the leadership to {members}."),
+        MemberVerb::WriteThrough => format!("You sent writes to {members}."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::script::Script;
+
+    /// Types each line and ends it with success, or with a refusal if it begins with `!`.
+    fn summary(lines: &[&str], engine: EngineKind) -> Vec<String> {
+        let mut script = Script::new(3).up(&[1, 2]);
+        for (id, line) in (1..).map(CommandId).zip(lines) {
+            let command = Command::Type { line: line.trim_start_matches('!').to_owned() };
+            script = script.then(Event::Asked { id, by: CommandSource::Page, command });
+            script = script.then(match line.starts_with('!') {
+                true => Event::Refused { id, why: String::new() },
+                false => Event::Done { id },
+            });
+        }
+        let (mut turn, mut state) = (Turn::default(), LabState::default());
+        for numbered in &script.events {
+            state.apply(numbered, true);
+            turn.observe(numbered, &state);
+        }
+        turn.sentences(engine).into_iter().map(|(text, _)| text).collect()
+    }
+
+    #[test]
+    fn only_commands_with_an_effect_are_named_as_done() {
+        let simulated = |lines| summary(lines, EngineKind::Simulation);
+        assert_eq!(simulated(&["ls", "stop m3", "start m1"]), ["You changed nothing."]);
+        assert_eq!(
+            simulated(&["stop m1", "!wipe m2", "stop m2", "rm a.db"]),
+            ["You stopped m1 and m2. You ran `rm a.db`.", "Your command `wipe m2` failed."]
+        );
+    }
+
+    #[test]
+    fn real_processes_can_be_changed_from_outside() {
+        assert!(summary(&[], EngineKind::RaftNode)[0].contains("your own shell"));
+    }
+
+    #[test]
+    fn a_long_turn_keeps_its_beginning_and_its_end() {
+        let lines = ('a'..='z').map(|file| format!("rm {file}")).collect::<Vec<_>>();
+        let lines: Vec<_> = lines.iter().map(String::as_str).collect();
+        let text = summary(&lines, EngineKind::Simulation).concat();
+        assert!(text.contains("`rm d`. More commands followed. You ran `rm x`."), "{text}");
+    }
+}
