@@ -2,26 +2,16 @@
 
 use std::rc::Rc;
 
-use lab_protocol::{CheckResult, Fog, Judgement, Score};
+use lab_protocol::{CheckResult, Fog, Goal, Judgement, Score, THE_END};
 use lab_state::{DrillState, LabState};
 
-/// The goals in plain words, by the names of their checks.
-const GOALS: [(&str, &str); 15] = [
-    ("election_safety", "No term has two leaders"),
-    ("acked_not_lost", "The members have every write that they must have"),
-    ("linearizable", "Clients see the writes in one order"),
-    ("members_equal", "All members have the same data"),
-    ("lost_writes", "No more writes are lost than necessary"),
-    ("identity_changed", "All members belong to one new cluster"),
-    ("identity_kept", "The cluster keeps its identity"),
-    ("writes_resumed", "Clients can write again"),
-    ("watches_see", "Watching clients see new changes"),
-    ("nobody_ended_by_itself", "No member exits with an error"),
-    ("voters", "The cluster has the right voters, and all of them run"),
-    ("tolerance_kept", "Enough members work all the time"),
-    ("leadership_handed_over", "Each leader hands over before it stops"),
-    ("restarted", "Every member was restarted"),
-    ("the end", "All members run and agree at the end"),
+/// The checks of safety that nearly every drill has. They are no part of its task.
+const GENERAL_CHECKS: [&str; 5] = [
+    "election_safety",
+    "acked_not_lost",
+    "linearizable",
+    "members_equal",
+    "nobody_ended_by_itself",
 ];
 
 /// Content of the drill's card.
@@ -39,7 +29,7 @@ pub struct DrillSummary {
     pub open: bool,
     /// The state of the members is hidden.
     pub fogged: bool,
-    /// The goals.
+    /// The drill's own goals and those that fail; after the verdict, all goals.
     pub goals: Vec<GoalSummary>,
     /// Hints given so far.
     pub hints: Vec<String>,
@@ -58,11 +48,12 @@ pub struct DrillEnd {
     pub won: bool,
     /// The heading.
     pub heading: String,
-    /// The sentence under the heading.
+    /// The number of missed goals, as a sentence.
     pub summary: String,
     /// The deductions from the points of a win: the points, and the reason.
     pub deductions: Vec<(String, String)>,
-    /// The debrief of this run: texts, each with the moment that shows it.
+    /// The debrief of this run: texts, each with the moment that shows it. The reasons for a loss
+    /// come first.
     pub debrief: Vec<(String, Option<u64>)>,
     /// The explanation of a known mistake, if there was one, and the lesson of the drill.
     pub lessons: Vec<String>,
@@ -90,11 +81,12 @@ impl DrillSummary {
         let fogged = brief.fog == Fog::Operator && drill.score.is_none();
         let goals = match &drill.verdict {
             None => {
-                let goals = drill.goals.iter().map(|goal| {
+                let listed = drill.goals.iter().filter(|goal| is_listed(goal, &drill.goals));
+                let goals = listed.map(|goal| {
                     // A reason can contain the state that the fog hides.
                     let is_shown = goal.judgement == Judgement::Invalid && !fogged;
                     GoalSummary {
-                        what: goal_words(&goal.check, &goal.guards),
+                        what: goal.guards.clone(),
                         status: status(goal.judgement, "not known yet"),
                         because: if is_shown { goal.because.clone() } else { String::new() },
                     }
@@ -105,7 +97,7 @@ impl DrillSummary {
             Some(verdict) => [Judgement::Invalid, Judgement::Unknown, Judgement::Valid]
                 .iter()
                 .flat_map(|wanted| verdict.checks.iter().filter(|it| it.judgement == *wanted))
-                .map(GoalSummary::judged)
+                .map(|result| GoalSummary::judged(result, &drill.goals))
                 .collect(),
         };
         let end = drill.score.as_ref().map(|score| DrillEnd::of(drill, score));
@@ -155,7 +147,7 @@ impl DrillEnd {
 
 impl GoalSummary {
     /// Returns a goal after the end of the drill.
-    fn judged(result: &CheckResult) -> Self {
+    fn judged(result: &CheckResult, goals: &[Goal]) -> Self {
         let CheckResult { check, guards, judgement, because, evidence: _ } = result;
         // A failed wait names its condition in the words of scenario files, and then the members.
         let members = because.split_once("`; then ").map(|(_, members)| members);
@@ -163,18 +155,24 @@ impl GoalSummary {
             Judgement::Valid => "",
             Judgement::Invalid | Judgement::Unknown => members.unwrap_or(because),
         };
-        let (what, status) = (goal_words(check, guards), status(*judgement, "unknown"));
+        let (what, status) = (goal_words(check, guards, goals), status(*judgement, "unknown"));
         Self { what, status, because: because.to_owned() }
     }
 }
 
-/// Returns the words for a check, or for a step that has failed.
-fn goal_words(check: &str, guards: &str) -> String {
-    match GOALS.iter().find(|(name, _)| *name == check) {
-        Some((_, words)) => words,
+/// Returns whether a goal is listed while the drill runs. A general goal is listed only if it fails.
+fn is_listed(goal: &Goal, all: &[Goal]) -> bool {
+    // The goal about the voters already says that all members must run.
+    let is_repeated = goal.check == THE_END && all.iter().any(|other| other.check == "voters");
+    goal.judgement == Judgement::Invalid || !(GENERAL_CHECKS.contains(&&*goal.check) || is_repeated)
+}
+
+/// Returns the words for a check as the player has read them, or those for a step that has failed.
+fn goal_words(check: &str, guards: &str, goals: &[Goal]) -> String {
+    match goals.iter().find(|goal| goal.check == check) {
+        Some(goal) => &goal.guards,
         // The condition of a step follows its text.
-        None if check.starts_with("step ") => guards.rsplit_once(": ").map_or(guards, |it| it.0),
-        None => guards,
+        None => guards.rsplit_once(": ").map_or(guards, |(text, _)| text),
     }
     .to_owned()
 }
@@ -205,7 +203,7 @@ fn clock(drill: &DrillState, now_micros: u64) -> (String, &'static str) {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{DrillBrief, DrillEvent, Event, Goal, Numbered, Verdict};
+    use lab_protocol::{DrillBrief, DrillEvent, Event, Numbered, Verdict};
 
     use super::*;
 
@@ -229,6 +227,30 @@ mod tests {
         state
     }
 
+    fn goal(check: &str, words: &str, judgement: Judgement) -> Goal {
+        Goal { check: check.into(), guards: words.into(), judgement, because: String::new() }
+    }
+
+    #[test]
+    fn a_general_goal_is_listed_only_if_it_fails() {
+        let listed = |goals: &[(&str, Judgement)]| -> Vec<_> {
+            let mut state = told();
+            let goals = goals.iter().map(|(check, judgement)| goal(check, check, *judgement));
+            apply(&mut state, 2, Event::Drill(DrillEvent::Goals(goals.collect())));
+            let summary = DrillSummary::of(&state).expect("played");
+            summary.goals.iter().map(|goal| goal.what.clone()).collect()
+        };
+        let goals = [
+            ("voters", Judgement::Valid),
+            ("election_safety", Judgement::Valid),
+            ("members_equal", Judgement::Unknown),
+            ("linearizable", Judgement::Invalid),
+            (THE_END, Judgement::Unknown),
+        ];
+        assert_eq!(listed(&goals), ["voters", "linearizable"]);
+        assert_eq!(listed(&goals[1..]), ["linearizable", THE_END]);
+    }
+
     #[test]
     fn a_drill_is_fogged_until_it_is_scored() {
         let mut state = told();
@@ -238,12 +260,7 @@ mod tests {
         apply(&mut state, 2, Event::Drill(DrillEvent::Opened));
         let hint = DrillEvent::Hinted { number: 1, text: "Look.".into() };
         apply(&mut state, 3, Event::Drill(hint));
-        let goal = Goal {
-            check: "c".into(),
-            guards: "all equal".into(),
-            judgement: Judgement::Unknown,
-            because: "b".into(),
-        };
+        let goal = goal("c", "all equal", Judgement::Unknown);
         apply(&mut state, 93_000_002, Event::Drill(DrillEvent::Goals(vec![goal])));
         let open = DrillSummary::of(&state).expect("played");
         assert!(open.open);
@@ -270,6 +287,8 @@ mod tests {
     fn a_drill_is_judged_at_its_time_limit_and_lost_in_plain_words() {
         let mut state = told();
         apply(&mut state, 2, Event::Drill(DrillEvent::Opened));
+        let goals = vec![goal("writes_resumed", "Clients can write again", Judgement::Unknown)];
+        apply(&mut state, 3, Event::Drill(DrillEvent::Goals(goals)));
         apply(&mut state, 900_000_002, Event::Drill(DrillEvent::Judging { text: "Tests.".into() }));
         let judged = DrillSummary::of(&state).expect("played");
         assert_eq!((judged.open, judged.judging.as_deref()), (false, Some("Tests.")));

@@ -70,6 +70,9 @@ pub fn Drill(props: &DrillProps) -> Html {
                 </div>
                 if !goals.is_empty() {
                     <h2 class="heading"><span>{"Goals"}</span></h2>
+                    if let Some(end) = end.as_ref().filter(|end| begins_with_reason(end)) {
+                        <p>{end.summary.clone()}</p>
+                    }
                     <dl class="card rows">{for rows}</dl>
                 }
                 if let Some(end) = end {
@@ -108,6 +111,12 @@ fn render_turn(drill: &DrillSummary, is_connected: bool, on_action: &Callback<Ac
     }
 }
 
+/// Returns whether the reason for a loss stands directly under the heading. The number of missed
+/// goals then stands above their list.
+fn begins_with_reason(end: &DrillEnd) -> bool {
+    !end.won && !end.debrief.is_empty()
+}
+
 /// Renders the result, the debrief of this run, and the solution.
 fn render_end(end: &DrillEnd, heading_ref: &NodeRef, on_action: &Callback<Action>) -> Html {
     let DrillEnd { won, heading, summary, deductions, debrief, solution, lessons: _ } = end;
@@ -120,7 +129,7 @@ fn render_end(end: &DrillEnd, heading_ref: &NodeRef, on_action: &Callback<Action
                 on_action.reform(move |_| Action::ShowMoment { at_micros, near_micros: 0 });
             html! { <button type="button" class="button" {onclick}>{"Show"}</button> }
         });
-        html! { <li><span>{text.clone()}</span>{show}</li> }
+        html! { <li>{with_code(text)}{show}</li> }
     });
     let steps = solution.iter().map(|(say, lines)| {
         html! { <li><p>{say.clone()}</p><pre translate="no">{lines.join("\n")}</pre></li> }
@@ -128,7 +137,9 @@ fn render_end(end: &DrillEnd, heading_ref: &NodeRef, on_action: &Callback<Action
     html! {
         <div class={classes!("drill-end", if *won { "won" } else { "lost" })}>
             <h2 tabindex="-1" ref={heading_ref.clone()}>{heading.clone()}</h2>
-            <p>{summary.clone()}</p>
+            if !begins_with_reason(end) {
+                <p>{summary.clone()}</p>
+            }
             {for deductions}
             <ul class="drill-debrief" aria-label="What happened in this run">{for debrief}</ul>
             if !solution.is_empty() {
