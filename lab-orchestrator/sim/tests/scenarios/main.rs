@@ -3,6 +3,7 @@
 //! | name of the test | subject |
 //! |---|---|
 //! | `scenarios::PATH`, with `::VARIANT` or `::WAY` | one run of a file below `scenarios/` |
+//! | `debriefs::DRILL` | each sentence of the debrief of a lost drill is true |
 //! | `emptied::DRILL` | a solution that deletes all keys loses |
 //! | `planted::BUG::…` | a planted bug breaks a rule |
 //! | `stories::SEED`, `long::stories` | random mistakes and recoveries of an operator lose nothing |
@@ -14,6 +15,7 @@
 //! `RAFTLAB_LONG` is set, as `cargo lab-test long` does.
 
 mod actions;
+mod debriefs;
 mod emptied;
 mod files;
 mod not_simulated;
@@ -34,6 +36,7 @@ fn main() -> ExitCode {
     let mut tests = runs::tests(&arguments);
     tests.push(Trial::test("not_simulated::each_line_names_a_run", not_simulated::check_list));
     tests.extend(actions::tests());
+    tests.extend(debriefs::tests());
     tests.extend(emptied::tests());
     tests.extend(planted::tests());
     // The story of seed 12 bumps the revision in two restores.
