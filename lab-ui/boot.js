@@ -6,6 +6,7 @@ try {
   if (theme === "light" || theme === "dark") root.dataset.theme = theme;
   const text = localStorage.getItem("raftlab.text");
   if (text === "large" || text === "projector") root.dataset.text = text;
+  if (localStorage.getItem("raftlab.slow-motion") === "asked") root.dataset.slowMotion = "asked";
 } catch {
   // If the browser forbids the storage, the system's theme is used.
 }

@@ -3,7 +3,6 @@
 
 mod keys;
 mod layout;
-mod listeners;
 mod runs;
 mod time;
 
@@ -20,12 +19,12 @@ use wasm_bindgen_futures::spawn_local;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
-use self::listeners::Listener;
 use self::runs::{AfterAddress, RunSource};
 use crate::{
     course,
     feed::{Feed, page_millis},
     files,
+    listeners::Listener,
     model::{
         Connection, Store, Summary, TourSummary,
         course::{Achieved, Course},
@@ -35,37 +34,50 @@ use crate::{
     view::{
         Action, ActionGroup, MemberAction,
         elements::focus,
-        frames::{self, CanvasView, Frames, PointerCallbacks},
+        hero,
         states::NoSession,
+        tape_canvas::{self, PointerCallbacks, TapeCanvas, TapeChoices},
     },
 };
 
 /// Interval at which the panels are updated.
 const UPDATE_MILLIS: i32 = 100;
 
+/// Properties of [`App`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Properties)]
+pub struct AppProps {
+    /// The lab is a part of the start page, with only its cluster.
+    #[prop_or_default]
+    pub is_hero: bool,
+}
+
 /// The page of a lab.
 pub struct App {
     store: Rc<RefCell<Store>>,
-    canvas_view: Rc<RefCell<CanvasView>>,
-    frames: Rc<RefCell<Option<Frames>>>,
+    tape_choices: Rc<RefCell<TapeChoices>>,
+    tape: Rc<RefCell<Option<TapeCanvas>>>,
     feed: Option<Feed>,
     summary: Rc<Summary>,
     /// Version of the store that `summary` was built from.
     summary_version: u64,
     pointer_callbacks: PointerCallbacks,
     listeners: Vec<Listener>,
+    /// The member that the drawers are about.
+    selected: Option<MemberNo>,
+    /// The drawer with all controls is open.
+    controls: bool,
     /// The editor of partitions is open.
     editing_partition: bool,
     /// The group of buttons that is shown.
     group: ActionGroup,
     /// Selector of the button that gets the focus after the next rendering.
     next_focus: Option<String>,
-    /// On a screen of medium width: the right column is open.
+    /// The drawer with the details is open.
     drawer: bool,
     /// The terminal is open.
     terminal: bool,
-    /// The user chose the recovery view instead of the ring.
-    recovering: bool,
+    /// Whether the user wants the picture of a restore; `None` while the page chooses.
+    recovering: Option<bool>,
     /// The course; empty until it has been read.
     course: Rc<Course>,
     /// The way through the decisive moments of a lesson.
@@ -85,8 +97,6 @@ pub struct App {
     opening: Option<RunSource>,
     after_address: Option<AfterAddress>,
     tape_times: TapeTimes,
-    /// When the description of the newest log entry changed last, in the page's time.
-    newest_changed_millis: f64,
     /// Number of the newest line of the story that screen readers were given.
     last_announced: u64,
     /// Text for screen readers.
@@ -143,18 +153,20 @@ impl std::fmt::Debug for App {
 
 impl Component for App {
     type Message = Msg;
-    type Properties = ();
+    type Properties = AppProps;
 
     fn create(ctx: &Context<Self>) -> Self {
         let store = Rc::new(RefCell::new(Store::default()));
-        let canvas_view = Rc::new(RefCell::new(CanvasView::default()));
-        let frames = Rc::new(RefCell::new(None));
+        let tape_choices = Rc::new(RefCell::new(TapeChoices::default()));
+        let tape = Rc::new(RefCell::new(None));
         let act = ctx.link().callback(Msg::Act);
-        let pointer_callbacks = frames::pointer_callbacks(&frames, &canvas_view, &act);
+        let pointer_callbacks = tape_canvas::pointer_callbacks(&tape, &act);
         Self {
             store,
-            canvas_view,
-            frames,
+            tape_choices,
+            tape,
+            selected: None,
+            controls: false,
             feed: None,
             summary: Rc::new(Summary::default()),
             summary_version: 0,
@@ -165,7 +177,7 @@ impl Component for App {
             next_focus: None,
             drawer: false,
             terminal: false,
-            recovering: false,
+            recovering: None,
             course: Rc::default(),
             tour: TourSummary::default(),
             class: None,
@@ -177,7 +189,6 @@ impl Component for App {
             opening: None,
             after_address: None,
             tape_times: TapeTimes::default(),
-            newest_changed_millis: 0.0,
             last_announced: 0,
             announcement: String::new(),
         }
@@ -219,7 +230,8 @@ impl Component for App {
             let origin = location.and_then(|location| location.origin().ok()).unwrap_or_default();
             return html! { <NoSession {origin} /> };
         }
-        self.render(&ctx.link().callback(Msg::Act))
+        let act = ctx.link().callback(Msg::Act);
+        if ctx.props().is_hero { hero::render(&self.summary, &act) } else { self.render(&act) }
     }
 
     fn rendered(&mut self, ctx: &Context<Self>, first_render: bool) {
@@ -229,13 +241,13 @@ impl Component for App {
         if let Some(button_selector) = self.next_focus.take() {
             focus(&button_selector);
         }
-        let is_drawing = self.frames.borrow().is_some();
+        let is_drawing = self.tape.borrow().is_some();
         match self.summary.connection == Connection::NoSession {
-            // The page without a session has no canvases, so the drawing loop must end.
-            true => drop(self.frames.borrow_mut().take()),
+            // The page without a session has no canvas, so the drawing loop must end.
+            true => drop(self.tape.borrow_mut().take()),
             false if !is_drawing => {
-                let frames = Frames::start(Rc::clone(&self.store), Rc::clone(&self.canvas_view));
-                *self.frames.borrow_mut() = frames;
+                let tape = TapeCanvas::start(Rc::clone(&self.store), Rc::clone(&self.tape_choices));
+                *self.tape.borrow_mut() = tape;
             }
             false => {}
         }
@@ -243,7 +255,7 @@ impl Component for App {
 
     fn destroy(&mut self, _: &Context<Self>) {
         self.feed.iter().for_each(Feed::stop);
-        self.frames.take();
+        self.tape.take();
         files::stop_listening();
     }
 }
@@ -263,7 +275,9 @@ impl App {
         self.listeners.extend(Listener::of_interval(&window, UPDATE_MILLIS, tick));
         let Some(document) = window.document() else { return };
         let key = ctx.link().batch_callback(|event: Event| event.dyn_into().ok().map(Msg::Key));
-        self.listeners.push(Listener::of_event(&document, "keydown", key));
+        if !ctx.props().is_hero {
+            self.listeners.push(Listener::of_event(&document, "keydown", key));
+        }
         let page = document.clone();
         let visible = ctx.link().callback(move |_| Msg::Visible(!page.hidden()));
         self.listeners.push(Listener::of_event(&document, "visibilitychange", visible));
@@ -277,8 +291,10 @@ impl App {
 
     /// Applies the preferred theme and motion.
     fn follow_preferences(&self) {
-        self.canvas_view.borrow_mut().theme = settings::theme();
-        self.store.borrow_mut().flights.reduced_motion = settings::media_matches(REDUCED_MOTION);
+        self.tape_choices.borrow_mut().theme = settings::theme();
+        let mut store = self.store.borrow_mut();
+        store.flights.reduced_motion = settings::media_matches(REDUCED_MOTION);
+        store.skips_slow_motion = settings::get("slow-motion") == "asked";
     }
 
     /// Returns why commands other than a lesson's predictions are disabled.
@@ -294,7 +310,9 @@ impl App {
     /// Returns why all commands are disabled, a lesson's predictions too.
     fn connection_problem(&self) -> Option<&'static str> {
         match (self.summary.connection, self.summary.may_command) {
-            _ if self.summary.moment_micros.is_some() => {
+            _ if self.summary.moment_micros.is_some()
+                && !self.store.borrow().replays_own_fault() =>
+            {
                 Some("this is the past: go back to now to change anything")
             }
             (Connection::Live, true) if self.summary.is_observed() => {
@@ -317,13 +335,15 @@ impl App {
     fn tick(&mut self) -> bool {
         self.use_address();
         self.feed.iter().for_each(Feed::notice_silence);
+        self.store.borrow_mut().advance(page_millis());
         self.follow_playback();
         self.follow_tour();
         let store = self.store.borrow();
         let page_millis = page_millis();
         let now = store.clock.now(page_millis);
         let mut changed = false;
-        if store.version != self.summary_version {
+        // The timers run down also while no event arrives.
+        if store.version != self.summary_version || store.moves() {
             self.summary_version = store.version;
             let (tour, class) = (TourSummary::of(&store), store.class.clone().map(Rc::new));
             changed |= tour != self.tour || class != self.class;
@@ -332,8 +352,9 @@ impl App {
             if *self.summary != summary {
                 // A drill needs the terminal, so the terminal opens with the drill.
                 self.terminal |= summary.drill.is_some() && self.summary.drill.is_none();
-                // In a drill, the first snapshot file opens the recovery view.
-                self.recovering |= summary.drill.is_some() && self.summary.recovery.is_empty();
+                if summary.recovery.is_subject != self.summary.recovery.is_subject {
+                    self.recovering = None;
+                }
                 let ended = |summary: &Summary| {
                     summary.drill.as_ref().is_some_and(|drill| drill.end.is_some())
                 };
@@ -347,36 +368,27 @@ impl App {
                 changed = true;
             }
         }
-        let mut canvas_view = self.canvas_view.borrow_mut();
         if store.moment.is_none() {
-            canvas_view.tape_until = None;
+            self.tape_choices.borrow_mut().tape_until = None;
         }
-        let exists = |no: &MemberNo| self.summary.member(*no).is_some();
-        if !canvas_view.selected.as_ref().is_some_and(exists) {
-            canvas_view.selected = store.first_choice();
-            changed |= canvas_view.selected.is_some();
-        }
-        // Change the text at most twice a second, so that it can be read.
-        if canvas_view.newest != self.summary.newest_entry
-            && (page_millis >= self.newest_changed_millis + 500.0
-                || !store.moves()
-                || store.past_micros().is_some())
-        {
-            canvas_view.newest.clone_from(&self.summary.newest_entry);
-            self.newest_changed_millis = page_millis;
+        if self.selected.and_then(|no| self.summary.member(no)).is_none() {
+            self.selected = store.first_choice();
+            changed |= self.selected.is_some();
         }
         let tape_times = TapeTimes::of(&store, now);
         changed |= tape_times != self.tape_times;
         self.tape_times = tape_times;
-        drop((store, canvas_view));
+        drop(store);
         if self.summary.moment_micros.is_none() {
             // The card of a lesson announces its own texts.
             changed |=
                 (self.summary.lesson.is_none() || self.tour.has_ended) && self.announce_story();
-            self.type_next_line();
         }
-        if let Some(frames) = self.frames.borrow().as_ref() {
-            frames.wake();
+        if self.disabled_reason().is_none() {
+            changed |= self.type_next_line();
+        }
+        if let Some(tape) = self.tape.borrow().as_ref() {
+            tape.wake();
         }
         changed
     }
@@ -404,27 +416,64 @@ impl App {
     }
 
     /// Types the next line after the previous one has succeeded. After a failure, drops all further
-    /// lines.
-    fn type_next_line(&mut self) {
+    /// lines, and opens the terminal with the reason. Returns whether it has done that.
+    fn type_next_line(&mut self) -> bool {
+        let mut has_failed = false;
         if let Some((before, line)) = &self.typing.running {
             let lines = self.summary.terminal.iter().rev();
             let is_running = |typed: &&TerminalLine| typed.line == *line;
             let Some(typed) = lines.take_while(|typed| typed.id.0 > *before).find(is_running)
             else {
-                return;
+                return false;
             };
             match &typed.result {
-                None => return,
+                None => return false,
                 Some(LineResult::Done) => {}
                 Some(LineResult::Said(said)) if said.code == 0 => {}
-                Some(LineResult::Said(_) | LineResult::Refused(_)) => self.typing.lines.clear(),
+                Some(LineResult::Said(_) | LineResult::Refused(_)) => has_failed = true,
             }
             self.typing.running = None;
+        }
+        if has_failed {
+            self.typing.lines.clear();
+            self.terminal = true;
         }
         if let Some(line) = self.typing.lines.pop() {
             let before = self.summary.terminal.last().map_or(0, |line| line.id.0);
             self.typing.running = Some((before, line.clone()));
             self.act(Action::SendCommand(Command::Type { line }));
+        }
+        has_failed
+    }
+
+    /// Lets a button type lines. The terminal's own field sends one line at once.
+    fn type_lines(&mut self, mut lines: Vec<String>) {
+        if let ([line], true) = (lines.as_slice(), self.terminal) {
+            self.act(Action::SendCommand(Command::Type { line: line.clone() }));
+        } else if self.disabled_reason().is_none() {
+            self.end_own_replay();
+            lines.reverse();
+            self.typing = Typing { lines, running: None };
+            self.type_next_line();
+        }
+    }
+
+    /// Makes a move of the picture, if it is still possible.
+    fn make_move(&mut self, id: &str) {
+        let offer = self.summary.offers.iter().find(|offer| offer.named.id == id);
+        for command in offer.map(|offer| offer.commands.clone()).unwrap_or_default() {
+            match command {
+                Command::Type { line } => self.type_lines(vec![line]),
+                command => _ = self.act(Action::SendCommand(command)),
+            }
+        }
+    }
+
+    /// Returns to now if the picture replays the user's last fault, because the user acts again.
+    fn end_own_replay(&mut self) {
+        if self.store.borrow().replays_own_fault() {
+            self.show_now();
+            self.tick();
         }
     }
 
@@ -434,6 +483,8 @@ impl App {
         }
         match action {
             Action::SendCommand(command) => {
+                let was_replaying = self.summary.replay.is_some();
+                self.end_own_replay();
                 let disabled_reason = match command {
                     Command::Predict { .. } => self.connection_problem(),
                     _ => self.disabled_reason(),
@@ -441,15 +492,32 @@ impl App {
                 if let (None, Some(feed)) = (disabled_reason, &self.feed) {
                     feed.send_command(command);
                 }
-                false
+                was_replaying
             }
             Action::Select(no) => {
-                self.canvas_view.borrow_mut().selected = Some(no);
+                self.selected = Some(no);
                 true
             }
-            Action::Hover(link) => {
-                self.canvas_view.borrow_mut().hovered_link = link;
-                false
+            Action::Move(id) => {
+                self.make_move(&id);
+                true
+            }
+            Action::OpenPlace(place) => {
+                self.selected = place.parse().ok().or(self.selected);
+                self.end_own_replay();
+                true
+            }
+            Action::Replay(episode) => {
+                self.replay(episode);
+                self.tick()
+            }
+            Action::ControlReplay(control) => {
+                self.store.borrow_mut().control_replay(control, page_millis());
+                self.tick()
+            }
+            Action::ShowControls(open) => {
+                self.controls = open;
+                true
             }
             Action::Toggle(link) => {
                 let command = self.toggle(link);
@@ -463,6 +531,7 @@ impl App {
                     button_selector(MemberAction::Partition)
                 });
                 self.editing_partition = open;
+                self.controls |= open;
                 true
             }
             Action::Show(group) => {
@@ -541,17 +610,7 @@ impl App {
                 true
             }
             Action::Type(lines) => {
-                if self.disabled_reason().is_none() {
-                    self.terminal = true;
-                    if let [line] = lines.as_slice() {
-                        self.act(Action::SendCommand(Command::Type { line: line.clone() }));
-                    } else {
-                        let mut lines = lines;
-                        lines.reverse();
-                        self.typing = Typing { lines, running: None };
-                        self.type_next_line();
-                    }
-                }
+                self.type_lines(lines);
                 true
             }
             Action::ShowTerminal(open) => {
@@ -561,7 +620,7 @@ impl App {
                 true
             }
             Action::ShowRecovery(shown) => {
-                self.recovering = shown;
+                self.recovering = Some(shown);
                 true
             }
             Action::FollowKey(key) => {

@@ -4,14 +4,14 @@
 //!  start ──► app ──► view ──► paint ──► scene ──► model     feed: the connection to the lab
 //! ```
 //!
-//! [`model`] holds the lab's state and time. [`scene`] turns them into a list of shapes and texts,
-//! and finds the member or link under the pointer. Both are pure and tested on the host. Only
-//! [`paint`] uses a canvas. [`view`] has the text and the controls (Yew), [`feed`] the websocket,
-//! and [`files`] opens and saves runs. [`start`] chooses between the start page and a lab, [`course`]
-//! reads the course and keeps the progress, and [`language`] translates the page.
+//! [`model`] holds the lab's state and time, and describes the picture. [`scene`] lays it out. Both
+//! are pure and tested on the host. [`view`] has the picture, the text and the controls (Yew), and
+//! [`paint`] the canvas of the tape. [`feed`] has the websocket, and [`files`] opens and saves runs.
+//! [`start`] chooses between the start page and a lab, [`course`] reads the course and keeps the
+//! progress, and [`language`] translates the page.
 //!
-//! Three canvases are painted from the model in each animation frame. Yew renders a summary of the
-//! model, at most ten times a second and only when it has changed.
+//! Yew renders a summary of the model, at most ten times a second and only when it has changed. The
+//! style sheet moves the things between two renderings.
 //!
 //! A click only sends a command. The page changes later, when an event reports the effect.
 
@@ -20,6 +20,7 @@ pub mod course;
 pub mod feed;
 pub mod files;
 pub mod language;
+mod listeners;
 pub mod model;
 pub mod paint;
 pub mod reload;

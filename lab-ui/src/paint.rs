@@ -9,7 +9,6 @@ use web_sys::{CanvasRenderingContext2d, HtmlCanvasElement};
 use crate::language::translated;
 use crate::scene::{
     Colour, Mark, Picture, Point, Theme,
-    geometry::{cos, sin},
     picture::{Align, Dash, Face, Look, Shape},
 };
 
@@ -102,9 +101,9 @@ impl Surface {
                     }
                     self.add_to_path(*shape);
                 }
-                Mark::Text { at, content, face, colour, align, alpha } => {
+                Mark::Text { at, content, face, colour, align } => {
                     self.paint_path(path_look.take(), theme);
-                    self.alpha(*alpha);
+                    self.alpha(1.0);
                     self.fill(colour.css(theme));
                     self.face(*face);
                     self.align(*align);
@@ -115,7 +114,7 @@ impl Surface {
                         Align::Middle => 2.0 * x.min(width - x),
                         Align::End => x,
                     };
-                    let text = translated(content.as_str());
+                    let text = translated(content);
                     // Cannot fail.
                     self.context.fill_text_with_max_width(&text, x, y, room - 2.0).ok();
                 }
@@ -150,28 +149,11 @@ impl Surface {
                 move_to(from);
                 line_to(to);
             }
-            Shape::Curve(curve) => {
-                move_to(curve.from);
-                let (control, to) = (curve.control, curve.to);
-                context.quadratic_curve_to(
-                    control.x.into(),
-                    control.y.into(),
-                    to.x.into(),
-                    to.y.into(),
-                );
-            }
             Shape::Circle(centre, radius) => {
                 move_to(Point::new(centre.x + radius, centre.y));
-                self.arc(centre, radius, 0.0, 1.0);
-            }
-            Shape::Arc(centre, radius, from, to) => {
-                // The shape's angles are counted from the top. The canvas counts angles from the
-                // right, which is a quarter turn later.
-                let start = (from - 0.25) * std::f32::consts::TAU;
-                let first =
-                    Point::new(centre.x + radius * cos(start), centre.y + radius * sin(start));
-                move_to(first);
-                self.arc(centre, radius, from - 0.25, to - 0.25);
+                let turn = std::f64::consts::TAU;
+                // The radius is not negative.
+                context.arc(centre.x.into(), centre.y.into(), radius.into(), 0.0, turn).ok();
             }
             Shape::Rect(corner, width, height, radius) => {
                 let radius = f64::from(radius.min(width / 2.0).min(height / 2.0).max(0.0));
@@ -185,67 +167,6 @@ impl Surface {
                     )
                     .ok(); // The radius is not negative.
             }
-            Shape::Diamond(centre, radius) => {
-                move_to(Point::new(centre.x, centre.y - radius));
-                line_to(Point::new(centre.x + radius, centre.y));
-                line_to(Point::new(centre.x, centre.y + radius));
-                line_to(Point::new(centre.x - radius, centre.y));
-                context.close_path();
-            }
-            Shape::Arrow(tip, direction, length) => {
-                let half = length * 0.42;
-                let back = Point::new(tip.x - direction.x * length, tip.y - direction.y * length);
-                move_to(tip);
-                line_to(Point::new(back.x - direction.y * half, back.y + direction.x * half));
-                line_to(Point::new(back.x + direction.y * half, back.y - direction.x * half));
-                context.close_path();
-            }
-            Shape::Cross(centre, half) => {
-                move_to(Point::new(centre.x - half, centre.y - half));
-                line_to(Point::new(centre.x + half, centre.y + half));
-                move_to(Point::new(centre.x + half, centre.y - half));
-                line_to(Point::new(centre.x - half, centre.y + half));
-            }
-            Shape::Plus(centre, half) => {
-                move_to(Point::new(centre.x - half, centre.y));
-                line_to(Point::new(centre.x + half, centre.y));
-                move_to(Point::new(centre.x, centre.y - half));
-                line_to(Point::new(centre.x, centre.y + half));
-            }
-            Shape::Minus(centre, half) => {
-                move_to(Point::new(centre.x - half, centre.y));
-                line_to(Point::new(centre.x + half, centre.y));
-            }
-            Shape::Hatch(corner, width, height) => self.hatch(corner, width, height),
-        }
-    }
-
-    fn arc(&self, centre: Point, radius: f32, from: f32, to: f32) {
-        let turn = f64::from(std::f32::consts::TAU);
-        self.context
-            .arc(
-                centre.x.into(),
-                centre.y.into(),
-                radius.into(),
-                f64::from(from) * turn,
-                f64::from(to) * turn,
-            )
-            .ok(); // The radius is not negative.
-    }
-
-    /// Adds diagonal lines, eight pixels apart and aligned to the canvas, so that the lines of
-    /// neighbouring cells meet.
-    fn hatch(&self, corner: Point, width: f32, height: f32) {
-        let (left, right) = (corner.x, corner.x + width);
-        let (top, bottom) = (corner.y, corner.y + height);
-        // On each line x + y is constant.
-        let mut sum = ((left + top) / 8.0).ceil() * 8.0;
-        while sum < right + bottom {
-            let start = Point::new((sum - bottom).max(left), (sum - left).min(bottom));
-            let end = Point::new((sum - top).min(right), (sum - right).max(top));
-            self.context.move_to(start.x.into(), start.y.into());
-            self.context.line_to(end.x.into(), end.y.into());
-            sum += 8.0;
         }
     }
 
@@ -275,19 +196,17 @@ impl Surface {
         if self.settings.dash == Some(dash) {
             return;
         }
-        let (on, off, moved) = match dash {
+        let (on, off) = match dash {
             Dash::Solid => {
                 self.context.set_line_dash(&self.no_dash).ok(); // An empty pattern is allowed.
                 self.settings.dash = Some(dash);
                 return;
             }
-            Dash::Dashed(on, off) => (on, off, 0.0),
-            Dash::Moving(on, off, moved) => (on, off, moved),
+            Dash::Dashed(on, off) => (on, off),
         };
         self.dash_pattern.set(0, f64::from(on).into());
         self.dash_pattern.set(1, f64::from(off).into());
         self.context.set_line_dash(&self.dash_pattern).ok(); // Two positive numbers are allowed.
-        self.context.set_line_dash_offset(f64::from(moved));
         self.settings.dash = Some(dash);
     }
 

@@ -1,4 +1,4 @@
-//! The user's theme and text size. They are attributes of the root element, and are saved in the
+//! The user's theme, text size and choice of slow motion. They are attributes of the root element, and are saved in the
 //! browser. `boot.js` sets them before the first paint.
 
 use crate::scene::Theme;
@@ -25,12 +25,12 @@ pub fn theme() -> Theme {
     }
 }
 
-/// Returns the setting `theme` or `text`; an empty text if the user has not chosen it.
+/// Returns the setting `theme`, `text` or `slow-motion`; an empty text if the user has not chosen it.
 pub fn get(name: &str) -> String {
     root().and_then(|root| root.get_attribute(&format!("data-{name}"))).unwrap_or_default()
 }
 
-/// Changes and saves the setting `theme` or `text`. An empty value selects the default.
+/// Changes and saves the setting `theme`, `text` or `slow-motion`. An empty value selects the default.
 pub fn set(name: &str, value: &str) {
     let attribute = format!("data-{name}");
     // Both calls fail only for an invalid name.

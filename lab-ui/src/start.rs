@@ -26,7 +26,7 @@ use crate::{
     view::{
         by_hand::LessonPage,
         course::{CoursePage, CourseProps},
-        home::StartPage,
+        home::{SimulatedCluster, render_start},
         puzzle::PuzzlePage,
         rules::render_rules,
         states::render_starting,
@@ -139,7 +139,10 @@ impl Component for Pages {
             Shown::Page(page, props) => (page, CourseProps::clone(props)),
         };
         match page {
-            Page::Start => html! { <StartPage {key} ..props /> },
+            Page::Start if has_no_server() => {
+                render_start(&props, html! { <SimulatedCluster {key} /> })
+            }
+            Page::Start => render_start(&props, html! { <App {key} is_hero=true /> }),
             Page::List => html! { <CoursePage {key} ..props /> },
             Page::Lesson => html! { <LessonPage {key} ..props /> },
             Page::Rules => render_rules(&props),

@@ -9,7 +9,12 @@ use crate::view::{Action, MemberAction, menu};
 impl App {
     /// Handles a key; returns whether the page must be rendered again.
     pub(super) fn handle_key(&mut self, event: &KeyboardEvent) -> bool {
-        if event.ctrl_key() || event.meta_key() || event.alt_key() || event.repeat() {
+        if event.ctrl_key()
+            || event.meta_key()
+            || event.alt_key()
+            || event.repeat()
+            || event.default_prevented()
+        {
             return false;
         }
         let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
@@ -57,16 +62,20 @@ impl App {
             // The focus moves after the next rendering, because the button perhaps does not exist
             // yet.
             self.next_focus = Some(button_selector(action));
+            self.controls = true;
             return true;
         }
-        let selected = self.canvas_view.borrow().selected;
+        let selected = self.selected;
         let member = selected.and_then(|no| self.summary.member(no));
         match action.command(member) {
             Ok(Some(command)) => self.act(Action::SendCommand(command)) || group_changed,
             // *Partition* has no command of its own: it opens or closes the editor.
             Ok(None) => self.act(Action::EditPartition(!self.editing_partition)),
             // The reason is shown under the buttons.
-            Err(_) => group_changed,
+            Err(_) => {
+                self.controls = true;
+                true
+            }
         }
     }
 
@@ -77,20 +86,23 @@ impl App {
         event: &KeyboardEvent,
         forward: bool,
     ) -> bool {
-        let on_member = target.is_some_and(|target| target.has_attribute("data-member"));
-        if !on_member {
+        let is_in =
+            |selector| target.is_some_and(|target| target.matches(selector).unwrap_or(false));
+        let on_ring = is_in(".server > .face");
+        if !on_ring && !is_in(".chip") {
             return false;
         }
         event.prevent_default();
         let members = &self.summary.members;
-        let selected = self.canvas_view.borrow().selected;
+        let selected = self.selected;
         let index = members.iter().position(|member| Some(member.no) == selected).unwrap_or(0);
         let count = members.len().max(1);
         let next = if forward { index + 1 } else { index + count - 1 } % count;
         let Some(no) = members.get(next).map(|member| member.no) else { return false };
-        let on_ring = target.is_some_and(|target| target.class_list().contains("ring-member"));
-        let container = if on_ring { "#ring-box" } else { ".chips" };
-        focus(&format!("{container} [data-member='{no}']"));
+        focus(&match on_ring {
+            true => format!("#ring-box [data-place='{no}'] > .face"),
+            false => format!(".chips [data-member='{no}']"),
+        });
         self.act(Action::Select(no))
     }
 }

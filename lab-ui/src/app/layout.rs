@@ -1,16 +1,30 @@
 //! Puts the panels of a lab together.
 
-use lab_protocol::PicturePart;
+use lab_protocol::{Command, PicturePart};
+use lab_state::story::explain_refusal;
 use yew::prelude::*;
 
 use super::App;
 use crate::{
-    model::parts,
-    settings,
+    model::{parts, slow_motion::episodes::EpisodeKind},
     view::{
-        Action, ActionGroup, backups, branches, break_panel::BreakPanel, class, clients::Clients,
-        drill::Drill, faults::Faults, keys::Keys, lesson::Lesson, menu::Menu, now::Now, recording,
-        right::Right, scenario, share, stage::Stage, step::Step, tape_bar::TapeBar, top::Top,
+        Action, ActionGroup, backups, branches,
+        break_panel::BreakPanel,
+        class,
+        clients::Clients,
+        drill::Drill,
+        faults::Faults,
+        keys::Keys,
+        lesson::Lesson,
+        menu::Menu,
+        now::Now,
+        recording,
+        right::{self, Right},
+        scenario, share, slow_motion,
+        stage::Stage,
+        step::Step,
+        tape_bar::TapeBar,
+        top::Top,
         twins,
     },
 };
@@ -18,9 +32,9 @@ use crate::{
 impl App {
     /// Renders the page of a lab.
     pub(super) fn render(&self, act: &Callback<Action>) -> Html {
-        let (summary, store, canvas_view) =
-            (&self.summary, self.store.borrow(), self.canvas_view.borrow());
-        let (selected, disabled_reason) = (canvas_view.selected, self.disabled_reason());
+        let (summary, store, tape_choices) =
+            (&self.summary, self.store.borrow(), self.tape_choices.borrow());
+        let (selected, disabled_reason) = (self.selected, self.disabled_reason());
         let guided = summary.lesson.is_some() || summary.drill.is_some();
         let is_lesson = guided && summary.drill.is_none();
         let chosen = store.shown_state().filter(|state| is_lesson && parts::are_chosen(state));
@@ -31,18 +45,23 @@ impl App {
                 .filter(|state| !parts::shows(state, PicturePart::Timeline))
                 .map(|_| "no-timeline"),
             chosen.filter(|state| !parts::are_of_members(state)).map(|_| "small-ring"),
-            summary.board.is_some().then_some("with-board"),
+            self.controls.then_some("with-controls"),
+            summary.replay.is_some().then_some("replaying"),
             "lab",
             self.drawer.then_some("drawer"),
             self.embed.then_some("embed"),
             guided.then_some("guided"),
             is_lesson.then_some("with-lesson"),
-            (guided || !settings::get("text").is_empty()).then_some("one-panel"),
             store.is_touring().then_some("touring"),
             summary.is_fogged().then_some("fogged"),
             summary.moment_micros.is_some().then_some("past"),
         );
-        let recovering = self.recovering && !summary.recovery.is_empty();
+        let recovering = !summary.recovery.is_empty()
+            && match &summary.replay {
+                Some(replay) => replay.kind == EpisodeKind::Restore,
+                None => self.recovering.unwrap_or(summary.recovery.is_subject),
+            };
+        let has_story_left = !guided && !self.controls;
         let run = store.playback.as_ref().map(|it| it.head.name.clone());
         let run = run.unwrap_or_else(|| format!("Members: {}", summary.current_members().len()));
         let title = summary.scenario.as_ref().map(|scenario| scenario.title.clone());
@@ -58,19 +77,32 @@ impl App {
                     past={summary.moment_micros.is_some()} menu={self.render_menu(act)}
                     drawer={self.drawer} terminal={self.terminal} on_action={act.clone()} />
                 <div class="headline">
-                    <Now summary={summary.clone()} {guided} {disabled_reason} on_action={act.clone()} />
+                    if let Some(replay) = &summary.replay {
+                        {slow_motion::render_card(replay, act)}
+                    } else {
+                        <Now summary={summary.clone()} {guided} {disabled_reason} on_action={act.clone()} />
+                    }
                 </div>
                 <aside class="left" aria-label="What to do">
                     {self.class.as_ref().map(|class| class::render(class, act))}
                     {self.render_task(act)}
+                    if self.can_close_file() {
+                        {recording::render(self.fragment_to_go_on().is_some(), act)}
+                    }
                     if has_controls {
-                        {self.render_controls(act)}
+                        {branches::render(&summary.branches, summary.is_fogged(), act)}
+                        <div class="controls" id="controls" hidden={!self.controls}>{self.render_controls(act)}</div>
+                    }
+                    if has_story_left {
+                        {right::render_story(summary, act)}
+                    }
+                    if has_controls && summary.may_command && !summary.is_observed() {
+                        {self.render_ways(act)}
                     }
                 </aside>
-                <Stage summary={summary.clone()} {selected} key_moment={self.tour.held.clone()}
-                    terminal={self.terminal} {recovering} {disabled_reason}
-                    pointer_callbacks={self.pointer_callbacks.clone()} on_action={act.clone()} />
-                <Right summary={summary.clone()} {selected} {disabled_reason} on_action={act.clone()} />
+                <Stage summary={summary.clone()} terminal={self.terminal} {recovering} {disabled_reason}
+                    on_action={act.clone()} />
+                <Right summary={summary.clone()} {selected} has_story={!has_story_left} {disabled_reason} on_action={act.clone()} />
                 if self.keys {
                     <Keys on_action={act.clone()} />
                 }
@@ -82,7 +114,9 @@ impl App {
                     landmarks={self.tape_times.landmarks} pace={summary.pace} branching={summary.branching}
                     newest_step={summary.newest_step.clone()} end_micros={self.tape_times.end_micros}
                     connection={summary.connection}
-                    span_seconds={canvas_view.tape_span_micros / 1_000_000}
+                    episodes={summary.episodes.clone()}
+                    until_micros={tape_choices.tape_until.unwrap_or(self.tape_times.now_micros)}
+                    span_seconds={tape_choices.tape_span_micros / 1_000_000}
                     pointer_callbacks={self.pointer_callbacks.clone()} on_action={act.clone()} />
                 <p class="seen-by-readers" aria-live="polite" id="speech">{self.announcement.clone()}</p>
             </div>
@@ -135,18 +169,42 @@ impl App {
         }
     }
 
+    /// Renders the foot of the left column: how to break the cluster, and the way to all controls.
+    fn render_ways(&self, act: &Callback<Action>) -> Html {
+        let open = !self.controls;
+        let is_free = self.summary.drill.is_none() && self.summary.lesson.is_none();
+        let can_undo = self.summary.has_faults && self.disabled_reason().is_none();
+        let undo = can_undo.then(|| act.reform(|_| Action::SendCommand(Command::UndoFaults)));
+        html! {
+            <div class="column-foot">
+                if is_free && open {
+                    <p class="sub">{"Click a member or a link to break it."}</p>
+                }
+                <div class="beside">
+                    <button type="button" class="button" id="open-controls" aria-controls="controls"
+                        aria-expanded={self.controls.to_string()}
+                        onclick={act.reform(move |_| Action::ShowControls(open))}>
+                        {if open { "All controls" } else { "Close the controls" }}
+                    </button>
+                    if is_free && open {
+                        <button type="button" class="button" id="undo-faults"
+                            aria-disabled={(!can_undo).to_string()} onclick={undo}>{"Undo all faults"}</button>
+                    }
+                </div>
+                if open && !self.summary.refused.is_empty() {
+                    <p class="why said" role="status">{explain_refusal(&self.summary.refused)}</p>
+                }
+            </div>
+        }
+    }
+
     /// Renders the buttons that change the cluster and its clients.
     fn render_controls(&self, act: &Callback<Action>) -> Html {
         let summary = &self.summary;
-        let (selected, disabled_reason) =
-            (self.canvas_view.borrow().selected, self.disabled_reason());
+        let (selected, disabled_reason) = (self.selected, self.disabled_reason());
         let (members, leader) = (summary.current_members(), summary.leader.map(|(no, _)| no));
         html! {
             <>
-                if self.can_close_file() {
-                    {recording::render(self.fragment_to_go_on().is_some(), act)}
-                }
-                {branches::render(&summary.branches, summary.is_fogged(), act)}
                 <BreakPanel members={summary.members.clone()} {selected} {disabled_reason} {leader}
                     may_advise={summary.drill.is_none() && !summary.quorum.lost}
                     has_faults={summary.has_faults} editing={self.editing_partition} group={self.group}

@@ -99,7 +99,7 @@ impl App {
         }
         (self.summary, self.typing, self.after_address) = Default::default();
         self.source = Some(source);
-        self.canvas_view.borrow_mut().tape_until = None;
+        self.tape_choices.borrow_mut().tape_until = None;
         self.show_moment(at_micros, 0);
     }
 

@@ -5,7 +5,7 @@ use lab_state::{ClientFrame, Pace};
 use super::{App, TapeTimes, runs::start_again};
 use crate::{
     feed::page_millis,
-    model::Store,
+    model::{ReplayCause, ReplayControl, Store, slow_motion::episodes::Episode},
     reload,
     scene::tape,
     view::{Action, tape_bar::next_speed},
@@ -36,9 +36,9 @@ impl App {
         let now = store.clock.now(page_millis());
         let at_micros = at_micros.max(store.past.oldest_micros().unwrap_or(0));
         let at_micros = if store.playback.is_some() { at_micros.min(now) } else { at_micros };
-        let mut canvas_view = self.canvas_view.borrow_mut();
-        let until = canvas_view.tape_until.unwrap_or(now);
-        let end_for = |at| tape::end_that_shows(at, until, now, canvas_view.tape_span_micros);
+        let mut tape_choices = self.tape_choices.borrow_mut();
+        let until = tape_choices.tape_until.unwrap_or(now);
+        let end_for = |at| tape::end_that_shows(at, until, now, tape_choices.tape_span_micros);
         let near = store.past.next_landmark(at_micros.saturating_sub(near_micros + 1));
         // An event just beside the tape would move the tape under the pointer.
         let near = near.filter(|landmark| {
@@ -47,17 +47,25 @@ impl App {
         });
         let at_micros = near.map_or(at_micros, |landmark| landmark.at_micros);
         if at_micros > now {
-            drop((store, canvas_view));
+            drop((store, tape_choices));
             return self.show_now();
         }
         let until = end_for(at_micros);
-        canvas_view.tape_until = Some(until);
+        tape_choices.tape_until = Some(until);
         store.show_moment(at_micros, until);
+    }
+
+    /// Shows an episode in slow motion. The tape stands still meanwhile, so that its mark stays.
+    pub(super) fn replay(&mut self, episode: Episode) {
+        self.show_moment(episode.at_micros, 0);
+        if self.store.borrow_mut().begin_replay(episode, ReplayCause::Asked, page_millis()) {
+            self.next_focus = Some("#slow-next".to_owned());
+        }
     }
 
     /// Sets the length of the tape. If the page shows a moment of the past, the tape moves to it.
     pub(super) fn set_tape_span(&mut self, seconds: u64) {
-        self.canvas_view.borrow_mut().tape_span_micros = seconds * 1_000_000;
+        self.tape_choices.borrow_mut().tape_span_micros = seconds * 1_000_000;
         let shown = self.store.borrow().moment.as_ref().map(|moment| moment.at_micros);
         if let Some(at_micros) = shown {
             self.show_moment(at_micros, 0);
@@ -66,12 +74,13 @@ impl App {
 
     /// Moves the tape when a recording plays beyond its visible part.
     pub(super) fn follow_playback(&self) {
-        let (mut store, mut canvas_view) = (self.store.borrow_mut(), self.canvas_view.borrow_mut());
+        let (mut store, mut tape_choices) =
+            (self.store.borrow_mut(), self.tape_choices.borrow_mut());
         let (Some(playback), Some(moment)) = (&store.playback, &store.moment) else { return };
-        let (end, span) = (playback.end_micros, canvas_view.tape_span_micros);
-        let until = canvas_view.tape_until.unwrap_or(end);
+        let (end, span) = (playback.end_micros, tape_choices.tape_span_micros);
+        let until = tape_choices.tape_until.unwrap_or(end);
         let until = tape::end_that_shows(moment.at_micros, until, end, span);
-        canvas_view.tape_until = Some(until);
+        tape_choices.tape_until = Some(until);
         store.show_tape(until);
     }
 
@@ -87,10 +96,10 @@ impl App {
             feed.send(&ClientFrame::Class(lab_state::ClassRequest::Lead(place)));
         }
         if let Some(moment) = store.moment.as_ref().filter(|_| store.is_touring()) {
-            let mut canvas_view = self.canvas_view.borrow_mut();
+            let mut tape_choices = self.tape_choices.borrow_mut();
             // The tape does not move while the user drags the time on it.
-            let until = canvas_view.tape_until.unwrap_or(0);
-            canvas_view.tape_until = Some(until.max(moment.at_micros));
+            let until = tape_choices.tape_until.unwrap_or(0);
+            tape_choices.tape_until = Some(until.max(moment.at_micros));
         }
     }
 
@@ -108,7 +117,7 @@ impl App {
             return self.show_moment(end_micros, 0);
         }
         self.store.borrow_mut().show_now();
-        self.canvas_view.borrow_mut().tape_until = None;
+        self.tape_choices.borrow_mut().tape_until = None;
     }
 
     /// Shows the next or previous election, fault or lost write. After the last one, shows the
@@ -187,6 +196,18 @@ impl App {
             let percent = next_speed(pace.percent, faster)?;
             Some(Action::SetPace(Pace { percent, ..pace }))
         };
+        if let Some(replay) = &self.summary.replay {
+            let control = match key {
+                " " => Some(ReplayControl::Play(!replay.is_playing)),
+                "." => Some(ReplayControl::Show(replay.position + 1)),
+                "," => Some(ReplayControl::Show(replay.position.saturating_sub(1))),
+                "n" | "N" | "Escape" => Some(ReplayControl::End),
+                _ => None,
+            };
+            if let Some(control) = control {
+                return Some(Action::ControlReplay(control));
+            }
+        }
         match (key, pace) {
             ("n" | "N", _) => Some(Action::ShowNow),
             (" ", _) if is_past && store.is_touring() => Some(Action::GoOn),

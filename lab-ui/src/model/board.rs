@@ -1,32 +1,24 @@
-//! The picture of a lesson or drill, in the signs of the puzzles: members with their notes, links,
-//! zones, logs and clients. It is computed from the members' reports.
+//! The picture of a lab: members with their notes and timers, links, zones, logs and clients. It is
+//! computed from the members' reports.
 
+mod entries;
 mod messages;
+mod step;
+pub mod timers;
 
 use lab_protocol::{
     KeyMoment, Link, LinkCondition, MemberNo, PicturePart, Process, TelemetryState,
 };
-use lab_state::{
-    LabState, MemberState, Standing,
-    puzzle::{Accent, Board, BoardMember, Group, Piece, PieceLook},
-    tape::{FaultSpan, TapeFault},
-};
-use node_protocol::{EntryContent, Role, Status};
+use lab_state::puzzle::{Accent, Board, BoardMember, Group, Piece, PieceLook, Timer};
+use lab_state::{LabState, MemberState, Standing, quorum};
+use node_protocol::{Role, Status};
 
-use super::{
-    Flights,
-    clients::{self, Fate},
-    gauges, logs, parts, requests, wording,
-};
-
-/// Number of entries in a row of a log.
-const SHOWN_ENTRIES: u64 = 5;
+use super::clients::{self, Fate};
+use super::slow_motion::{Happening, Step};
+use super::{Flights, gauges, logs, observed, parts, requests, wording};
 
 /// In a larger cluster, a healthy follower has no notes.
 const MAX_WITH_NOTES: usize = 5;
-
-/// A follower's timer is shown when this part of it has passed without its leader.
-const LATE_TIMER: f32 = 0.1;
 
 /// Input of the picture.
 #[derive(Clone, Copy, Debug)]
@@ -41,45 +33,27 @@ pub struct BoardView<'a> {
     pub is_still: bool,
     /// The decisive moment that the picture shows.
     pub held: Option<&'a KeyMoment>,
-}
-
-/// Returns whether the run has this picture. Otherwise it has the canvas of the free lab.
-pub fn is_used(state: &LabState) -> bool {
-    parts::are_chosen(state) || state.drill.is_some()
-}
-
-/// Returns the elapsed part of a member's election timeout, 0 to 1: the ticks that it has reported,
-/// and the time since then.
-pub fn timer_part(member: &MemberState, status: &Status, now_micros: u64, clock_speed: u32) -> f32 {
-    let tick = u64::from(status.tick_micros);
-    let timeout = u64::from(status.election_timeout_ticks) * tick;
-    if timeout == 0 {
-        return 0.0;
-    }
-    let reported = u64::from(status.election_elapsed_ticks) * tick;
-    let since = match member.telemetry {
-        TelemetryState::Live => {
-            now_micros.saturating_sub(member.status_at_micros) * u64::from(clock_speed) / 1_000
-        }
-        TelemetryState::Quiet | TelemetryState::Lost => 0,
-    };
-    ((reported + since) as f32 / timeout as f32).min(1.0)
+    /// The step of slow motion that the picture shows.
+    pub step: Option<&'a Step>,
 }
 
 impl BoardView<'_> {
     /// Returns the picture.
     pub fn board(&self) -> Board {
-        let (first_put, first_shown) = logs::first_indexes(self.state, SHOWN_ENTRIES);
+        let window = self.window();
+        // The lab knows nothing of the links of a cluster that it only observes.
+        let voters =
+            if observed::is_observed(self.state) { 0 } else { quorum::voters(self.state).1 };
         let mut board = Board {
-            hidden_entries: (first_shown - first_put) as u32,
+            hidden_entries: window.hidden as u32,
+            voters: voters as u8,
             clients: self.clients(),
             ..Board::default()
         };
         for (&from, member) in &self.state.members {
-            board.members.push(BoardMember {
-                log: self.log(member, first_shown),
-                ..self.member(from, member)
-            });
+            board
+                .members
+                .push(BoardMember { log: self.log(member, window), ..self.member(from, member) });
             for (to, _) in self.state.current_members().filter(|(to, _)| *to != from) {
                 let link = Link { from, to };
                 board.messages.extend(self.message(link));
@@ -98,7 +72,6 @@ impl BoardView<'_> {
             notes: vec!["not started".into()],
             ..BoardMember::default()
         }));
-        messages::thin_out(&mut board.messages);
         for (name, members) in parts::zones(self.state) {
             let label =
                 Piece { text: parts::zone_label(name), look: PieceLook::Plain, ..Piece::default() };
@@ -107,6 +80,10 @@ impl BoardView<'_> {
                 members: Vec::from_iter(members.iter().map(|no| self.position(*no))),
             });
         }
+        if let Some(step) = self.step {
+            self.add_step(&mut board, step);
+        }
+        messages::thin_out(&mut board.messages);
         board
     }
 
@@ -130,9 +107,12 @@ impl BoardView<'_> {
                 (PieceLook::Down, vec!["was removed".to_owned()])
             }
             (Process::Down { ended, wiped, .. }, _) => {
-                (PieceLook::Down, vec![wording::down_word(ended, *wiped).into()])
+                let word = wording::down_word(ended, *wiped || member.has_lost_disk);
+                (PieceLook::Down, vec![word.into()])
             }
-            (Process::Planned, _) => (PieceLook::Down, vec!["not started".into()]),
+            (Process::Planned, _) => {
+                (PieceLook::Down, vec![wording::planned_word(self.state).into()])
+            }
             (Process::Paused { .. }, _) => (PieceLook::Paused, vec!["paused".into()]),
             (Process::Up { .. }, None) => (PieceLook::Plain, vec!["starts".into()]),
             // It counts as a voter before it has applied that change itself.
@@ -149,11 +129,13 @@ impl BoardView<'_> {
         notes.extend(is_cut_off.then(|| "its link to the clients has a fault".into()));
         let has_keys = look != PieceLook::Down && parts::shows(self.state, PicturePart::Keys);
         let keys = if has_keys { logs::keys(self.state, member) } else { Vec::new() };
+        let meant = self.is_meant(no).then_some(Accent::Meant);
+        let no_disk = member.has_lost_disk.then_some(Accent::NoDisk);
         let piece = Piece {
             place: no.to_string(),
             text: no.to_string(),
             look,
-            accents: Vec::from_iter(self.is_meant(no).then_some(Accent::Meant)),
+            accents: [meant, no_disk].into_iter().flatten().collect(),
             term: status.map_or(0, |status| status.term.0),
             ..Piece::default()
         };
@@ -161,8 +143,26 @@ impl BoardView<'_> {
             piece,
             notes,
             keys: keys.join(", ").replace('=', " = "),
-            ..BoardMember::default()
+            log: Vec::new(),
+            timer: self.timer(no),
+            counts: quorum::works(self.state, no) && quorum::voters(self.state).0.contains(&no),
         }
+    }
+
+    fn timer(&self, no: MemberNo) -> Option<Timer> {
+        timers::of(self.state, self.flights, no, self.now_micros)
+    }
+
+    /// Returns the words for the timer of a member that hears no leader.
+    fn timer_note(&self, no: MemberNo) -> Option<String> {
+        let left_micros = match self.step.map(|step| &step.happening) {
+            Some(Happening::TimerEnds(ended)) if *ended == no => {
+                return Some("its timer ends".into());
+            }
+            _ => self.timer(no).filter(|_| timers::lacks_leader(self.state, no))?.left_micros,
+        };
+        let time = if self.is_still { wording::latency } else { wording::ago };
+        Some(format!("timer: {} left", time(left_micros)))
     }
 
     /// Returns the look and the notes of a running member.
@@ -180,7 +180,7 @@ impl BoardView<'_> {
             Role::Follower => (PieceLook::Follower, format!("follower, term {term}")),
             Role::Learner => (PieceLook::Learner, format!("learner, term {term}")),
         };
-        let timer = self.timer_without_leader(no, member, status).unwrap_or(0.0);
+        let has_ended = self.step.is_some_and(|step| step.happening == Happening::TimerEnds(no));
         let voted = status.vote.and_then(|id| self.state.member_of(id)).filter(|it| *it != no);
         let is_election = self.text().contains("voted")
             || voted.is_some_and(|it| self.state.story.ballots.contains_key(&it));
@@ -190,9 +190,10 @@ impl BoardView<'_> {
         let more = match (status.role, voted) {
             _ if member.telemetry != TelemetryState::Live => Some("silent now".into()),
             _ if member.standing == Standing::Elsewhere => Some("of another cluster".into()),
+            _ if has_ended => self.timer_note(no),
             (Role::Candidate | Role::PreCandidate, _) => {
                 let granted = self.state.story.ballots.get(&no).map_or(1, |it| it.granted.len());
-                let needed = status.voters.len() / 2 + 1;
+                let needed = logs::voters_of(self.state, Some(status)) / 2 + 1;
                 Some(match status.role == Role::Candidate {
                     true => format!("votes: {granted}, needs {needed}"),
                     false => format!("pre-votes: {granted}, needs {needed}"),
@@ -204,74 +205,14 @@ impl BoardView<'_> {
                 Some(format!("voted for {candidate}"))
             }
             (Role::Follower, _) if status.leader.is_none() => Some("knows no leader".into()),
-            (Role::Follower, _) if timer > LATE_TIMER => {
-                let timeout =
-                    u64::from(status.election_timeout_ticks) * u64::from(status.tick_micros);
-                Some(format!(
-                    "timer: {} left",
-                    wording::ago((timeout as f32 * (1.0 - timer)) as u64)
-                ))
-            }
-            (Role::Follower | Role::Leader, _) => None,
+            (Role::Follower, _) => self.timer_note(no),
+            (Role::Leader, _) => None,
         };
         let is_crowded = self.state.members.len() > MAX_WITH_NOTES;
         match status.role {
-            Role::Follower if is_crowded => (look, Vec::new()),
+            Role::Follower if is_crowded && !has_ended => (look, Vec::new()),
             _ => (look, [role].into_iter().chain(more).collect()),
         }
-    }
-
-    /// Returns the elapsed part of the timer of a follower whose leader cannot reach it. A simulated
-    /// member does not report each heartbeat, so its timer counts at most from that fault.
-    fn timer_without_leader(
-        &self,
-        no: MemberNo,
-        member: &MemberState,
-        status: &Status,
-    ) -> Option<f32> {
-        let leader = self.state.member_of(status.leader?)?;
-        let silences = |span: &&FaultSpan| match &span.fault {
-            TapeFault::Down { member } | TapeFault::Paused { member } => *member == leader,
-            TapeFault::Cut { links } => links.contains(&Link { from: leader, to: no }),
-            TapeFault::Delayed { .. }
-            | TapeFault::Disturbed { .. }
-            | TapeFault::Injected { .. } => false,
-        };
-        let lasting = self.state.tape.faults.iter().filter(|span| span.until_micros.is_none());
-        let since_micros = lasting.filter(silences).map(|span| span.from_micros).min()?;
-        let unreported_micros = since_micros.saturating_sub(member.status_at_micros);
-        let now_micros = self.now_micros.saturating_sub(unreported_micros);
-        Some(timer_part(member, status, now_micros, self.state.clock_speed(no)))
-    }
-
-    /// Describes the entries from the index `first` on, if the lesson shows them.
-    fn log(&self, member: &MemberState, first: u64) -> Vec<Piece> {
-        let status =
-            logs::status(member).filter(|_| parts::shows(self.state, PicturePart::Entries));
-        let Some(status) = status else { return Vec::new() };
-        let mut words =
-            self.text().split(|it: char| !it.is_alphanumeric() && !['=', '/'].contains(&it));
-        let meant = words.find(|word| word.contains(['=', '/'])).map(EntryContent::Put);
-        let entry = |index: u64| {
-            let content = logs::content(self.state, member, index);
-            let (look, detail) = match index {
-                _ if index < status.first.0 => (PieceLook::Compacted, "in a snapshot"),
-                _ if index > status.persisted.0 => (PieceLook::Unsynced, "only in memory"),
-                _ if index > status.commit.0 => (PieceLook::Stored, "on disk, not committed"),
-                _ => (PieceLook::Committed, "on disk and committed"),
-            };
-            let is_known = index >= status.first.0;
-            let is_meant = is_known && meant.is_some() && content == meant;
-            Piece {
-                text: content.filter(|_| is_known).map_or("…", logs::label).into(),
-                detail: detail.into(),
-                look,
-                accents: Vec::from_iter(is_meant.then_some(Accent::Meant)),
-                term: logs::term_at(status, index),
-                ..Piece::default()
-            }
-        };
-        (first..=status.last.0).map(entry).collect()
     }
 
     /// Describes both directions between two members.
@@ -285,15 +226,13 @@ impl BoardView<'_> {
             (Some(LinkCondition::Cut), Some(LinkCondition::Cut)) => {
                 (PieceLook::Cut, format!("The link {a}–{b} is cut"), String::new())
             }
+            (_, Some(LinkCondition::Cut)) => {
+                return Piece { place: format!("{a}-{b}"), ..self.link(Link { from: b, to: a }) };
+            }
             (Some(LinkCondition::Cut), _) => (
-                PieceLook::Cut,
+                PieceLook::OneWay,
                 format!("The link {a}–{b} is cut"),
                 format!("only from {a} to {b}"),
-            ),
-            (_, Some(LinkCondition::Cut)) => (
-                PieceLook::Cut,
-                format!("The link {a}–{b} is cut"),
-                format!("only from {b} to {a}"),
             ),
             (Some(LinkCondition::Held), _) | (_, Some(LinkCondition::Held)) => {
                 (PieceLook::Held, format!("The link {a}–{b} holds its messages"), String::new())
@@ -314,24 +253,24 @@ impl BoardView<'_> {
         }
     }
 
-    /// Describes the single requests, or else the workload. The place of each names its client.
+    /// Describes the single requests and the workload. The place of each names its client.
     fn clients(&self) -> Vec<Piece> {
-        let singles = requests::pieces(self.state);
+        let mut pieces = requests::pieces(self.state);
         let of_workload = |group: clients::RequestGroup| {
             let look = match group.fate {
                 Fate::Ok if group.count > 0 => PieceLook::Holds,
                 Fate::Waiting | Fate::Unknown => PieceLook::Unknown,
                 Fate::Ok | Fate::Failed => PieceLook::Fault,
             };
-            Piece { place: "Clients".into(), detail: group.long, look, ..Piece::default() }
+            Piece { place: "Clients".into(), detail: group.text, look, ..Piece::default() }
         };
         let has_workload = self.state.workload.as_ref().is_some_and(|spec| !spec.is_idle());
-        match singles.is_empty() && (has_workload || self.is_meant(MemberNo::CLIENTS)) {
-            true => clients::requests(self.state, self.now_micros, self.is_still)
-                .into_iter()
-                .map(of_workload)
-                .collect(),
-            false => singles,
+        // A lesson is about one of the two.
+        let has_room = pieces.is_empty() || !parts::are_chosen(self.state);
+        if has_room && (has_workload || self.is_meant(MemberNo::CLIENTS)) {
+            let groups = clients::requests(self.state, self.now_micros, self.is_still);
+            pieces.extend(groups.into_iter().map(of_workload));
         }
+        pieces
     }
 }

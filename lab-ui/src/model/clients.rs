@@ -40,9 +40,7 @@ pub struct RequestGroup {
     /// Their number.
     pub count: u64,
     /// The description.
-    pub long: String,
-    /// The description for a narrow picture.
-    pub short: String,
+    pub text: String,
 }
 
 /// Returns the recent writes by fate or, if no client has written lately, the reads.
@@ -76,8 +74,8 @@ pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<Reques
     let mut groups = Vec::new();
     if let Some(gap) = gap {
         let time = wording::ago(gap.micros());
-        let (long, short) = (format!("no write ok for {time}"), "none ok".to_owned());
-        groups.push(RequestGroup { fate: Fate::Ok, count: 0, long, short });
+        let text = format!("no write ok for {time}");
+        groups.push(RequestGroup { fate: Fate::Ok, count: 0, text });
     }
     let counts = [
         (Fate::Ok, if gap.is_some() { 0 } else { last(SECOND, &|bucket| of(bucket).0.ok) }),
@@ -92,7 +90,7 @@ pub fn requests(state: &LabState, now_micros: u64, is_still: bool) -> Vec<Reques
 }
 
 fn describe(fate: Fate, count: u64, are_writes: bool) -> RequestGroup {
-    let long = match (fate, are_writes, count) {
+    let text = match (fate, are_writes, count) {
         (Fate::Ok, true, 1) => "1 write ok in the last second".to_owned(),
         (Fate::Ok, true, _) => format!("{count} writes ok in the last second"),
         (Fate::Ok, false, 1) => "1 read ok in the last second".to_owned(),
@@ -104,13 +102,7 @@ fn describe(fate: Fate, count: u64, are_writes: bool) -> RequestGroup {
         (Fate::Unknown, ..) => format!("{count} unknown in the last 5 s"),
         (Fate::Failed, ..) => format!("{count} failed in the last 5 s"),
     };
-    let short = match fate {
-        Fate::Ok => format!("{count}/s ok"),
-        Fate::Waiting => format!("{count} waiting"),
-        Fate::Unknown => format!("{count} unknown"),
-        Fate::Failed => format!("{count} failed"),
-    };
-    RequestGroup { fate, count, long, short }
+    RequestGroup { fate, count, text }
 }
 
 /// Returns the condition of the clients' links with a member: that of a direction that is not open,
@@ -129,20 +121,6 @@ pub fn connection(state: &LabState, no: MemberNo) -> Option<LinkCondition> {
     disturbed.copied().or((runs && is_used).then_some(LinkCondition::Open))
 }
 
-/// Returns the texts that describe the clients to a screen reader.
-pub fn descriptions(state: &LabState, groups: Vec<RequestGroup>) -> Vec<String> {
-    let mut texts = vec!["Clients".to_owned()];
-    texts.extend(groups.into_iter().map(|group| group.long));
-    for &member in state.members.keys() {
-        texts.extend(connection(state, member).map(|condition| match condition {
-            LinkCondition::Open => format!("they can use {member}"),
-            LinkCondition::Cut => format!("their link with {member} is cut"),
-            _ => format!("their link with {member} is disturbed"),
-        }));
-    }
-    texts
-}
-
 #[cfg(test)]
 mod tests {
     use lab_protocol::WorkloadSpec;
@@ -154,7 +132,7 @@ mod tests {
     fn texts(bucket: fn(u64) -> Bucket) -> Vec<String> {
         let mut state = LabState { at_micros: 10_000_000, ..planned(3) };
         state.tape.buckets = (0..=100).map(bucket).collect();
-        requests(&state, state.at_micros, false).into_iter().map(|group| group.long).collect()
+        requests(&state, state.at_micros, false).into_iter().map(|group| group.text).collect()
     }
 
     const FIVE_OK: Outcomes = Outcomes { ok: 5, fail: 0, info: 0 };
@@ -194,7 +172,7 @@ mod tests {
         state.workload = Some(WorkloadSpec { members: [MemberNo(1)].into(), ..Default::default() });
         let link = Link { from: MemberNo(3), to: MemberNo::CLIENTS };
         state.client_links.insert(link, LinkCondition::Cut);
-        let texts = descriptions(&state, Vec::new());
-        assert_eq!(texts, ["Clients", "they can use m1", "their link with m3 is cut"]);
+        let connections = [1, 2, 3].map(|no| connection(&state, MemberNo(no)));
+        assert_eq!(connections, [Some(LinkCondition::Open), None, Some(LinkCondition::Cut)]);
     }
 }

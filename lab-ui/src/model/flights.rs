@@ -54,8 +54,6 @@ pub struct Flight {
     pub entries: u32,
     /// Departure, or the release of a held message; microseconds of the run.
     pub start_micros: u64,
-    /// Position on the link at `start_micros`, in percent. Above 0 only after the message was held.
-    start_percent: u8,
     /// Its real arrival, microseconds of the run. The page can draw it for longer.
     pub arrival_micros: u64,
     /// How it ends on the page.
@@ -119,6 +117,9 @@ pub struct Flights {
     pub visible: VecDeque<Flight>,
     /// Message rate by link.
     pub density: BTreeMap<Link, Density>,
+    /// Arrivals of a leader's messages by link, microseconds of the run: the last one that is over,
+    /// and those to come.
+    contacts: BTreeMap<Link, VecDeque<u64>>,
     /// The sums at the time of the lab's last report. Only these can be compared with the number of
     /// sent messages in the report.
     pub reported_counts: MessageCounts,
@@ -190,6 +191,16 @@ impl Flights {
     /// Adds a message that was sent at `at_micros`.
     pub fn add(&mut self, message: &Message, at_micros: u64) {
         let Message { number, link, kind, reject, term, index, entries, fate, .. } = *message;
+        if let (FrameKind::Heartbeat | FrameKind::Append, Delivery::Lands { at_micros: arrival }) =
+            (kind, fate)
+        {
+            let arrivals = self.contacts.entry(link).or_default();
+            arrivals.push_back(arrival);
+            // The picture can be this much behind the newest event.
+            while arrivals.get(1).is_some_and(|next| next + FLIGHT_MICROS < at_micros) {
+                arrivals.pop_front();
+            }
+        }
         let percent = self.slow_percent.unwrap_or(100);
         let density = self.density.entry(link).or_default();
         density.count(at_micros, percent);
@@ -220,10 +231,14 @@ impl Flights {
             index: index.0,
             entries,
             start_micros,
-            start_percent: 0,
             arrival_micros: if let Delivery::Lands { at_micros } = fate { at_micros } else { 0 },
             landing,
         });
+    }
+
+    /// Returns when a leader's message has last arrived over a link, up to a time.
+    pub fn last_contact(&self, link: Link, now_micros: u64) -> Option<u64> {
+        self.contacts.get(&link)?.iter().copied().rfind(|arrival| *arrival <= now_micros)
     }
 
     /// Marks a message on its way as lost.
@@ -277,9 +292,8 @@ impl Flights {
 }
 
 impl Flight {
-    /// Lets a held message continue from the place where it waits.
+    /// Lets a held message continue.
     fn release(&mut self, at_micros: u64, lands_micros: u64) {
-        self.start_percent = (self.progress(at_micros).unwrap_or(0.0) * 100.0) as u8;
         self.start_micros = at_micros;
         self.landing = Landing::At { micros: lands_micros };
     }
@@ -290,52 +304,6 @@ impl Flight {
             Landing::At { micros } => micros,
             Landing::Lost { until_micros, .. } => until_micros,
             Landing::Held => u64::MAX,
-        }
-    }
-
-    /// Returns the opacity of a lost message at this time: it falls from 1 to 0.
-    pub fn opacity(&self, shown_micros: u64) -> f32 {
-        let Landing::Lost { micros, until_micros, .. } = self.landing else { return 1.0 };
-        let remaining = until_micros.saturating_sub(shown_micros) as f32;
-        (remaining / until_micros.saturating_sub(micros).max(1) as f32).min(1.0)
-    }
-
-    /// Returns the message's position on the link at this time, from 0 to 1; `None` if the message
-    /// is not visible.
-    pub fn progress(&self, shown_micros: u64) -> Option<f32> {
-        let start = f32::from(self.start_percent) / 100.0;
-        let Some(since) = shown_micros.checked_sub(self.start_micros) else {
-            return (self.start_percent > 0).then_some(start);
-        };
-        let since = since as f32;
-        let part = |until: u64| since / (until.saturating_sub(self.start_micros).max(1)) as f32;
-        match self.landing {
-            Landing::At { micros } => {
-                (shown_micros < micros).then(|| start + part(micros) * (1.0 - start))
-            }
-            // It moves to the middle of the link and waits there.
-            Landing::Held => Some(part(self.start_micros + FLIGHT_MICROS).min(1.0) * 0.5),
-            Landing::Lost { why, micros, .. } => {
-                // It stops in the middle of the link, or near the member that was down.
-                let end = match why {
-                    LossReason::Cut
-                    | LossReason::Chance
-                    | LossReason::Refused
-                    | LossReason::Dropped => 0.5,
-                    LossReason::ReceiverDown => 0.86,
-                    LossReason::SenderDown => 0.35,
-                };
-                (shown_micros < self.gone_micros())
-                    .then(|| start + part(micros).min(1.0) * (end - start))
-            }
-        }
-    }
-
-    /// Returns why the message was lost; `None` if it is not lost at this time.
-    pub fn loss_reason_at(&self, shown_micros: u64) -> Option<LossReason> {
-        match self.landing {
-            Landing::Lost { why, micros, .. } if shown_micros >= micros => Some(why),
-            Landing::Lost { .. } | Landing::At { .. } | Landing::Held => None,
         }
     }
 }
@@ -428,39 +396,22 @@ mod tests {
         let mut flights = Flights::default();
         flights.add(&message(1, FrameKind::Append, lands(1_000)), 1_000);
         flights.add(&message(2, FrameKind::Append, lands(2_000_000)), 1_000);
-        let progress = |flights: &Flights, at| -> Vec<_> {
-            flights.visible.iter().map(|flight| flight.progress(at)).collect()
-        };
-        assert_eq!(progress(&flights, 500), [None, None]);
-        assert_eq!(progress(&flights, 131_000)[0], Some(0.5));
-        assert_eq!(progress(&flights, 261_000)[0], None);
-        assert_eq!(progress(&flights, 1_000_500)[1], Some(0.5));
+        flights.drop_invisible(200_000);
+        assert_eq!(flights.visible.len(), 2);
         flights.drop_invisible(300_000);
         assert_eq!(flights.visible.len(), 1);
     }
 
-    /// The time of the wait counted as time on the way, so the message jumped to its receiver.
     #[test]
-    fn a_released_message_continues_from_the_middle_of_its_link() {
+    fn a_leaders_message_counts_as_a_contact_from_its_arrival_on() {
         let mut flights = Flights::default();
-        flights.add(&message(1, FrameKind::Append, Delivery::Held), 0);
-        flights.release(1, 9_000_000, 9_000_000);
-        let progress =
-            [8_950_000, 9_000_000, 9_065_000, 9_130_000].map(|at| flights.visible[0].progress(at));
-        assert_eq!(progress, [Some(0.5), Some(0.5), Some(0.75), None]);
-    }
-
-    #[test]
-    fn a_lost_message_stops_where_it_was_lost() {
-        let mut flights = Flights::default();
-        flights.add(&message(1, FrameKind::Append, Delivery::Lost(LossReason::Cut)), 0);
-        flights.add(&message(2, FrameKind::Append, lands(900_000)), 0);
-        flights.lose(2, LossReason::ReceiverDown, 400_000);
-        let at = 600_000;
-        assert_eq!(flights.visible[0].progress(at), Some(0.5));
-        assert_eq!(flights.visible[0].loss_reason_at(at), Some(LossReason::Cut));
-        assert_eq!(flights.visible[1].loss_reason_at(at), Some(LossReason::ReceiverDown));
-        assert_eq!(flights.visible[1].loss_reason_at(300_000), None);
+        let heartbeat = message(1, FrameKind::Heartbeat, lands(500_000));
+        flights.add(&heartbeat, 0);
+        flights.add(&message(2, FrameKind::Append, lands(600_000)), 100_000);
+        flights.add(&message(3, FrameKind::Append, Delivery::Lost(LossReason::Cut)), 700_000);
+        let contacts =
+            [400_000, 550_000, 900_000].map(|at| flights.last_contact(heartbeat.link, at));
+        assert_eq!(contacts, [None, Some(500_000), Some(600_000)]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use lab_state::Standing;
 
 use super::{
     quorum::Quorum,
-    recovery::{FileCard, LostCard, RecoverySummary},
+    recovery::{FileSheet, Keys, RecoverySummary},
     summary::{MemberSummary, Summary},
 };
 
@@ -48,7 +48,8 @@ impl Summary {
             leaders_in_a_term: 0,
             ring_label: HIDDEN_TEXT.to_owned(),
             tape_label: HIDDEN_TEXT.to_owned(),
-            newest_entry: String::new(),
+            offers: Vec::new(),
+            episodes: Vec::new(),
             board: None,
             gauges: Vec::new(),
             recovery: Rc::new(only_files(&self.recovery)),
@@ -75,14 +76,13 @@ fn without_state(member: &MemberSummary) -> MemberSummary {
 
 /// Keeps the snapshot files, but hides the clusters and the list of lost writes.
 fn only_files(recovery: &RecoverySummary) -> RecoverySummary {
-    let files = recovery.files.iter().cloned();
-    RecoverySummary {
-        old: None,
-        new: None,
-        logs: Vec::new(),
-        files: files.map(|file| FileCard { lost: LostCard::default(), ..file }).collect(),
-        fogged: true,
-    }
+    let without_keys = |file: &FileSheet| FileSheet {
+        keys: Keys::default(),
+        restored: Vec::new(),
+        ..file.clone()
+    };
+    let files = recovery.files.iter().map(without_keys).collect();
+    RecoverySummary { files, fogged: true, is_subject: true, ..RecoverySummary::default() }
 }
 
 #[cfg(test)]

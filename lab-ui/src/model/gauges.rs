@@ -1,5 +1,7 @@
 //! The rows beside the members of a lesson: a name, a bar and a sentence for each thing that it is about.
 
+use std::collections::BTreeSet;
+
 use lab_protocol::{LessonDetail, MemberNo, PicturePart, Process};
 use lab_state::{LabState, MemberState, Standing, story::join_names, subjects::KeyChange};
 use node_protocol::{Role, Status};
@@ -12,7 +14,7 @@ const QUOTA_BYTES: u64 = 2 << 30;
 /// An fsync of this duration fills its bar, and counts as slow from a tenth of it.
 const FULL_SYNC_MICROS: u64 = 1_000_000;
 
-/// A bar has only this many of the newest entries or revisions, because clients write while the
+/// A bar has only this many of the newest revisions, because clients write while the
 /// learner thinks.
 const BAR_ENTRIES: u64 = 100;
 
@@ -25,8 +27,6 @@ pub struct Gauge {
     pub text: String,
     /// The filled part of the bar, 0 to 1.
     pub part: f32,
-    /// The hatched part at the beginning of the bar: compacted entries.
-    pub compacted: f32,
     /// The state is a harm.
     pub is_bad: bool,
     /// The text is a key's value, so the row has no bar.
@@ -57,7 +57,7 @@ impl Gauge {
     }
 }
 
-/// Returns the rows of the lesson in the order of its file, the logs of a drill, or the rows of the followed `key`.
+/// Returns the rows of the lesson in the order of its file, or the rows of the followed `key`.
 pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
     let each = |gauge: &dyn Fn(&MemberState, &Status) -> Gauge| -> Vec<Gauge> {
         let row = |(no, member): (MemberNo, &MemberState)| {
@@ -71,24 +71,21 @@ pub fn of(state: &LabState, key: &str) -> Vec<Gauge> {
     if !key.is_empty() {
         return each(&|member, status| value(state, key, member, status));
     }
-    if state.drill.is_some() {
-        return each(&|_, status| log(state, status));
-    }
     let mut rows = Vec::new();
     for detail in &state.lesson_details {
         let LessonDetail::Shows(part) = detail else { continue };
         rows.extend(match part {
-            PicturePart::Logs => each(&|_, status| log(state, status)),
             PicturePart::Revisions => each(&|member, status| revision(state, member, status)),
             PicturePart::Disks => each(&|_, status| disk(state, status)),
             PicturePart::Lease => vec![lease(state).named("Lease")],
             PicturePart::Watch => vec![watch(state).named("The watch")],
             PicturePart::Quota => vec![quota(state).named("Quota")],
-            PicturePart::Backups => backups(state),
             PicturePart::Zones => parts::zones(state).map(|it| zone(state, it)).collect(),
             PicturePart::Traffic => traffic(state),
             PicturePart::Values => values(state),
             PicturePart::Entries
+            | PicturePart::Logs
+            | PicturePart::Backups
             | PicturePart::Keys
             | PicturePart::Requests
             | PicturePart::Quorum
@@ -121,38 +118,14 @@ fn leads(state: &LabState, status: &Status) -> bool {
         && status.term.0 == highest(state, |it| it.term.0)
 }
 
-/// Adds the number of committed entries that a member has not applied.
+/// Adds the number of committed entries that a member lacks, or has not applied.
 fn with_lag(state: &LabState, status: &Status, text: String) -> String {
     let committed =
         if leads(state, status) { status.commit.0 } else { highest(state, |it| it.commit.0) };
     match committed.saturating_sub(status.applied.0) {
         // A healthy follower learns of a commit a moment after the leader.
         0..3 => text,
-        lag => format!("{text}; {lag} committed entries not applied"),
-    }
-}
-
-fn log(state: &LabState, status: &Status) -> Gauge {
-    let (first, last, newest) = (status.first.0, status.last.0, highest(state, |it| it.last.0));
-    // Each entry of its term has come from the leader.
-    let all = state.members.values().filter_map(logs::status);
-    let of_its_term = all.filter(|it| logs::term_at(it, it.last.0) == status.term.0);
-    let (last, commit) = match leads(state, status) {
-        true => (
-            of_its_term.fold(last, |last, it| last.max(it.last.0)),
-            highest(state, |it| it.commit.0),
-        ),
-        false => (last, status.commit.0),
-    };
-    let text = match last.saturating_sub(commit) {
-        _ if first > last && last > 0 => format!("snapshot of the log up to {last}"),
-        _ if first > last => "its log is empty".into(),
-        0..3 => with_lag(state, status, format!("log from {first} to {last}")),
-        tail => format!("log from {first} to {last}; {tail} not committed"),
-    };
-    Gauge {
-        compacted: Gauge::position(String::new(), first.saturating_sub(1), newest).part,
-        ..Gauge::position(text, last, newest)
+        lag => format!("{text}; {lag} entries behind"),
     }
 }
 
@@ -216,25 +189,6 @@ fn quota(state: &LabState) -> Gauge {
     Gauge::new(text, used, quota).bad_if(used > quota / 10 * 9)
 }
 
-fn backups(state: &LabState) -> Vec<Gauge> {
-    let mut rows = Vec::new();
-    for saved in state.recovery.saved().rev().take(2) {
-        let (name, age) =
-            (&saved.name, wording::ago(state.at_micros.saturating_sub(saved.at_micros)));
-        let file = state.snapshots.iter().find(|file| file.name == *name);
-        let row = match file.map(|file| file.revision.unsigned_abs()) {
-            Some(revision) => Gauge::position(
-                format!("{name}: revision {revision}, {age} old"),
-                revision,
-                highest(state, revision_of),
-            ),
-            None => Gauge::empty(name),
-        };
-        rows.insert(0, row.named("Backup"));
-    }
-    if rows.is_empty() { vec![Gauge::empty("none yet").named("Backup")] } else { rows }
-}
-
 fn zone(state: &LabState, (name, members): (&str, &[MemberNo])) -> Gauge {
     let known = members.iter().filter_map(|no| state.members.get(no));
     let up = known.filter(|member| matches!(member.process, Process::Up { .. })).count() as u64;
@@ -264,13 +218,7 @@ fn values(state: &LabState) -> Vec<Gauge> {
     if changes.last().is_some_and(|it| it.revision.unsigned_abs() < highest(state, revision_of)) {
         return Vec::new();
     }
-    // Sorted by insertion, because the code of `sort` or of a set would make the page larger.
-    let mut keys = Vec::new();
-    for change in changes {
-        if let Err(at) = keys.binary_search(&&change.key) {
-            keys.insert(at, &change.key);
-        }
-    }
+    let keys = BTreeSet::from_iter(changes.iter().map(|change| &change.key));
     let row = |key: &String| {
         let value = changes.iter().rfind(|change| change.key == *key)?.value.as_ref()?;
         Some(Gauge { is_value: true, ..Gauge::empty(&format!("{key} = {value}")).named("Key") })

@@ -104,6 +104,10 @@ impl Headline {
             (None, None) => {
                 let remark = remarks::find(&cluster, &writes).unwrap_or_default();
                 offers = remark.offers;
+                let loss = loss_by_restore(state);
+                if loss.is_some() && offers.is_empty() {
+                    offers.push(Offer::show_snapshots());
+                }
                 if availability == Availability::Idle && !writes.has_workload {
                     offers.truncate(1);
                     offers.push(Offer::start_clients());
@@ -118,7 +122,8 @@ impl Headline {
                     (hint, offers) = (question, vec![offer]);
                 }
                 let leads = cluster.leader.map(|(no, term)| format!("{no} leads in term {term}."));
-                format!("{} {}", leads.unwrap_or_default(), remark.text).trim().to_owned()
+                let remark = Some(remark.text).filter(|text| !text.is_empty()).or(loss);
+                Vec::from_iter([leads, remark].into_iter().flatten()).join(" ")
             }
         };
         let measured = match availability {
@@ -143,5 +148,16 @@ impl Headline {
     /// Returns a headline that does not judge writes, such as one about the page itself.
     pub(super) fn of_page(title: &'static str, text: &str) -> Self {
         Self { title, text: text.to_owned(), ..Self::default() }
+    }
+}
+
+/// Says how many writes a restore has lost, until the user causes the next fault.
+fn loss_by_restore(state: &LabState) -> Option<String> {
+    let is_newest = |at_micros| state.tape.faults.iter().all(|fault| fault.from_micros < at_micros);
+    let origin = state.replacing_restore().filter(|origin| is_newest(origin.at_micros))?;
+    match state.recovery.writes_after(origin.earlier, origin.revision).count {
+        0 => None,
+        1 => Some("The restore has lost 1 acknowledged write.".to_owned()),
+        count => Some(format!("The restore has lost {count} acknowledged writes.")),
     }
 }

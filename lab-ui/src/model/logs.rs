@@ -24,6 +24,12 @@ pub fn status(member: &MemberState) -> Option<&Status> {
     member.status.as_ref().filter(|_| !member.has_lost_disk)
 }
 
+/// Returns the number of voters, as a member has reported it or else as the lab knows it.
+pub fn voters_of(state: &LabState, status: Option<&Status>) -> usize {
+    let reported = status.map(|status| status.voters.len()).filter(|count| *count > 0);
+    reported.unwrap_or_else(|| lab_state::quorum::voters(state).1)
+}
+
 /// Returns the term of an entry, as the member reported it.
 pub fn term_at(status: &Status, index: u64) -> u64 {
     let run = status.terms.iter().rev().find(|run| run.first <= Index(index));

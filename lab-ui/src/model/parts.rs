@@ -3,21 +3,28 @@
 use lab_protocol::{LessonDetail, MemberNo, PicturePart};
 use lab_state::LabState;
 
-/// Returns whether the lesson names the parts of its picture. Otherwise the picture is that of the
-/// free lab.
+/// The parts of the picture in the free lab, in drills and in recordings.
+pub const USUAL_PARTS: [PicturePart; 4] =
+    [PicturePart::Entries, PicturePart::Requests, PicturePart::Quorum, PicturePart::Timeline];
+
+/// Returns whether the lesson names the parts of its picture. Otherwise the picture has
+/// [`USUAL_PARTS`].
 pub fn are_chosen(state: &LabState) -> bool {
     state.lesson_details.iter().any(|detail| matches!(detail, LessonDetail::Shows(_)))
 }
 
-/// Returns whether the lesson names this part.
+/// Returns whether the picture has this part.
 pub fn shows(state: &LabState, part: PicturePart) -> bool {
-    state.lesson_details.contains(&LessonDetail::Shows(part))
+    match are_chosen(state) {
+        true => state.lesson_details.contains(&LessonDetail::Shows(part)),
+        false => USUAL_PARTS.contains(&part),
+    }
 }
 
 /// Returns whether the members are the subject of the lesson, and not its clients or another thing.
 pub fn are_of_members(state: &LabState) -> bool {
-    use PicturePart::{Entries, Keys, Logs, Quorum, Timeline, Traffic, Zones};
-    [Entries, Keys, Logs, Quorum, Timeline, Traffic, Zones]
+    use PicturePart::{Backups, Entries, Keys, Logs, Quorum, Timeline, Traffic, Zones};
+    [Backups, Entries, Keys, Logs, Quorum, Timeline, Traffic, Zones]
         .into_iter()
         .any(|part| shows(state, part))
 }

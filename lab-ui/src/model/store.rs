@@ -1,5 +1,6 @@
 //! The page's copy of the lab's state, updated by the frames that arrive.
 
+mod replay;
 mod tour;
 
 use lab_protocol::MemberNo;
@@ -7,16 +8,14 @@ use lab_state::{
     Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame, puzzle::Board,
 };
 
+use self::replay::Replay;
+pub use self::replay::{ReplayCause, ReplayControl, ReplaySummary};
 pub use self::tour::{Tour, TourSummary};
 use super::branches::{BranchList, KeptBranches};
 use super::gauges::{self, Gauge};
 use super::{
-    Clock, Flights, Moment,
-    board::{self, BoardView},
-    lens::Lens,
-    moment::apply,
-    playback::Playback,
-    step,
+    Clock, Flights, Moment, board::BoardView, moment::apply, playback::Playback, step,
+    twins::Comparison,
 };
 
 /// Connection to the lab.
@@ -59,8 +58,16 @@ pub struct Store {
     pub clock: Clock,
     /// Recent messages.
     pub flights: Flights,
-    /// The part of the log that the log lanes show.
-    pub lens: Lens,
+    /// The lab's time that the live picture shows, microseconds of the run.
+    picture_micros: u64,
+    /// The episode that the page shows in slow motion. `moment` then has its step.
+    replay: Option<Replay>,
+    /// The speed of slow motion that the user has chosen, in percent.
+    replay_percent: Option<u32>,
+    /// The user wants slow motion only on request.
+    pub skips_slow_motion: bool,
+    /// Time of the user's newest action on the cluster, until its effect is replayed.
+    own_action_micros: Option<u64>,
     /// Connection to the lab.
     pub connection: Connection,
     /// The lab accepts commands; `false` for a recording.
@@ -174,7 +181,9 @@ impl Store {
                 if is_step {
                     self.newest_step = step::describe_events(&events, state, story_before);
                 }
-                Reaction::Acknowledge(state.seq)
+                let seq = state.seq;
+                self.notice_own_actions(&events);
+                Reaction::Acknowledge(seq)
             }
             ServerFrame::Pace { now_micros, pace } => {
                 self.pass_to_twin(ServerFrame::Pace { now_micros, pace }, page_millis);
@@ -248,9 +257,10 @@ impl Store {
         }
     }
 
-    /// Returns the shown states of the first cluster and of its twin.
-    pub fn twin_states(&self) -> Option<[&LabState; 2]> {
-        Some([self.shown_state()?, self.twin.as_ref()?.1.shown_state()?])
+    /// Compares the first cluster with its twin.
+    pub fn comparison(&self) -> Option<Comparison> {
+        let (names, twin) = self.twin.as_ref()?;
+        Some(Comparison::of(names, [self.shown_state()?, twin.shown_state()?], twin.board()?))
     }
 
     /// Replaces all data by a recording, which is paused. [`Self::show_moment`] must follow.
@@ -273,6 +283,7 @@ impl Store {
 
     /// Sets the speed of a recording.
     pub fn set_playback_pace(&mut self, pace: Pace, page_millis: f64) {
+        self.leave_replay();
         self.play(page_millis);
         self.version += 1;
         self.pace = Some(pace);
@@ -282,6 +293,7 @@ impl Store {
 
     /// Pauses a recording at its next event.
     pub fn step_playback(&mut self) {
+        self.leave_replay();
         if let Self { playback: Some(playback), moment: Some(moment), pace: Some(pace), .. } = self
         {
             pace.paused = true;
@@ -315,31 +327,23 @@ impl Store {
         self.version += 1;
     }
 
-    /// Plays a recording, drops invisible messages, and moves the window of the log lanes.
+    /// Plays a recording, and drops invisible messages.
     pub fn advance(&mut self, page_millis: f64) {
-        self.flights.drop_invisible(self.clock.shown(page_millis));
+        self.picture_micros = self.clock.shown(page_millis);
+        self.flights.drop_invisible(self.picture_micros);
         if let Some((_, twin)) = &mut self.twin {
-            twin.flights.drop_invisible(self.clock.shown(page_millis));
+            twin.picture_micros = self.picture_micros;
+            twin.flights.drop_invisible(self.picture_micros);
         }
         self.play(page_millis);
-        self.follow_lesson(page_millis);
-        let newest = self.newest_index();
-        self.lens.follow(newest, page_millis, !self.flights.reduced_motion);
-    }
-
-    /// Returns the highest log index that any member has reported.
-    pub fn newest_index(&self) -> u64 {
-        let members = self.shown_state().into_iter().flat_map(|state| state.members.values());
-        members.filter_map(|member| Some(member.status.as_ref()?.last.0)).max().unwrap_or(0)
+        self.follow_replay(page_millis);
     }
 
     /// Returns whether the drawing changes even if no frame arrives from the lab.
     pub fn moves(&self) -> bool {
         let stands_still =
             self.past_micros().is_some() || self.pace.is_some_and(|pace| pace.paused);
-        (self.connection == Connection::Live && !stands_still)
-            || self.tour.is_playing()
-            || self.lens.moves(self.newest_index())
+        (self.connection == Connection::Live && !stands_still) || self.tour.is_playing()
     }
 
     /// Returns the shown moment if it is the past of a lab. A recording has no present and no past.
@@ -358,18 +362,20 @@ impl Store {
         self.shown_state().map(|state| gauges::of(state, &self.followed_key)).unwrap_or_default()
     }
 
-    /// Returns the picture of a lesson or drill.
+    /// Returns the picture.
     pub fn board(&self) -> Option<Board> {
-        let state = self.shown_state().filter(|state| board::is_used(state))?;
+        let state = self.shown_state()?;
         let is_paused = self.moment.is_some() || self.pace.is_some_and(|pace| pace.paused);
+        let live_micros = state.at_micros.max(self.picture_micros);
         let view = BoardView {
             state,
             flights: self.shown_flights(),
-            now_micros: self.moment.as_ref().map_or(state.at_micros, |moment| moment.at_micros),
+            now_micros: self.moment.as_ref().map_or(live_micros, |moment| moment.at_micros),
             is_still: is_paused
                 && !self.tour.is_playing()
                 && self.playback.as_ref().is_none_or(|_| self.pace.is_some_and(|pace| pace.paused)),
             held: None,
+            step: self.replay.as_ref().map(Replay::step),
         };
         Some(BoardView { held: TourSummary::of(self).held.as_ref(), ..view }.board())
     }
@@ -391,9 +397,10 @@ impl Store {
     pub fn show_moment(&mut self, at_micros: u64, tape_until: u64) {
         self.version += 1;
         self.tour.pause();
+        self.replay = None;
         let mut flights = self.flights.without_messages();
         // The style sheet hides the moving messages of a board, and its still ones are needed.
-        flights.reduced_motion &= !self.state.as_ref().is_some_and(board::is_used);
+        flights.reduced_motion = false;
         self.moment = Moment::of(&self.past, at_micros, flights);
         if let (Some(playback), Some(moment)) = (&mut self.playback, &self.moment) {
             playback.seek(&self.past, moment.at_micros);
@@ -422,6 +429,7 @@ impl Store {
     pub fn show_now(&mut self) {
         self.version += 1;
         self.tour.pause();
+        self.replay = None;
         self.moment = None;
         self.old_tape = None;
         if let Some((_, twin)) = &mut self.twin {

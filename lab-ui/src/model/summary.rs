@@ -13,7 +13,7 @@ use lab_state::{
 use node_protocol::{Role, Status};
 
 use super::{
-    Connection, Store, board,
+    Connection, ReplaySummary, Store,
     branches::BranchList,
     drill::DrillSummary,
     gauges::Gauge,
@@ -21,6 +21,7 @@ use super::{
     moves::{self, Offer},
     quorum::Quorum,
     recovery::RecoverySummary,
+    slow_motion::episodes::Episode,
     step::StepSummary,
     twins::Comparison,
     typing, wording,
@@ -109,8 +110,10 @@ pub struct Summary {
     pub programs: Vec<(lab_state::ProgramState, Vec<String>)>,
     /// The step mode.
     pub step: Rc<StepSummary>,
-    /// The newest log entry, in words: index and text.
-    pub newest_entry: String,
+    /// The replay in slow motion that the picture shows.
+    pub replay: Option<ReplaySummary>,
+    /// The episodes that can be replayed.
+    pub episodes: Vec<Episode>,
     /// Lines of the terminal, oldest first.
     pub terminal: Rc<Vec<TerminalLine>>,
     /// Variables of the terminal and their values.
@@ -123,7 +126,7 @@ pub struct Summary {
     pub lesson: Option<Rc<LessonState>>,
     /// The optional parts of that lesson.
     pub lesson_details: Rc<Vec<LessonDetail>>,
-    /// The picture of a lesson or drill; `None` if the run has the canvas of the free lab.
+    /// The picture; `None` while it is not known, or hidden.
     pub board: Option<Board>,
     /// The moves in that picture.
     pub offers: Vec<Offer>,
@@ -232,6 +235,7 @@ impl Summary {
             Some((no, status.term.0))
         });
         let drill = DrillSummary::of(live);
+        let board = store.board().unwrap_or_default();
         let is_broken = |(_, member): (MemberNo, &MemberState)| {
             matches!(member.process, Process::Down { .. } | Process::Paused { .. })
                 && !member.has_lost_disk
@@ -241,11 +245,7 @@ impl Summary {
             may_command: store.may_command,
             moment_micros: store.past_micros(),
             event_micros: state.at_micros,
-            twins: store
-                .twin
-                .as_ref()
-                .zip(store.twin_states())
-                .map(|((names, _), states)| Comparison::of(names, states)),
+            twins: store.comparison(),
             saved: store.saved.clone(),
             branching: store.branching,
             branches: store.branches.list.clone(),
@@ -278,8 +278,7 @@ impl Summary {
             ring_label: wording::ring_label(state),
             tape_label: tape_label(state),
             lesson_details: reuse_if_equal(&earlier.lesson_details, live.lesson_details.clone()),
-            board: store.board(),
-            offers: if board::is_used(state) { moves::offers(state) } else { Vec::new() },
+            offers: moves::offers(live),
             gauges: store.gauges(),
             has_faults: state.current_members().any(is_broken)
                 || state.links.values().any(|link| !state.is_link_usual(link.condition))
@@ -298,14 +297,16 @@ impl Summary {
                 (program.clone(), members.map(ToString::to_string).collect())
             })),
             step: reuse_if_equal(&earlier.step, StepSummary::of(state)),
-            newest_entry: newest_entry(state),
+            replay: store.replay_summary(),
+            episodes: store.episodes(),
             terminal: terminal(state, earlier),
             variables: reuse_if_equal(&earlier.variables, typing::variables(state)),
             save_lines: reuse_if_equal(
                 &earlier.save_lines,
                 state.members.keys().map(|no| typing::save_line(state, *no)).collect(),
             ),
-            recovery: reuse_if_equal(&earlier.recovery, RecoverySummary::of(state)),
+            recovery: reuse_if_equal(&earlier.recovery, RecoverySummary::of(state, &board)),
+            board: Some(board),
             lesson: match (&earlier.lesson, &live.lesson) {
                 (Some(known), Some(now)) if **known == *now => Some(Rc::clone(known)),
                 (_, now) => now.clone().map(Rc::new),
@@ -601,12 +602,4 @@ fn tape_label(state: &LabState) -> String {
         )
     });
     format!("Tape of the last minutes: {} faults, {leader}{gap}", tape.faults.len())
-}
-
-fn newest_entry(state: &LabState) -> String {
-    let newest = state.members.values().filter_map(|member| member.briefs.back());
-    newest.max_by_key(|brief| brief.index).map_or_else(String::new, |brief| {
-        let text = if brief.text.is_empty() { "empty, of a new leader" } else { &brief.text };
-        format!("{} {text}", brief.index)
-    })
 }

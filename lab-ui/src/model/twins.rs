@@ -2,6 +2,7 @@
 
 use lab_protocol::{MemberNo, Process};
 use lab_state::LabState;
+use lab_state::puzzle::{Accent, Board};
 
 use super::{quorum::Quorum, wording};
 
@@ -14,13 +15,15 @@ pub struct Comparison {
     pub rows: Vec<(String, [String; 2])>,
     /// The twin's quorum.
     pub quorum: Quorum,
+    /// The twin's picture. A member that differs from the first cluster's is marked.
+    pub board: Board,
     /// Description of the twin's ring for screen readers.
     pub ring_label: String,
 }
 
 impl Comparison {
-    /// Compares two states of the same moment.
-    pub fn of(names: &[String; 2], states: [&LabState; 2]) -> Self {
+    /// Compares two states of the same moment. `board` is the twin's.
+    pub fn of(names: &[String; 2], states: [&LabState; 2], mut board: Board) -> Self {
         let mut rows = Vec::new();
         let mut add = |name: &str, fact: &dyn Fn(&LabState) -> String| {
             rows.push((name.to_owned(), [fact(states[0]), fact(states[1])]));
@@ -38,12 +41,15 @@ impl Comparison {
             });
         }
         let (quorum, ring_label) = (Quorum::of(states[1]), wording::ring_label(states[1]));
-        Self { names: names.clone(), rows, quorum, ring_label }
+        for (no, member) in states[1].members.keys().zip(&mut board.members) {
+            member.piece.accents.extend(differs(states, *no).then_some(Accent::Meant));
+        }
+        Self { names: names.clone(), rows, quorum, board, ring_label }
     }
 }
 
 /// Returns whether process, role or term of a member differ between the twins.
-pub fn differs(states: [&LabState; 2], no: MemberNo) -> bool {
+fn differs(states: [&LabState; 2], no: MemberNo) -> bool {
     position(states[0], no) != position(states[1], no)
 }
 

@@ -142,25 +142,20 @@ pub fn inspect_line(name: &str) -> String {
     format!("raft-ctl snapshot status {name} -w table")
 }
 
-/// Returns the lines that restore a snapshot on all members and start them, or the reason why this
-/// is not possible now.
-pub fn restore_lines(state: &LabState, file: &SnapshotFile) -> Result<Vec<String>, String> {
+/// Returns the lines that stop all running members.
+pub fn stop_lines(state: &LabState) -> Vec<String> {
+    let runs = |process: &Process| matches!(process, Process::Up { .. } | Process::Paused { .. });
+    let running = state.current_members().filter(|(_, member)| runs(&member.process));
+    running.map(|(no, _)| format!("stop {no}")).collect()
+}
+
+/// Returns the lines that restore a snapshot on all members and start them. No member may run.
+pub fn restore_lines(state: &LabState, file: &SnapshotFile) -> Vec<String> {
     let members: Vec<MemberNo> = state
         .current_members()
         .filter(|(_, member)| member.standing != Standing::Learner)
         .map(|(no, _)| no)
         .collect();
-    let is_up = |no: &&MemberNo| {
-        let process = state.members.get(no).map(|member| &member.process);
-        matches!(process, Some(Process::Up { .. } | Process::Paused { .. }))
-    };
-    let up: Vec<_> = members.iter().filter(is_up).map(ToString::to_string).collect();
-    match up.as_slice() {
-        [] if members.is_empty() => return Err("no member is known yet".to_owned()),
-        [] => {}
-        [one] => return Err(format!("{one} still runs: stop or crash it first")),
-        more => return Err(format!("{} still run: stop or crash them first", more.join(", "))),
-    }
     let (name, attempt) = (&file.name, next_attempt(state));
     let data_dir = |no: MemberNo| match attempt {
         1 => format!("{no}-restored.etcd"),
@@ -190,7 +185,7 @@ pub fn restore_lines(state: &LabState, file: &SnapshotFile) -> Result<Vec<String
             data_dir(no)
         )
     });
-    Ok(restores.chain(starts).collect())
+    restores.chain(starts).collect()
 }
 
 /// Returns the variables of the terminal and their values in this lab.
@@ -270,16 +265,15 @@ mod tests {
     }
 
     #[test]
-    fn a_restore_types_the_commands_only_while_no_member_runs() {
+    fn a_restore_stops_the_running_members_and_types_the_commands() {
         let mut state = lab();
         let member = MemberNo(2);
         apply(&mut state, Event::Process { member, process: Process::Up { pid: 1 } });
-        let why = restore_lines(&state, &file(Integrity::Verified)).expect_err("m2 runs");
-        assert_eq!(why, "m2 still runs: stop or crash it first");
+        assert_eq!(stop_lines(&state), ["stop m2"]);
         let ended = Ended::Signal { number: 9 };
         let down = Process::Down { ended, asked: true, wiped: true };
         apply(&mut state, Event::Process { member, process: down });
-        let lines = restore_lines(&state, &file(Integrity::Verified)).expect("no member runs");
+        let lines = restore_lines(&state, &file(Integrity::Verified));
         assert_eq!(
             lines[0],
             "raft-ctl snapshot restore a.db --name m1 --data-dir m1-restored.etcd \
@@ -293,7 +287,7 @@ mod tests {
         );
         let command = Command::Type { line: lines[0].clone() };
         apply(&mut state, Event::Asked { id: CommandId(1), by: CommandSource::Page, command });
-        let second = restore_lines(&state, &file(Integrity::NoHash)).expect("no member runs");
+        let second = restore_lines(&state, &file(Integrity::NoHash));
         assert!(second[0].contains("m1-restored-2.etcd"), "{}", second[0]);
         assert!(second[0].contains("restored-2 "), "a new token: {}", second[0]);
         assert!(second[0].ends_with("--skip-hash-check"), "{}", second[0]);

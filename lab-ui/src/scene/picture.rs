@@ -1,11 +1,8 @@
 //! The content of a canvas: a list of shapes and texts.
 
-use std::rc::Rc;
+use std::borrow::Cow;
 
-use super::{
-    Colour, Point,
-    geometry::{Area, Curve},
-};
+use super::{Colour, Point};
 use crate::language::translated;
 
 /// Colour, width and pattern of a line.
@@ -27,8 +24,6 @@ pub enum Dash {
     Solid,
     /// Length of strokes and gaps, in pixels.
     Dashed(f32, f32),
-    /// Length of strokes and gaps, and offset of the pattern, in pixels.
-    Moving(f32, f32, f32),
 }
 
 impl Pen {
@@ -86,34 +81,10 @@ impl Look {
 pub enum Shape {
     /// Line between two points.
     Line(Point, Point),
-    /// Curve of a link.
-    Curve(Curve),
     /// Circle: centre, radius.
     Circle(Point, f32),
-    /// Arc: centre, radius, start and end as parts of a turn (0 to 1), clockwise from the top.
-    Arc(Point, f32, f32, f32),
     /// Rectangle: top left corner, width, height, radius of the corners.
     Rect(Point, f32, f32, f32),
-    /// Square that stands on a corner: centre, distance from the centre to a corner.
-    Diamond(Point, f32),
-    /// Arrowhead: tip, direction, length.
-    Arrow(Point, Point, f32),
-    /// ×: centre, half of its width.
-    Cross(Point, f32),
-    /// +: centre, half of its width.
-    Plus(Point, f32),
-    /// −: centre, half of its width.
-    Minus(Point, f32),
-    /// Diagonal lines in a rectangle: top left corner, width, height.
-    Hatch(Point, f32, f32),
-}
-
-impl Area {
-    /// Returns the area as a shape, with corners of this radius.
-    pub fn shape(self, radius: f32) -> Shape {
-        let corner = Point::new(self.left, self.top);
-        Shape::Rect(corner, self.right - self.left, self.bottom - self.top, radius)
-    }
 }
 
 /// Typeface, weight and size.
@@ -144,17 +115,6 @@ impl Face {
     pub fn width(self, text: &str) -> f32 {
         translated(text).chars().count() as f32 * self.letter_width()
     }
-
-    /// Estimates the area of a text that is written at this point.
-    pub fn area(self, text: &str, at: Point, align: Align) -> Area {
-        let width = self.width(text);
-        let left = match align {
-            Align::Start => at.x,
-            Align::Middle => at.x - width / 2.0,
-            Align::End => at.x - width,
-        };
-        Area::new(Point::new(left, at.y - self.size() * 0.8), width, self.size())
-    }
 }
 
 /// Font size in half pixels. It is an integer, so that two typefaces can be compared.
@@ -172,43 +132,6 @@ pub enum Align {
     End,
 }
 
-/// Content of a text.
-#[derive(Clone, Debug, PartialEq)]
-pub enum TextContent {
-    /// Constant.
-    Fixed(&'static str),
-    /// Made while the page runs. The cache of texts (`Labels`) can share it.
-    Shared(Rc<str>),
-}
-
-impl TextContent {
-    /// Returns the text.
-    pub fn as_str(&self) -> &str {
-        match self {
-            Self::Fixed(text) => text,
-            Self::Shared(text) => text,
-        }
-    }
-}
-
-impl From<&'static str> for TextContent {
-    fn from(text: &'static str) -> Self {
-        Self::Fixed(text)
-    }
-}
-
-impl From<Rc<str>> for TextContent {
-    fn from(text: Rc<str>) -> Self {
-        Self::Shared(text)
-    }
-}
-
-impl From<String> for TextContent {
-    fn from(text: String) -> Self {
-        Self::Shared(text.into())
-    }
-}
-
 /// An element of a picture: a shape or a text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Mark {
@@ -219,15 +142,13 @@ pub enum Mark {
         /// Point on the baseline.
         at: Point,
         /// Content.
-        content: TextContent,
+        content: Cow<'static, str>,
         /// Typeface.
         face: Face,
         /// Colour.
         colour: Colour,
         /// Alignment.
         align: Align,
-        /// Opacity, 0 to 1.
-        alpha: f32,
     },
 }
 
@@ -253,36 +174,13 @@ impl Picture {
     pub fn text(
         &mut self,
         at: Point,
-        content: impl Into<TextContent>,
+        content: impl Into<Cow<'static, str>>,
         face: Face,
         colour: Colour,
         align: Align,
     ) {
         let content = content.into();
-        self.marks.push(Mark::Text { at, content, face, colour, align, alpha: 1.0 });
-    }
-
-    /// Adds a text with this opacity.
-    pub fn faint_text(
-        &mut self,
-        at: Point,
-        content: impl Into<TextContent>,
-        (face, colour, align): (Face, Colour, Align),
-        alpha: f32,
-    ) {
-        let content = content.into();
-        self.marks.push(Mark::Text { at, content, face, colour, align, alpha });
-    }
-
-    /// Returns the estimated areas of all texts.
-    pub fn text_areas(&self) -> Vec<Area> {
-        let area = |mark: &Mark| match mark {
-            Mark::Text { at, content, face, align, .. } => {
-                Some(face.area(content.as_str(), *at, *align))
-            }
-            Mark::Shape(..) => None,
-        };
-        self.marks.iter().filter_map(area).collect()
+        self.marks.push(Mark::Text { at, content, face, colour, align });
     }
 
     /// Returns all texts, for tests.
@@ -290,7 +188,7 @@ impl Picture {
         self.marks
             .iter()
             .filter_map(|mark| match mark {
-                Mark::Text { content, .. } => Some(content.as_str()),
+                Mark::Text { content, .. } => Some(&**content),
                 Mark::Shape(..) => None,
             })
             .collect()

@@ -9,7 +9,6 @@ use lab_state::{
 
 use super::{
     Colour, Picture, Point,
-    labels::Labels,
     picture::{Align, Face, FontSize, Look, Pen, Shape},
 };
 use crate::model::wording;
@@ -114,6 +113,11 @@ pub fn moment_at(
     (x >= axis.left - 6.0).then_some(Pointed { at_micros, near_micros })
 }
 
+/// Returns the position of a time on a tape of this width. It is negative long before the tape.
+pub fn x_of(width: f32, until_micros: u64, span_micros: u64, at_micros: u64) -> f32 {
+    Axis::new(width, until_micros, span_micros).x(at_micros)
+}
+
 /// Returns the end of a tape that shows this moment. The end stays at `until_micros` if the moment
 /// is already visible, because the tape must not move while the user drags.
 pub fn end_that_shows(at_micros: u64, until_micros: u64, now_micros: u64, span_micros: u64) -> u64 {
@@ -123,11 +127,11 @@ pub fn end_that_shows(at_micros: u64, until_micros: u64, now_micros: u64, span_m
 }
 
 /// Draws the tape.
-pub fn draw(view: &TapeView<'_>, labels: &mut Labels, picture: &mut Picture) {
+pub fn draw(view: &TapeView<'_>, picture: &mut Picture) {
     picture.clear();
     let axis = Axis::new(view.size.0, view.until_micros, view.span_micros);
     draw_headings(view, picture);
-    draw_time_axis(&axis, labels, picture);
+    draw_time_axis(&axis, picture);
     if view.is_fogged {
         let text = "This drill shows only what the clients see.";
         picture.text(Point::new(axis.left, 37.0), text, NOTE_FACE, Colour::Muted, Align::Start);
@@ -152,7 +156,7 @@ fn draw_headings(view: &TapeView<'_>, picture: &mut Picture) {
     }
 }
 
-fn draw_time_axis(axis: &Axis, labels: &mut Labels, picture: &mut Picture) {
+fn draw_time_axis(axis: &Axis, picture: &mut Picture) {
     let rule = Look::lined(Pen::new(Colour::Line, 1.0));
     let line = Shape::Line(
         Point::new(axis.left, CLIENTS_Y + 0.5),
@@ -178,9 +182,17 @@ fn draw_time_axis(axis: &Axis, labels: &mut Labels, picture: &mut Picture) {
         picture.shape(tick, rule);
         if (second / step).is_multiple_of(ticks_per_number) {
             let at = Point::new(x, AXIS_LABELS_Y);
-            picture.text(at, labels.seconds(second), AXIS_FACE, Colour::Muted, Align::Middle);
+            picture.text(at, axis_label(second), AXIS_FACE, Colour::Muted, Align::Middle);
         }
         second += step;
+    }
+}
+
+fn axis_label(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds} s"),
+        60..3_600 => format!("{}:{:02}", seconds / 60, seconds % 60),
+        _ => wording::clock(seconds * 1_000_000),
     }
 }
 
@@ -661,12 +673,12 @@ mod tests {
             size: (1280.0, 132.0),
         };
         let mut picture = Picture::default();
-        draw(&view, &mut Labels::default(), &mut picture);
+        draw(&view, &mut picture);
         let words = picture.words();
         for expected in ["Faults", "Leader, term", "Writes, reads", "0 s", "5 s", "no leader"] {
             assert!(words.contains(&expected), "{expected} in {words:?}");
         }
-        draw(&TapeView { is_fogged: true, ..view }, &mut Labels::default(), &mut picture);
+        draw(&TapeView { is_fogged: true, ..view }, &mut picture);
         let words = picture.words();
         assert!(words.contains(&"Writes, reads") && !words.contains(&"no leader"), "{words:?}");
     }

@@ -1,185 +1,193 @@
-//! A small cluster made of buttons, for the puzzles, the lessons, the drills and the start page.
+//! The one picture of a cluster: members, links, messages, sides, logs and clients.
 //!
-//! The style sheet computes all places from three classes: `n3` is the number of members, and `a0`
-//! and `b2` are the positions of a thing's two ends.
+//! Every page draws its cluster with [`Ring`]. `scene::places` computes the members' centres, and
+//! the ring gives them to the style sheet as variables. The classes `a0` and `b2` name the two
+//! members between which a thing stands, so links and messages follow when members move.
 
-use lab_state::puzzle::{Board, Group, NamedMove, Piece};
+mod outlines;
+mod rows;
+mod spot;
+
+use lab_state::puzzle::{Board, BoardMember, NamedMove, Piece, PieceLook, Timer};
+use wasm_bindgen::JsCast as _;
+use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
-use yew::virtual_dom::VTag;
 
+pub(super) use self::rows::{render_lines, render_logs};
+use self::spot::{Spot, SpotKind};
+use super::elements::{set_style, use_size};
+use crate::listeners::Listener;
+use crate::model::moves::WALL;
 use crate::scene::palette::term_hue;
+use crate::scene::places::{NotesAt, Places};
 
-/// Returns an element. Each element in `html!` has code of its own, and the page's size is limited.
-pub(super) fn tag(name: &'static str, class: &str, children: Vec<Html>) -> Html {
-    let mut tag = VTag::new(name);
-    tag.add_attribute("class", class.to_owned());
-    tag.add_children(children);
-    tag.into()
-}
+/// The size that a ring assumes until it is measured, in rem.
+const ASSUMED_SIZE: (f32, f32) = (36.0, 26.0);
 
-/// Returns an element with a text, or nothing if the text is empty.
-pub(super) fn text(name: &'static str, class: &str, text: &str) -> Html {
-    if text.is_empty() { Html::default() } else { tag(name, class, vec![text.to_owned().into()]) }
-}
+/// With more members, a working link has no button of its own: the buttons would cover each other.
+const MAX_WITH_JOINTS: usize = 5;
 
-/// Adds an attribute to an element.
-pub(super) fn with(mut element: Html, name: &'static str, value: &str) -> Html {
-    if let Html::VTag(tag) = &mut element {
-        std::rc::Rc::make_mut(tag).add_attribute(name, value.to_owned());
-    }
-    element
-}
-
-/// Returns a button. Its page reads `action` with [`super::elements::clicked`].
-pub(super) fn button(class: &str, action: &str, words: &str) -> Html {
-    with(text("button", class, words), "data-do", action)
-}
-
-pub(super) fn link(class: &str, address: &str, words: &str) -> Html {
-    with(text("a", class, words), "href", address)
-}
-
-fn classes(kind: &str, piece: &Piece) -> String {
-    let [a, b] = piece.ends;
-    format!("{kind} is-{} a{a} b{b} t{}", piece.classes(), term_hue(piece.term))
-}
-
-/// What a click on a member, a link or a message does.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Controls<'a> {
+/// Properties of [`Ring`].
+#[derive(Clone, PartialEq, Properties)]
+pub(crate) struct RingProps {
+    /// The cluster.
+    pub(crate) board: Board,
     /// The moves in the menus of their places.
-    pub(super) offers: &'a [NamedMove],
-    /// The place whose menu is open.
-    pub(super) open: &'a str,
+    #[prop_or_default]
+    pub(crate) offers: Vec<NamedMove>,
     /// A move that one click on its place makes.
-    pub(super) pointed: Option<&'a NamedMove>,
+    #[prop_or_default]
+    pub(crate) pointed: Option<NamedMove>,
     /// Whether a menu also has the fields of its place.
-    pub(super) has_fields: bool,
+    #[prop_or_default]
+    pub(crate) has_fields: bool,
+    /// The answer to a click on a member or a message that has no move.
+    #[prop_or_default]
+    pub(crate) no_move: AttrValue,
+    /// Receives the move that the user has chosen.
+    #[prop_or_default]
+    pub(crate) on_move: Callback<NamedMove>,
+    /// Receives the place whose menu opens.
+    #[prop_or_default]
+    pub(crate) on_open: Callback<String>,
 }
 
-/// Renders a member, a message or the middle of a link, with its menu.
-fn render_spot(kind: &str, piece: &Piece, beside: Html, controls: Controls<'_>) -> Html {
-    let mut menu = Vec::new();
-    for offer in controls.offers.iter().filter(|offer| offer.place == piece.place) {
-        menu.push(button("", &["move:", &offer.id].concat(), &offer.text));
-    }
-    if controls.has_fields && !piece.fields.is_empty() {
-        menu.push(with(text("pre", "", &piece.fields.join("\n")), "translate", "no"));
-    }
-    let pointed = controls.pointed.filter(|one| one.place == piece.place);
-    let action = match pointed {
-        Some(one) => ["move:", &one.id].concat(),
-        None if menu.is_empty() => String::new(),
-        None => ["open:", &piece.place].concat(),
-    };
-    let words = vec![text("span", "", &piece.text), text("small", "", &piece.detail)];
-    let mut face = tag(if action.is_empty() { "span" } else { "button" }, "face", words);
-    if !action.is_empty() {
-        face = with(face, "data-do", &action);
-    }
-    let is_open = piece.place == controls.open && !menu.is_empty();
-    if is_open {
-        face = with(face, "aria-expanded", "true");
-    }
-    let name = match (pointed, piece.place.split_once('>')) {
-        (Some(one), _) => one.text.clone(),
-        (None, Some((from, to))) => format!("A message from {from} to {to}"),
-        (None, None) => piece.text.clone(),
-    };
-    let invitation = match pointed {
-        Some(one) if one.is_timeout => "Click: timer",
-        Some(_) => "Click",
-        None => "",
-    };
-    let parts = vec![
-        with(face, "title", &name),
-        if is_open { tag("div", "possible", menu) } else { Html::default() },
-        beside,
-        text("em", "", &piece.note),
-        with(text("u", "", invitation), "data-do", &action),
-    ];
-    tag("div", &classes(kind, piece), parts)
-}
-
-/// Renders the outline of a group. All fills cover all edges, so its parts look like one shape.
-fn render_group(Group { label, members }: &Group) -> Html {
-    let next = members.iter().skip(usize::from(members.len() > 1));
-    let part = |(from, to): (&u8, &u8)| Piece { ends: [*from, *to], ..label.clone() };
-    let parts = &Vec::from_iter(members.iter().zip(next).map(part));
-    let mut bands = Vec::new();
-    for layer in ["band edge", "band"] {
-        for part in parts {
-            bands.push(tag("i", &classes(layer, part), Vec::new()));
+/// Members, links and messages. Its own state is the place whose menu is open.
+#[component]
+pub(crate) fn Ring(props: &RingProps) -> Html {
+    let board = &props.board;
+    let (arena, open) = (use_node_ref(), use_state_eq(|| None::<String>));
+    let size = use_size(&arena);
+    let places = Places::of(board, size.unwrap_or(ASSUMED_SIZE));
+    use_effect_with((arena.clone(), places.clone(), size), |(arena, places, size)| {
+        if let Some((arena, size)) = arena.cast().zip(*size) {
+            publish(&arena, places, size);
         }
-    }
-    bands.extend(parts.last().map(|last| text("b", &classes("spot caption", last), &last.text)));
-    tag("section", "group", bands)
-}
-
-/// Renders members, links and messages.
-pub(super) fn render_ring(board: &Board, controls: Controls<'_>) -> Html {
-    let spot = |kind: &str, piece: &Piece, beside: Html| render_spot(kind, piece, beside, controls);
-    let mut parts = Vec::new();
-    parts.push(tag("div", "", board.groups.iter().map(render_group).collect()));
-    for link in &board.links {
-        parts.push(with(
-            tag("i", &classes("wire", link), Vec::new()),
-            "data-do",
-            &["open:", &link.place].concat(),
-        ));
-    }
-    for (position, member) in (0..).zip(&board.members) {
-        let mut notes = vec![with(text("b", "", &member.keys), "translate", "no")];
-        for note in &member.notes {
-            notes.push(text("span", "", note));
+    });
+    use_effect_with(open.clone(), |open| {
+        let listener = open.is_some().then(|| close_on_click_elsewhere(open.clone())).flatten();
+        move || drop(listener)
+    });
+    let set_open = {
+        let (open, on_open) = (open.clone(), props.on_open.clone());
+        Callback::from(move |place: Option<String>| {
+            place.iter().for_each(|place| on_open.emit(place.clone()));
+            open.set(place);
+        })
+    };
+    let middle_y = size.unwrap_or(ASSUMED_SIZE).1 / 2.0;
+    let spot = |kind: SpotKind, piece: &Piece, children: Html| {
+        let offers = props.offers.iter().filter(|offer| offer.place == piece.place);
+        let heights: f32 = places.centres(&piece.ends).map(|centre| centre.y).sum();
+        html! {
+            <Spot key={piece.place.clone()} {kind} piece={piece.clone()} {children}
+                offers={Vec::from_iter(offers.cloned())}
+                pointed={props.pointed.clone().filter(|one| one.place == piece.place)}
+                has_fields={props.has_fields} no_move={props.no_move.clone()}
+                is_open={open.as_ref() == Some(&piece.place)} is_low={heights / 2.0 > middle_y}
+                set_open={set_open.clone()} on_move={props.on_move.clone()} />
         }
-        let piece = Piece { ends: [position; 2], ..member.piece.clone() };
-        parts.push(spot("spot server", &piece, tag("div", "facts", notes)));
+    };
+    // The wall stands for the links that it cuts, unless they have moves of their own.
+    let has_move = |link: &Piece| {
+        props.offers.iter().chain(&props.pointed).any(|offer| offer.place == link.place)
+    };
+    let links = board.links.iter().filter(|link| !places.are_apart(link.ends) || has_move(link));
+    let wires = links.clone().map(|link| {
+        let place = link.place.clone();
+        let onclick = has_move(link).then(|| set_open.reform(move |_| Some(place.clone())));
+        html! { <i key={link.place.clone()} class={classes!("wire", classes_of(link))} {onclick} /> }
+    });
+    let joints = links.clone().filter(|link| {
+        board.members.len() <= MAX_WITH_JOINTS
+            || link.look != PieceLook::Open
+            || open.as_ref() == Some(&link.place)
+    });
+    let members = (0..).zip(&board.members).zip(&places.members).map(|((at, member), place)| {
+        let piece = Piece { ends: [at; 2], ..member.piece.clone() };
+        spot(SpotKind::Member, &piece, render_facts(member, place.notes))
+    });
+    let wall = Piece { place: WALL.into(), text: "partition".into(), ..Piece::default() };
+    html! {
+        <div class={classes!("arena", format!("n{}", board.members.len()),
+                (!places.walls.is_empty()).then_some("is-split"))} ref={arena}>
+            {outlines::render(board, &places, size.unwrap_or(ASSUMED_SIZE))}
+            <div>{for wires}</div>
+            <div>{for members}</div>
+            <div>{for joints.map(|link| spot(SpotKind::Link, link, Html::default()))}</div>
+            <div>{for board.messages.iter().map(|one| spot(SpotKind::Message, one, html! { <i /> }))}</div>
+            if !places.walls.is_empty() {
+                {spot(SpotKind::Wall, &wall, Html::default())}
+            }
+        </div>
     }
-    for link in &board.links {
-        parts.push(spot("spot joint", link, Html::default()));
-    }
-    for message in &board.messages {
-        parts.push(spot("spot letter", message, tag("i", "", Vec::new())));
-    }
-    tag("div", "arena", vec![tag("div", &format!("circle n{}", board.members.len()), parts)])
 }
 
-/// Renders each member's log as a row.
-pub(super) fn render_logs(board: &Board) -> Html {
-    let length = board.members.iter().map(|member| member.log.len()).max().unwrap_or(0);
-    if length == 0 {
-        return Html::default();
+/// Returns the classes of a piece's look, its two members and its term.
+fn classes_of(piece: &Piece) -> String {
+    let [a, b] = piece.ends;
+    format!("is-{} a{a} b{b} t{}", piece.classes(), term_hue(piece.term))
+}
+
+/// Gives the places to the style sheet.
+fn publish(arena: &HtmlElement, places: &Places, (width, height): (f32, f32)) {
+    let set = |name: &str, rem: f32| set_style(arena, name, &format!("{rem:.2}"));
+    set("--width", width);
+    set("--height", height);
+    set("--diameter", places.diameter);
+    set("--wall", places.walls.first().copied().unwrap_or(0.0));
+    for (at, place) in places.members.iter().enumerate() {
+        set(&format!("--x{at}"), place.centre.x);
+        set(&format!("--y{at}"), place.centre.y);
     }
-    let numbers = (board.hidden_entries as usize + 1..)
-        .take(length)
-        .map(|number| text("span", "slot", &number.to_string()));
-    let head = [text("b", "", "Log")].into_iter().chain(numbers).collect();
-    let mut rows = vec![tag("li", "places", head)];
-    for member in &board.members {
-        let mut cells = vec![text("b", "", &member.piece.text)];
-        for entry in &member.log {
-            let words = vec![
-                text("span", "", &entry.text),
-                text("small", "", &entry.term.to_string()),
-                text("span", "seen-by-readers", &entry.detail),
-            ];
-            cells.push(tag("span", &classes("slot", entry), words));
+    // Members move to a new place, but not to their first one.
+    if !arena.has_attribute("data-placed") {
+        arena.get_bounding_client_rect();
+        arena.set_attribute("data-placed", "").ok(); // The name is valid.
+    }
+}
+
+/// Closes the menu after a click on anything but a thing with a menu.
+fn close_on_click_elsewhere(open: UseStateHandle<Option<String>>) -> Option<Listener> {
+    let close = Callback::from(move |event: Event| {
+        let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
+        if target.and_then(|target| target.closest(".spot, .wire").ok()?).is_none() {
+            open.set(None);
         }
-        rows.push(tag("li", "", cells));
-    }
-    tag("ul", "slots", rows)
+    });
+    Some(Listener::of_event(&web_sys::window()?.document()?.into(), "pointerdown", close))
 }
 
-/// Renders the story or the clients.
-pub(super) fn render_lines(lines: &[Piece]) -> Html {
-    let mut rows = Vec::new();
-    for line in lines {
-        rows.push(tag(
-            "li",
-            &line.classes(),
-            vec![text("span", "", &line.text), text("b", "", &line.detail)],
-        ));
+/// Renders a member's timer, keys and notes.
+fn render_facts(member: &BoardMember, notes: NotesAt) -> Html {
+    let position = match notes {
+        NotesAt::Below => "is-below",
+        NotesAt::Above => "is-above",
+        NotesAt::Left => "is-left",
+        NotesAt::Right => "is-right",
+    };
+    html! {
+        <>
+            if let Some(timer) = member.timer {
+                {render_timer(timer)}
+            }
+            <div class={classes!("facts", position)}>
+                if !member.keys.is_empty() {
+                    <b translate="no">{member.keys.clone()}</b>
+                }
+                {for member.notes.iter().map(|note| html! { <span>{note.clone()}</span> })}
+            </div>
+        </>
     }
-    tag("ol", "happened", rows)
+}
+
+/// Renders a timer as an arc that runs down.
+fn render_timer(Timer { left_micros, whole_micros }: Timer) -> Html {
+    let percent = left_micros * 100 / whole_micros.max(1);
+    html! {
+        <svg class="timer" viewBox="0 0 100 100" aria-hidden="true" data-left={percent.to_string()}>
+            <circle cx="50" cy="50" r="46" />
+            <circle cx="50" cy="50" r="46" pathLength="100" stroke-dasharray={format!("{percent} 100")} />
+        </svg>
+    }
 }

@@ -243,7 +243,7 @@ fn reasons(
     may_advise: bool,
 ) -> String {
     if let Some(reason) = disabled_reason {
-        return as_sentence(reason);
+        return super::as_sentence(reason);
     }
     let Some(member) = member else { return "Select a member.".to_owned() };
     if let (ActionGroup::Break, Condition::Down { wiped }) = (shown, member.condition)
@@ -272,13 +272,6 @@ fn reasons(
         .map(|(why, actions)| format!("{}: {why}.", actions.join(", ")))
         .collect();
     sentences.join(" ")
-}
-
-fn as_sentence(text: &str) -> String {
-    let mut letters = text.chars();
-    let first = letters.next().map(|first| first.to_ascii_uppercase().to_string());
-    let first = first.unwrap_or_default();
-    format!("{first}{}.", letters.as_str())
 }
 
 /// Properties of [`Chips`].

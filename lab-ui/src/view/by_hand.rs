@@ -3,14 +3,11 @@
 use lab_state::puzzle::{LessonStep, LessonView};
 use yew::prelude::*;
 
-use super::board::{
-    Controls, button, link, render_lines, render_logs, render_ring, tag, text, with,
-};
-use super::board_action::BoardAction;
+use super::board::{Ring, render_lines, render_logs};
 use super::course::{CourseProps, render_top};
-use super::elements::focus;
+use super::elements::{focus, single_click};
 use super::marks::highlighted;
-use super::play::{self, Film, Input, address_of_page};
+use super::play::{self, Film, Ticket, address_of_page};
 use crate::course;
 use crate::feed::{has_no_server, replace_fragment};
 use crate::model::course::{Achieved, Course};
@@ -28,14 +25,28 @@ pub struct LessonPage {
     /// The position of the chosen answer at each step.
     answers: Vec<Option<usize>>,
     film: Film,
-    /// The place whose fields are shown.
-    open: String,
     /// Whether the next control gets the focus after the next rendering.
     wants_focus: bool,
 }
 
+/// An input of [`LessonPage`].
+pub enum LessonInput {
+    /// The steps have arrived.
+    Loaded(LessonView),
+    /// A frame of the move has ended.
+    FrameEnded(Ticket),
+    /// Skips the rest of the move.
+    Skip,
+    /// Chooses the answer at this position.
+    Guess(usize),
+    /// Makes the step's move.
+    GoOn,
+    /// Shows the previous step.
+    Back,
+}
+
 impl Component for LessonPage {
-    type Message = Input;
+    type Message = LessonInput;
     type Properties = CourseProps;
 
     fn create(context: &Context<Self>) -> Self {
@@ -48,57 +59,80 @@ impl Component for LessonPage {
             Some(entry) => {
                 page.name.clone_from(&entry.name);
                 page.view.title.clone_from(&entry.title);
-                play::request_lesson(&entry.name, context.link().callback(|input| input));
+                play::request_lesson(&entry.name, &context.link().callback(LessonInput::Loaded));
             }
             None => page.view.problem = "The first track has no lesson with this name.".into(),
         }
         page
     }
 
-    fn update(&mut self, context: &Context<Self>, input: Input) -> bool {
+    fn update(&mut self, context: &Context<Self>, input: LessonInput) -> bool {
+        let timers = context.link().callback(LessonInput::FrameEnded);
         match input {
-            Input::Answer(_, bytes) => {
-                self.view = play::lesson_in(&bytes);
-                self.answers = vec![None; self.view.steps.len()];
+            LessonInput::Loaded(view) => {
+                self.answers = vec![None; view.steps.len()];
+                self.view = view;
                 self.go_to(self.at);
             }
-            Input::Do(action) => {
-                self.act(BoardAction::parse(&action), &context.link().callback(Input::Do))
+            LessonInput::FrameEnded(ticket) => self.wants_focus = self.film.go_on(ticket, &timers),
+            LessonInput::Skip => {
+                self.film.stop();
+                self.wants_focus = true;
             }
+            LessonInput::Guess(position) if self.at >= self.reached => {
+                self.answers[self.at] = Some(position);
+                self.wants_focus = true;
+            }
+            LessonInput::GoOn if self.can_move() && self.at + 1 < self.view.steps.len() => {
+                self.go_to(self.at + 1);
+                self.film.start(self.view.steps[self.at].frames.len(), &timers);
+                if self.at + 1 == self.view.steps.len() {
+                    course::save_result(&self.name, self.result());
+                }
+            }
+            LessonInput::Back => {
+                self.film.stop();
+                self.go_to(self.at.saturating_sub(1));
+            }
+            LessonInput::Guess(_) | LessonInput::GoOn => return false,
         }
         true
     }
 
     fn view(&self, context: &Context<Self>) -> Html {
-        let course = &context.props().course;
+        let (course, send) = (&context.props().course, context.link().callback(|input| input));
         let track = course.tracks.first().map_or("", |track| &track.title);
-        let mut words = vec![
-            text("h1", "", &self.view.title),
-            with(text("p", "banner", &self.view.problem), "role", "alert"),
-        ];
-        let mut picture = Html::default();
-        if let Some(step) = self.view.steps.get(self.at) {
-            words.extend(self.render_card(course));
-            picture = self.render_picture(step);
-        }
+        let step = self.view.steps.get(self.at);
         let run = match has_no_server() {
             true => "Watch it while the time runs",
             false => "Watch it on real processes",
         };
-        let others = vec![
-            link(
-                "sub",
-                &["#scenario=", &self.name].concat(),
-                if self.name.is_empty() { "" } else { run },
-            ),
-            link("sub", "#course", "All lessons, drills and puzzles"),
-        ];
-        let main = vec![tag("div", "mission", words), picture, tag("div", "others", others)];
-        let page =
-            tag("div", "", vec![render_top(text("span", "muted", track)), tag("main", "", main)]);
-        let page =
-            play::render_page("start puzzle by-hand", &context.link().callback(Input::Do), page);
-        with(page, "data-step", &(self.told() + 1).to_string())
+        // Any click skips the rest of a move.
+        let skip =
+            self.film.is_playing().then(|| single_click(send.reform(|()| LessonInput::Skip)));
+        html! {
+            <div class="start puzzle by-hand" data-step={(self.told() + 1).to_string()} onclick={skip}>
+                {render_top(html! { <span class="muted">{track}</span> })}
+                <main>
+                    <div class="mission">
+                        if !self.view.title.is_empty() {
+                            <h1>{self.view.title.clone()}</h1>
+                        }
+                        if !self.view.problem.is_empty() {
+                            <p class="banner" role="alert">{self.view.problem.clone()}</p>
+                        }
+                        {step.map(|_| self.render_card(course, &send))}
+                    </div>
+                    {step.map(|step| self.render_picture(step, &send))}
+                    <div class="others">
+                        if !self.name.is_empty() {
+                            <a class="sub" href={format!("#scenario={}", self.name)}>{run}</a>
+                        }
+                        <a class="sub" href="#course">{"All lessons, drills and puzzles"}</a>
+                    </div>
+                </main>
+            </div>
+        }
     }
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
@@ -110,38 +144,8 @@ impl Component for LessonPage {
 }
 
 impl LessonPage {
-    fn act(&mut self, action: BoardAction<'_>, act: &Callback<String>) {
-        if let BoardAction::Frame(ticket) = action {
-            self.wants_focus = self.film.go_on(ticket, act);
-            return;
-        }
-        let was_open = std::mem::take(&mut self.open);
-        if self.film.is_playing() {
-            // Any click skips the rest of the move.
-            self.film.stop();
-            self.wants_focus = true;
-            if !matches!(action, BoardAction::Back(_)) {
-                return;
-            }
-        }
-        match action {
-            BoardAction::Open(place) if was_open != place => self.open = place.into(),
-            BoardAction::Guess(position) if self.at >= self.reached => {
-                self.answers[self.at] = Some(position);
-                self.wants_focus = true;
-            }
-            BoardAction::Move(_)
-                if !self.waits_for_answer() && self.at + 1 < self.view.steps.len() =>
-            {
-                self.go_to(self.at + 1);
-                self.film.start(self.view.steps[self.at].frames.len(), act);
-                if self.at + 1 == self.view.steps.len() {
-                    course::save_result(&self.name, self.result());
-                }
-            }
-            BoardAction::Back(_) => self.go_to(self.at.saturating_sub(1)),
-            _ => {}
-        }
+    fn can_move(&self) -> bool {
+        !self.film.is_playing() && !self.waits_for_answer()
     }
 
     fn go_to(&mut self, position: usize) {
@@ -178,65 +182,93 @@ impl LessonPage {
     }
 
     /// Renders the text of the step, its question and its buttons.
-    fn render_card(&self, course: &Course) -> Vec<Html> {
+    fn render_card(&self, course: &Course, send: &Callback<LessonInput>) -> Html {
         let (told, count) = (self.told(), self.view.steps.len());
         let step = &self.view.steps[told];
-        let bar = with(tag("progress", "", Vec::new()), "max", &count.to_string());
-        let verdict = match self.objection(told.wrapping_sub(1)) {
-            None => Html::default(),
-            Some("") => text("p", "guessed holds", "You were right."),
-            Some(why) => {
-                tag("p", "guessed unknown", vec![text("b", "", "Not quite."), highlighted(why)])
-            }
-        };
-        let words = vec![verdict, tag("p", "say", vec![highlighted(&step.say)])];
-        let mut question = vec![with(text("p", "question", &step.ask), "tabindex", "-1")];
-        for (position, choice) in step.choices.iter().enumerate() {
-            let guess = button("button guess", &format!("guess:{position}"), &choice.say);
+        let verdict = self.objection(told.wrapping_sub(1)).map(|why| match why {
+            "" => html! { <p class="guessed holds">{"You were right."}</p> },
+            why => html! { <p class="guessed unknown"><b>{"Not quite."}</b>{highlighted(why)}</p> },
+        });
+        let choices = step.choices.iter().enumerate().map(|(position, choice)| {
             let is_chosen = self.answers[told] == Some(position);
-            question.push(with(guess, "aria-pressed", &is_chosen.to_string()));
+            html! {
+                <button type="button" class="button guess" aria-pressed={is_chosen.to_string()}
+                    onclick={single_click(send.reform(move |()| LessonInput::Guess(position)))}>
+                    {choice.say.clone()}
+                </button>
+            }
+        });
+        html! {
+            <>
+                <progress max={count.to_string()} value={(told + 1).to_string()}
+                    aria-label="Steps of this lesson" />
+                <div aria-live="polite">{verdict}<p class="say">{highlighted(&step.say)}</p></div>
+                if !step.ask.is_empty() {
+                    <div class="guesses">
+                        <p class="question" tabindex="-1">{step.ask.clone()}</p>
+                        {for choices}
+                    </div>
+                }
+                <div class="beside acts">
+                    {self.render_ways_on(course, send)}
+                    if told > 0 {
+                        <button type="button" class="button" id="back"
+                            onclick={send.reform(|_| LessonInput::Back)}>{"Back"}</button>
+                    }
+                </div>
+            </>
         }
-        vec![
-            with(with(bar, "value", &(told + 1).to_string()), "aria-label", "Steps of this lesson"),
-            with(tag("div", "", words), "aria-live", "polite"),
-            tag("div", "guesses", question),
-            tag("div", "beside acts", self.render_buttons(course)),
-        ]
     }
 
-    fn render_buttons(&self, course: &Course) -> Vec<Html> {
-        let step = &self.view.steps[self.at];
+    /// Renders the button of the move or, after the last step, the links to what follows.
+    fn render_ways_on(&self, course: &Course, send: &Callback<LessonInput>) -> Html {
+        let offer = self.view.steps[self.at].offer.as_ref();
         let (next, next_words) = course.after_lesson(&self.name);
-        let mut buttons = if self.film.is_playing() {
-            vec![button("button strong", "skip:", "Skip")]
-        } else if self.at + 1 < self.view.steps.len() {
-            let words = step.offer.as_ref().map_or("Go on", |one| &one.text);
-            let is_off = self.waits_for_answer().to_string();
-            vec![with(button("button strong", "move:", words), "aria-disabled", &is_off)]
-        } else if self.view.puzzle.is_empty() {
-            vec![with(link("button strong", &next, next_words), "id", "next")]
-        } else {
-            let puzzle = format!("#puzzle={}&lesson={}", self.view.puzzle, self.name);
-            vec![
-                link("button strong", &puzzle, "Now break it: the puzzle"),
-                with(link("button", &next, next_words), "id", "next"),
-            ]
-        };
-        buttons.extend((self.told() > 0).then(|| button("button", "back:", "Back")));
-        buttons
+        html! {
+            if self.film.is_playing() {
+                <button type="button" class="button strong" id="skip">{"Skip"}</button>
+            } else if self.at + 1 < self.view.steps.len() {
+                <button type="button" class="button strong" id="go-on"
+                    aria-disabled={self.waits_for_answer().to_string()}
+                    onclick={single_click(send.reform(|()| LessonInput::GoOn))}>
+                    {offer.map_or("Go on", |one| &one.text)}
+                </button>
+            } else if self.view.puzzle.is_empty() {
+                <a class="button strong" id="next" href={next}>{next_words}</a>
+            } else {
+                <a class="button strong" href={format!("#puzzle={}&lesson={}", self.view.puzzle, self.name)}>
+                    {"Now break it: the puzzle"}
+                </a>
+                <a class="button" id="next" href={next}>{next_words}</a>
+            }
+        }
     }
 
-    fn render_picture(&self, step: &LessonStep) -> Html {
+    fn render_picture(&self, step: &LessonStep, send: &Callback<LessonInput>) -> Html {
         let board = self.film.board(&step.frames, &step.board);
-        let can_move = !self.film.is_playing() && !self.waits_for_answer();
-        let pointed = step.offer.as_ref().filter(|_| can_move);
-        let controls = Controls { offers: &[], open: &self.open, pointed, has_fields: true };
-        let clients = vec![
-            text("h2", "heading", if board.clients.is_empty() { "" } else { "Clients" }),
-            render_lines(&board.clients),
-        ];
-        let scene =
-            tag("div", "scene", vec![render_ring(board, controls), tag("div", "", clients)]);
-        tag("div", "table", vec![tag("div", self.film.class(), vec![scene, render_logs(board)])])
+        let no_move = match &step.offer {
+            _ if self.film.is_playing() => String::new(),
+            _ if self.waits_for_answer() => "First answer the question.".to_owned(),
+            Some(one) => format!("This step has one move: {}", one.text),
+            None => "This step has no move.".to_owned(),
+        };
+        html! {
+            <div class="table">
+                <div class={self.film.class()}>
+                    <div class="scene">
+                        <Ring board={board.clone()} has_fields=true {no_move}
+                            pointed={step.offer.clone().filter(|_| self.can_move())}
+                            on_move={send.reform(|_| LessonInput::GoOn)} />
+                        <div>
+                            if !board.clients.is_empty() {
+                                <h2 class="heading">{"Clients"}</h2>
+                                {render_lines(&board.clients)}
+                            }
+                        </div>
+                    </div>
+                    {render_logs(board)}
+                </div>
+            </div>
+        }
     }
 }

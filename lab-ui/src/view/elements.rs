@@ -1,27 +1,32 @@
-//! Finds and focuses elements, and measures and places them in the units of the canvases: 1/16 rem.
+//! Finds, focuses and measures elements, and sets their styles.
 
-use wasm_bindgen::JsCast as _;
-use web_sys::HtmlElement;
-
-use crate::scene::{Point, geometry::Area};
+use wasm_bindgen::{JsCast as _, closure::Closure};
+use web_sys::{Element, HtmlElement, ResizeObserver};
+use yew::prelude::*;
 
 /// Returns the first element that matches a selector.
 pub(super) fn find(selector: &str) -> Option<HtmlElement> {
     web_sys::window()?.document()?.query_selector(selector).ok()??.dyn_into().ok()
 }
 
-/// Returns the attribute `data-do` of the element that was clicked, or of an element around it.
-pub(super) fn clicked(event: &web_sys::MouseEvent) -> Option<String> {
-    let target: web_sys::Element = event.target()?.unchecked_into();
-    target.closest("[data-do]").ok()??.get_attribute("data-do")
+/// Returns a callback that ignores the second half of a double click, which would skip a move or
+/// make the next one. Two quick touches on neighbouring buttons count as a double click too, but
+/// both are meant.
+pub(super) fn single_click(callback: Callback<()>) -> Callback<MouseEvent> {
+    Callback::from(move |event: MouseEvent| {
+        let pointer = event.dyn_ref::<PointerEvent>();
+        if event.detail() < 2 || pointer.is_some_and(|pointer| pointer.pointer_type() == "touch") {
+            callback.emit(());
+        }
+    })
 }
 
 /// Calls a function once, after this time.
-pub(super) fn after(millis: i32, callback: yew::Callback<()>) {
-    let call = wasm_bindgen::closure::Closure::once_into_js(move || callback.emit(()));
+pub(super) fn after(millis: i32, callback: Callback<()>) {
+    let call = Closure::once_into_js(move || callback.emit(()));
     // Fails only while the window closes.
-    web_sys::window().map(|it| {
-        it.set_timeout_with_callback_and_timeout_and_arguments_0(call.unchecked_ref(), millis)
+    web_sys::window().map(|window| {
+        window.set_timeout_with_callback_and_timeout_and_arguments_0(call.unchecked_ref(), millis)
     });
 }
 
@@ -32,27 +37,45 @@ pub(crate) fn focus(selector: &str) {
     }
 }
 
-/// Returns the number of CSS pixels in one unit. It grows with the size of the text.
-pub(super) fn zoom() -> f32 {
-    let width = find("#one-rem").map(|ruler| ruler.get_bounding_client_rect().width() as f32);
-    width.filter(|width| *width > 0.0).map_or(1.0, |width| width / 16.0)
+/// Returns the number of CSS pixels in one rem. It grows with the size of the text.
+pub(super) fn pixels_per_rem() -> f32 {
+    let size = || {
+        let window = web_sys::window()?;
+        let style = window.get_computed_style(&window.document()?.document_element()?).ok()??;
+        style.get_property_value("font-size").ok()?.strip_suffix("px")?.parse().ok()
+    };
+    size().unwrap_or(16.0)
 }
 
-/// Returns the area of an element, from the upper left corner of `origin`.
-pub(super) fn area_of(element: &HtmlElement, origin: &HtmlElement, zoom: f32) -> Area {
-    let (own, origin) = (element.get_bounding_client_rect(), origin.get_bounding_client_rect());
-    let units = |pixels: f64| pixels as f32 / zoom;
-    let corner = Point::new(units(own.x() - origin.x()), units(own.y() - origin.y()));
-    Area::new(corner, units(own.width()), units(own.height()))
-}
-
-/// Sets a length that is not negative.
-///
-/// The page never formats floats with the standard library, because this would add 5 kB to the
-/// page.
-pub(super) fn set_length(element: &HtmlElement, property: &str, units: f32) {
-    let thousandths = (units * 62.5) as u32;
-    set_style(element, property, &format!("{}.{:03}rem", thousandths / 1_000, thousandths % 1_000));
+/// Returns the width and the height of an element in rem; `None` until it is shown.
+#[hook]
+pub(super) fn use_size(node: &NodeRef) -> Option<(f32, f32)> {
+    let size = use_state_eq(|| None);
+    let set_size = size.setter();
+    use_effect_with(node.clone(), move |node| {
+        let element = node.cast::<Element>();
+        let measure = {
+            let element = element.clone();
+            move || {
+                if let Some(shown) = element.as_ref().filter(|shown| shown.client_width() > 0) {
+                    let in_rem = |pixels: i32| pixels as f32 / pixels_per_rem();
+                    set_size
+                        .set(Some((in_rem(shown.client_width()), in_rem(shown.client_height()))));
+                }
+            }
+        };
+        measure();
+        let measure = Closure::<dyn Fn()>::new(measure);
+        let observer = ResizeObserver::new(measure.as_ref().unchecked_ref()).ok();
+        if let Some((observer, element)) = observer.as_ref().zip(element) {
+            observer.observe(&element);
+        }
+        move || {
+            observer.inspect(ResizeObserver::disconnect);
+            drop(measure);
+        }
+    });
+    *size
 }
 
 /// Sets a style through the object model, because the content security policy forbids style

@@ -1,206 +1,165 @@
-//! The start page: a cluster whose leader can be crashed, and three doors.
+//! The start page: a cluster whose leader can be crashed, and a door to each path of the course.
 //!
-//! The cluster is the scene `track/start.toml`. After the first click its steps follow by themselves.
+//! With a lab, the cluster is the free lab. Without a server it is [`SimulatedCluster`].
 
 use lab_state::puzzle::LessonView;
 use yew::prelude::*;
 
-use super::board::{Controls, button, link, render_ring, tag, text, with};
-use super::board_action::BoardAction;
+use super::board::Ring;
 use super::course::{CourseProps, render_top};
 use super::elements::after;
-use super::play::{self, Film, Input};
+use super::play::{self, Film, Ticket};
 use crate::feed::has_no_server;
-use crate::model::course::{Entry, Progress};
+use crate::model::course::{Progress, Track};
 
 /// Time in which a reader takes in one step.
 const STEP_MILLIS: i32 = 2_000;
 
-/// The start page.
+/// Number of the course's tracks that have a door.
+const DOORS: usize = 3;
+
+/// Renders the start page around a cluster.
+pub fn render_start(CourseProps { course, progress, .. }: &CourseProps, cluster: Html) -> Html {
+    let first = course.first_open(progress).map(|entry| {
+        let is_new = course.entries().next() == Some(entry);
+        let words = if is_new { "Start the first lesson" } else { "Continue" };
+        html! { <a class="button strong" href={entry.link()}>{words}</a> }
+    });
+    let members = match has_no_server() {
+        true => {
+            "The members run their real code in this browser, with simulated time, network and disks."
+        }
+        false => "The members are real processes on this machine, each with its own disk.",
+    };
+    html! {
+        <div class="start">
+            {render_top(Html::default())}
+            <main>
+                <div class="hero">
+                    <div>
+                        <h1><span>{"Break a cluster."}</span><span>{"See why it survives."}</span></h1>
+                        <p class="lead">
+                            {"These servers keep the same data by the Raft algorithm, as in etcd and Kubernetes. Click the leader."}
+                        </p>
+                        <div class="beside">{first}<a class="button" href="#lab">{"Free lab"}</a></div>
+                        <p class="sub">{members}</p>
+                    </div>
+                    {cluster}
+                </div>
+                <nav class="doors">
+                    {for course.tracks.iter().take(DOORS).map(|track| render_door(track, progress))}
+                </nav>
+                <p class="more">
+                    <a href="#course">{"All lessons, drills and puzzles"}</a>
+                    <a href="#puzzles">{"Puzzles: break Raft"}</a>
+                    if has_no_server() {
+                        <a href="#twin=pre-vote:off">{"Twins: one setting, two clusters"}</a>
+                    }
+                    <a href="book/teaching.html">{"Teach a class"}</a>
+                    <a href="book/ci.html">{"Run failures in your CI"}</a>
+                </p>
+            </main>
+        </div>
+    }
+}
+
+/// Renders a link to the first entry of a track that is not finished.
+fn render_door(Track { title, about, entries, .. }: &Track, progress: &Progress) -> Html {
+    let mut open = entries.iter().filter(|entry| progress.of(&entry.name).is_none());
+    let done = entries.len() - open.clone().count();
+    let (href, next) = match open.next() {
+        Some(entry) => (entry.link(), format!("Next: {}", entry.title)),
+        None => ("#course".into(), "All done".into()),
+    };
+    html! {
+        <a class="card" {href}>
+            <h2>{title.clone()}</h2>
+            <span class="muted">{about.clone()}</span>
+            <progress max={entries.len().to_string()} value={done.to_string()} aria-hidden="true" />
+            if done > 0 {
+                <span class="sub">{format!("{done} of {} done", entries.len())}</span>
+            }
+            <b>{next}</b>
+        </a>
+    }
+}
+
+/// The scene `track/start.toml`. After the first click its steps follow by themselves.
 #[derive(Default)]
-pub struct StartPage {
+pub struct SimulatedCluster {
     scene: LessonView,
     /// Position of the step that is shown, or to which the film leads.
     at: usize,
     film: Film,
 }
 
-impl Component for StartPage {
-    type Message = Input;
-    type Properties = CourseProps;
+/// An input of [`SimulatedCluster`].
+pub enum SceneInput {
+    /// The steps have arrived.
+    Loaded(LessonView),
+    /// Makes the step's move.
+    GoOn,
+    /// A frame of the move has ended.
+    FrameEnded(Ticket),
+    /// Returns to the first step.
+    Again,
+}
+
+impl Component for SimulatedCluster {
+    type Message = SceneInput;
+    type Properties = ();
 
     fn create(context: &Context<Self>) -> Self {
-        play::request_lesson("start", context.link().callback(|input| input));
+        play::request_lesson("start", &context.link().callback(SceneInput::Loaded));
         Self::default()
     }
 
-    fn update(&mut self, context: &Context<Self>, input: Input) -> bool {
-        let action = match input {
-            Input::Answer(_, bytes) => {
-                self.scene = play::lesson_in(&bytes);
-                return true;
-            }
-            Input::Do(action) => action,
-        };
-        let act = context.link().callback(Input::Do);
-        let has_arrived = match BoardAction::parse(&action) {
-            BoardAction::Move(_) => {
+    fn update(&mut self, context: &Context<Self>, input: SceneInput) -> bool {
+        let timers = context.link().callback(SceneInput::FrameEnded);
+        let mut has_arrived = false;
+        match input {
+            SceneInput::Loaded(scene) => self.scene = scene,
+            SceneInput::GoOn => {
                 self.at += 1;
-                self.film
-                    .start(self.scene.steps.get(self.at).map_or(0, |it| it.frames.len()), &act);
-                !self.film.is_playing()
+                let frames = self.scene.steps.get(self.at).map_or(0, |step| step.frames.len());
+                self.film.start(frames, &timers);
+                has_arrived = !self.film.is_playing();
             }
-            BoardAction::Frame(ticket) => self.film.go_on(ticket, &act),
-            BoardAction::Back(_) => {
-                self.at = 0;
-                false
-            }
-            _ => return false,
-        };
+            SceneInput::FrameEnded(ticket) => has_arrived = self.film.go_on(ticket, &timers),
+            SceneInput::Again => self.at = 0,
+        }
         if has_arrived && self.at + 1 < self.scene.steps.len() {
-            after(STEP_MILLIS, act.reform(|()| "move:".into()));
+            after(STEP_MILLIS, context.link().callback(|()| SceneInput::GoOn));
         }
         true
     }
 
     fn view(&self, context: &Context<Self>) -> Html {
-        let CourseProps { course, progress, .. } = context.props();
-        let (mut lessons, mut drills) = (Vec::new(), Vec::new());
-        for entry in course.entries() {
-            if entry.is_drill { drills.push(entry) } else { lessons.push(entry) }
-        }
-        // The last track has the recovery drills, and they come first here.
-        let last =
-            course.tracks.last().map_or(0, |it| it.entries.iter().filter(|it| it.is_drill).count());
-        let (others, recoveries) = drills.split_at(drills.len() - last);
-        let first_lesson = lessons.first().map(|entry| entry.link()).unwrap_or_default();
-        let first = course.first_open(progress).map(|entry| {
-            let is_new = lessons.first().is_some_and(|first| first.name == entry.name);
-            link(
-                "button strong",
-                &entry.link(),
-                if is_new { "Start the first lesson" } else { "Continue" },
-            )
-        });
-        let track = course.tracks.first().into_iter().flat_map(|track| &track.entries);
-        let minutes: u32 = track.map(|entry| entry.minutes).sum();
-        let words = vec![
-            tag(
-                "h1",
-                "",
-                vec![
-                    text("span", "", "Break a cluster."),
-                    text("span", "", "See why it survives."),
-                ],
-            ),
-            text(
-                "p",
-                "lead",
-                "These servers keep the same data by the Raft algorithm, as in etcd and Kubernetes. Click the leader.",
-            ),
-            tag(
-                "div",
-                "beside",
-                vec![first.unwrap_or_default(), link("button", "#lab", "Free lab")],
-            ),
-            text(
-                "p",
-                "sub",
-                &format!(
-                    "{minutes} minutes for the first track. The members run their real code, with simulated time, network and disks."
-                ),
-            ),
-        ];
-        let doors = vec![
-            render_door(
-                "Learn",
-                "How Raft works, then how it fails: predict, act, see why.",
-                &lessons,
-                progress,
-            ),
-            render_door(
-                "Break Raft",
-                "Puzzles with one rule off. Can you lose a write?",
-                &Vec::from_iter(&course.puzzles),
-                progress,
-            ),
-            render_door(
-                "Recover",
-                "You are on call, with a terminal and a cluster that is down.",
-                &[recoveries, others].concat(),
-                progress,
-            ),
-        ];
-        let more = vec![
-            link("", "#course", "All lessons, drills and puzzles"),
-            link(
-                "",
-                "#twin=pre-vote:off",
-                if has_no_server() { "Twins: one setting, two clusters" } else { "" },
-            ),
-            link("", "book/teaching.html", "Teach a class"),
-            link("", "book/ci.html", "Run failures in your CI"),
-        ];
-        let main = vec![
-            tag("div", "hero", vec![tag("div", "", words), self.render_cluster(&first_lesson)]),
-            tag("nav", "doors", doors),
-            tag("p", "more", more),
-        ];
-        let page = tag("div", "", vec![render_top(Html::default()), tag("main", "", main)]);
-        play::render_page("start", &context.link().callback(Input::Do), page)
-    }
-}
-
-impl StartPage {
-    fn render_cluster(&self, first_lesson: &str) -> Html {
         let Some(step) = self.scene.steps.get(self.at) else {
             let problem = &self.scene.problem;
             let state = if problem.is_empty() { "The members start…" } else { problem };
-            let ring = render_ring(&Default::default(), Controls::default());
-            return tag("div", "living", vec![ring, with(text("p", "", state), "role", "status")]);
+            return html! { <div class="living"><div class="arena" /><p role="status">{state}</p></div> };
         };
-        let pointed = step.offer.as_ref().filter(|_| self.at == 0);
-        let board = self.film.board(&step.frames, &step.board);
-        let ring = render_ring(board, Controls { pointed, ..Controls::default() });
         let told = &self.scene.steps[self.at - usize::from(self.film.is_playing())];
-        let mut parts = vec![
-            tag("div", self.film.class(), vec![ring]),
-            with(text("p", "", &told.say), "role", "status"),
-        ];
-        if told.offer.is_none() {
-            let ways = vec![
-                link("button strong", first_lesson, "See how it works"),
-                button("button", "back:", "Again"),
-            ];
-            parts.push(tag("div", "beside", ways));
+        let no_move = match self.at {
+            0 => "Click the leader.",
+            _ => "This scene has one crash. In the free lab you can break every member.",
+        };
+        html! {
+            <div class="living">
+                <div class={self.film.class()}>
+                    <Ring board={self.film.board(&step.frames, &step.board).clone()} {no_move}
+                        pointed={step.offer.clone().filter(|_| self.at == 0)}
+                        on_move={context.link().callback(|_| SceneInput::GoOn)} />
+                </div>
+                <p role="status">{told.say.clone()}</p>
+                if told.offer.is_none() {
+                    <div class="beside">
+                        <button type="button" class="button" id="again"
+                            onclick={context.link().callback(|_| SceneInput::Again)}>{"Again"}</button>
+                    </div>
+                }
+            </div>
         }
-        tag("div", "living", parts)
     }
-}
-
-/// Renders a link to the first of these entries that is not finished.
-fn render_door(title: &str, about: &str, entries: &[&Entry], progress: &Progress) -> Html {
-    let mut open = entries.iter().filter(|entry| progress.of(&entry.name).is_none());
-    let done = entries.len() - open.clone().count();
-    let (address, next) = match open.next() {
-        Some(entry) => (entry.link(), format!("Next: {}", entry.title)),
-        None => ("#course".into(), "All done".into()),
-    };
-    let bar = with(
-        with(tag("progress", "", Vec::new()), "max", &entries.len().to_string()),
-        "value",
-        &done.to_string(),
-    );
-    let progress_words = match done {
-        0 => String::new(),
-        _ => format!("{done} of {} done", entries.len()),
-    };
-    let parts = vec![
-        text("h2", "", title),
-        text("span", "muted", about),
-        with(bar, "aria-hidden", "true"),
-        text("span", "sub", &progress_words),
-        text("b", "", &next),
-    ];
-    with(tag("a", "card", parts), "href", &address)
 }

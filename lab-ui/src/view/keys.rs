@@ -5,9 +5,10 @@ use yew::prelude::*;
 use super::{Action, MemberAction};
 
 /// Keys for the time, and their effects.
-const TIME_KEYS: [(&str, &str); 7] = [
+const TIME_KEYS: [(&str, &str); 8] = [
     ("Space", "pause or go on; in a lab on real processes: hold the picture"),
     (".", "one event, in a simulated lab or a recording"),
+    (", .", "previous, next step of slow motion"),
     ("+ −", "faster, slower, in a simulated lab or a recording"),
     ("J K", "previous, next election, fault or lost write"),
     ("N", "back to now, or to the end of a recording"),

@@ -1,5 +1,4 @@
-//! The legend: a small drawing of each sign of the ring, the log lanes and the tape, with its
-//! meaning.
+//! The legend: a small drawing of each sign of the picture and the tape, with its meaning.
 
 use yew::prelude::*;
 
@@ -10,7 +9,6 @@ type Sign = (&'static [(&'static str, &'static str)], &'static str);
 const OUTER: &str = "M16 2a12 12 0 1 0 .01 0";
 const MEMBER: &str = "M16 5.5a8.5 8.5 0 1 0 .01 0";
 const DOT: &str = "M16 11a3 3 0 1 0 .01 0";
-const DIAMOND: &str = "M16 7l7 7-7 7-7-7z";
 const CROSS: &str = "M12 10l8 8m0-8-8 8";
 const BOX: &str = "M7 5h18v18H7z";
 const BAR: &str = "M2 8h28v12H2z";
@@ -22,62 +20,29 @@ const MEMBERS: &[Sign] = &[
         &[("term0", MEMBER), ("faint thin", "M16 2A12 12 0 1 1 4 14")],
         "Follower. The arc is its election timer; a heartbeat fills it again.",
     ),
-    (
-        &[
-            ("term0 dashed", OUTER),
-            ("term0 full", "M12 12a2 2 0 1 0 .01 0"),
-            ("term0 thin", "M20 12a2 2 0 1 0 .01 0"),
-        ],
-        "Candidate. A full dot is a vote for it, a cross a refusal.",
-    ),
+    (&[("term0 dashed", OUTER)], "Candidate. It asks for votes."),
     (&[("term0", BOX)], "Learner. It receives the log and has no vote."),
-    (&[("faint dashed", OUTER), ("fault", CROSS)], "Dead: its process does not run."),
-    (
-        &[("faint dashed", OUTER), ("fault", "M13.5 10v8m5-8v8")],
-        "Paused: its process stands still.",
-    ),
+    (&[("faint dashed", OUTER)], "Its process does not run, or is paused."),
+    (&[("term0 ground", BAR)], "An outline joins the members of a majority, or of a side."),
 ];
 
 const MESSAGES: &[Sign] = &[
-    (&[("term0 full", DOT)], "A heartbeat, or its answer."),
-    (&[("term0 full", DIAMOND)], "Log entries."),
-    (&[("term0 thin", DIAMOND)], "The answer to entries, or a message without new entries."),
-    (&[("term0", MEMBER), ("term0 full", DOT)], "A request for a vote. Dashed: a pre-vote."),
-    (&[("term0", MEMBER), ("term0", "M12 14h8m-4-4v8")], "A vote. With a minus: refused."),
-    (&[("term0", MEMBER), ("term0 thin", CROSS)], "A handover of the leadership."),
-    (&[("term0 full", "M11 9h10v10H11z")], "A part of a snapshot."),
-    (&[("full", "M12 12h8v4h-8z")], "A write that a follower passes to the leader."),
-    (&[("muted full", DOT)], "Another message, for example for a read."),
-    (&[("fault", CROSS)], "A lost message."),
-    (&[("term0 dashed wide", "M1 14h30")], "A busy link, with its messages a second."),
-    (&[("fault dashed", "M1 14h11m19 0H20"), ("fault", "M13 8v12m6-12v12")], "A cut link."),
-    (&[("fault dashed thin", "M1 14h30")], "A slow or disturbed link."),
-];
-
-const CLIENTS: &[Sign] = &[
-    (&[("faint dotted", "M16 2v24")], "The clients can use this member."),
-    (&[("holds full", DOT)], "Ok: the request succeeded."),
-    (&[("unknown thin", DOT)], "The request waits for an answer."),
-    (
-        &[("unknown thin", "M13 11a3 3 0 1 1 3 3v2m0 2v2")],
-        "Unknown: no answer came. A write may or may not have happened.",
-    ),
-    (&[("fault thin", CROSS)], "Failed: the request had no effect."),
+    (&[("term0 thin", DOT)], "Heartbeats, or their answers."),
+    (&[("term0 full", DOT)], "Entries, or other messages."),
+    (&[("term0 full", BAR)], "One message on its way."),
+    (&[("fault dashed", "M1 14h8m22 0h-8"), ("fault", CROSS)], "A cut link."),
+    (&[("fault", "M14 2l4 6-4 6 4 6-4 6")], "A partition: no message passes."),
+    (&[("unknown dotted", "M1 14h30")], "A slow or disturbed link."),
 ];
 
 const LOG: &[Sign] = &[
-    (
-        &[("term0 full", BOX), ("paper", "M12.5 10h7l-5 9")],
-        "A committed entry. The number is its term. Hold the picture to see single entries.",
-    ),
+    (&[("term0 full", BOX)], "A committed entry. Colour and number are its term."),
     (&[("term0", BOX)], "Not known to be committed: it may still be lost."),
     (&[("term0 dashed", BOX)], "Not on the disk yet."),
     (
         &[("faint thin", "M5 13l8-8M5 21L21 5M11 23L27 7m-8 16 8-8")],
         "Compacted: dropped from the log.",
     ),
-    (&[("", "M16 2v24")], "The leader has committed the entries up to this line."),
-    (&[("term0 full", "M9 5h14v13H9z"), ("faint", "M4 23h24")], "Underlined: applied to the data."),
 ];
 
 const TAPE: &[Sign] = &[
@@ -89,13 +54,8 @@ const TAPE: &[Sign] = &[
     (&[("muted thin", "M2 18l8-2 6-8 6 9 8 1")], "The time that a write takes."),
 ];
 
-const SECTIONS: [(&str, &[Sign]); 5] = [
-    ("Members", MEMBERS),
-    ("Messages and links", MESSAGES),
-    ("Clients", CLIENTS),
-    ("Log", LOG),
-    ("Tape of time", TAPE),
-];
+const SECTIONS: [(&str, &[Sign]); 4] =
+    [("Members", MEMBERS), ("Messages and links", MESSAGES), ("Log", LOG), ("Tape of time", TAPE)];
 
 /// The legend, closed at first.
 #[component]

@@ -1,5 +1,4 @@
-//! The table of links between members. A button does the same as a click on the link in the drawn
-//! ring of members, and also works with the keyboard.
+//! The table of links between members. Each button cuts or heals one direction.
 
 use std::rc::Rc;
 
@@ -93,11 +92,9 @@ fn cell(
     };
     let shown = if small_cells && word == "open" { "" } else { word };
     let onclick = act.reform(move |_: MouseEvent| Action::Toggle(link));
-    let onfocus = act.reform(move |_: FocusEvent| Action::Hover(Some(link)));
-    let onblur = act.reform(|_: FocusEvent| Action::Hover(None));
     let label = format!("{} to {}: {word}, {hint}", link.from, link.to);
     html! {
-        <button type="button" {class} {onclick} {onfocus} {onblur} disabled={disabled_reason.is_some()}
+        <button type="button" {class} {onclick} disabled={disabled_reason.is_some()}
             aria-label={label} data-link={link.to_string()}
             title={format!("{} sent, {} lost", known.sent, known.lost)}>{shown}</button>
     }

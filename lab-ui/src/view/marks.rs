@@ -112,12 +112,12 @@ fn term_at(text: &str) -> Option<(Piece, usize)> {
 
 /// Renders a text with bold member names and coloured terms.
 pub fn highlighted(text: &str) -> Html {
-    in_pieces(text, render_pieces)
+    in_pieces(text, |text| with_code(text, render_pieces))
 }
 
 /// Renders a text of a lesson or drill. The words of the glossary explain themselves.
 pub fn explained(text: &str) -> Html {
-    in_pieces(text, |text| render_words(&language::with_marked_words(text)))
+    in_pieces(text, |text| with_code(text, |part| render_words(&language::with_marked_words(part))))
 }
 
 /// Translates a whole text, and then lets `render` split it into several nodes. The page's own
@@ -128,6 +128,15 @@ pub fn in_pieces(text: &str, render: fn(&str) -> Html) -> Html {
         return render(text);
     }
     html! { <Translated text={text.to_owned()} {render} /> }
+}
+
+/// Renders the parts of a text between backticks as code, and the others with `render`.
+fn with_code(text: &str, render: fn(&str) -> Html) -> Html {
+    let parts = text.split('`').enumerate().map(|(index, part)| match index % 2 {
+        0 => render(part),
+        _ => html! { <code translate="no">{part.to_owned()}</code> },
+    });
+    parts.collect()
 }
 
 fn render_pieces(text: &str) -> Html {

@@ -1,4 +1,4 @@
-//! The menu in the top bar: text size, theme and language, and the buttons of the page around it.
+//! The menu in the top bar: text size, theme, slow motion and language, and the buttons of the page around it.
 
 use yew::prelude::*;
 
@@ -11,6 +11,9 @@ const TEXT_SIZES: [(&str, &str); 3] =
 
 /// The values of the setting `theme`, each with its name.
 const THEMES: [(&str, &str); 2] = [("light", "Light"), ("dark", "Dark")];
+
+/// The values of the setting `slow-motion`, each with its name.
+const SLOW_MOTION: [(&str, &str); 2] = [("", "By itself"), ("asked", "On request")];
 
 /// Properties of [`Menu`].
 #[derive(Clone, PartialEq, Properties)]
@@ -56,6 +59,7 @@ pub fn Menu(props: &MenuProps) -> Html {
     };
     let theme = if settings::theme() == Theme::Dark { "dark" } else { "light" };
     let text = settings::get("text");
+    let slow_motion = settings::get("slow-motion");
     html! {
         <details class="menu">
             <summary class="button" id="open-menu">{"Menu"}</summary>
@@ -63,6 +67,7 @@ pub fn Menu(props: &MenuProps) -> Html {
                 <div class="acts" onclick={|_: MouseEvent| _ = close()}>{props.children.clone()}</div>
                 {choices("text", "Text size", &TEXT_SIZES, text.as_str())}
                 {choices("theme", "Theme", &THEMES, theme)}
+                {choices("slow-motion", "Slow motion", &SLOW_MOTION, slow_motion.as_str())}
                 {choices("language", "Language", &language::LANGUAGES, shown_language)}
             </div>
         </details>

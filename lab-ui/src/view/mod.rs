@@ -6,18 +6,16 @@
 
 pub mod backups;
 mod board;
-mod board_action;
 pub mod branches;
 pub mod break_panel;
 pub mod by_hand;
-pub mod callout;
 pub mod class;
 pub mod clients;
 pub mod course;
 pub mod drill;
 pub(crate) mod elements;
 pub mod faults;
-pub mod frames;
+pub mod hero;
 pub mod home;
 pub mod keys;
 pub mod legend;
@@ -30,15 +28,17 @@ mod picture;
 mod play;
 pub mod puzzle;
 pub mod recording;
-pub mod recovery;
+mod recovery;
 pub mod right;
 pub mod rules;
 pub mod scenario;
 pub mod share;
+pub mod slow_motion;
 pub mod stage;
 pub mod states;
 pub mod step;
 pub mod tape_bar;
+pub mod tape_canvas;
 pub mod terminal;
 #[cfg(test)]
 mod tests;
@@ -49,6 +49,8 @@ use lab_protocol::{Command, Link, MemberNo};
 use lab_state::{ClassRequest, ClientFrame, Pace, Standing};
 use node_protocol::Role;
 
+use crate::model::ReplayControl;
+use crate::model::slow_motion::episodes::Episode;
 use crate::model::summary::{Condition, MemberSummary};
 
 /// An action of the user.
@@ -58,8 +60,16 @@ pub enum Action {
     SendCommand(Command),
     /// Select a member.
     Select(MemberNo),
-    /// Highlight a link on the ring, or none.
-    Hover(Option<Link>),
+    /// Make the move of the picture that has this id.
+    Move(String),
+    /// The menu of this place in the picture has opened.
+    OpenPlace(String),
+    /// Show an episode in slow motion.
+    Replay(Episode),
+    /// Control the slow motion.
+    ControlReplay(ReplayControl),
+    /// Open or close the drawer with all controls.
+    ShowControls(bool),
     /// Cut this link if it is open, else heal it.
     Toggle(Link),
     /// Open or close the editor of partitions.
@@ -74,7 +84,7 @@ pub enum Action {
     SkipMoments,
     /// Send a message about the class.
     Class(ClassRequest),
-    /// Open or close the right column on a screen of medium width.
+    /// Open or close the drawer with the details.
     ToggleDrawer,
     /// Show the lab as it was at a moment.
     ShowMoment {
@@ -119,7 +129,7 @@ pub enum Action {
     Type(Vec<String>),
     /// Open or close the terminal.
     ShowTerminal(bool),
-    /// Show the recovery view, or the ring.
+    /// Show the picture of a restore, or the cluster.
     ShowRecovery(bool),
 }
 
@@ -131,6 +141,7 @@ impl Action {
             self,
             Self::ShowMoment { .. }
                 | Self::ShowNow
+                | Self::Replay(_)
                 | Self::GoOn
                 | Self::SkipMoments
                 | Self::ShowLandmark { .. }
@@ -142,6 +153,14 @@ impl Action {
                 | Self::SetTwin(_)
         )
     }
+}
+
+/// Returns a reason as a sentence.
+fn as_sentence(text: &str) -> String {
+    let mut letters = text.chars();
+    let first = letters.next().map(|first| first.to_ascii_uppercase().to_string());
+    let first = first.unwrap_or_default();
+    format!("{first}{}.", letters.as_str())
 }
 
 /// The two groups of buttons.

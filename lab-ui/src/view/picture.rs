@@ -1,15 +1,14 @@
-//! The picture of a lesson or drill: the board of the puzzles, the cards of the clients, and a row for
-//! each other thing that the lesson is about.
+//! The picture of a lab: the cluster, its logs, the cards of the clients, and a row for each other
+//! thing that a lesson is about.
 
 use std::rc::Rc;
 
 use lab_protocol::Command;
-use lab_state::puzzle::Piece;
+use lab_state::puzzle::{Board, NamedMove, Piece};
 use yew::prelude::*;
 
-use super::board::{Controls, button, render_lines, render_logs, render_ring, tag, text, with};
-use super::board_action::BoardAction;
-use super::{Action, play};
+use super::Action;
+use super::board::{Ring, render_lines, render_logs};
 use crate::model::{Summary, gauges::Gauge};
 
 /// Properties of [`Picture`].
@@ -17,97 +16,88 @@ use crate::model::{Summary, gauges::Gauge};
 pub(super) struct PictureProps {
     /// Content of all panels.
     pub(super) summary: Rc<Summary>,
-    /// The user may change the cluster now.
-    pub(super) can_move: bool,
+    /// Why commands are disabled; `None` while they are accepted.
+    pub(super) disabled_reason: Option<&'static str>,
     /// Receives the user's actions.
     pub(super) on_action: Callback<Action>,
 }
 
-/// The picture. Its own state is the place whose menu is open.
+impl PictureProps {
+    /// Renders a cluster with the lab's moves.
+    pub(super) fn render_ring(&self, board: &Board) -> Html {
+        let offers = self.summary.offers.iter().filter(|_| self.disabled_reason.is_none());
+        let no_move = self.disabled_reason.map(super::as_sentence).unwrap_or_default();
+        html! {
+            <Ring board={board.clone()} offers={Vec::from_iter(offers.map(|offer| offer.named.clone()))}
+                {no_move} on_move={self.on_action.reform(|one: NamedMove| Action::Move(one.id))}
+                on_open={self.on_action.reform(Action::OpenPlace)} />
+        }
+    }
+}
+
+/// The picture.
 #[component]
 pub(super) fn Picture(props: &PictureProps) -> Html {
-    let open = use_state(String::new);
-    let PictureProps { summary, can_move, on_action } = props.clone();
-    let Some(board) = &props.summary.board else { return Html::default() };
-    let offers = props.summary.offers.iter().filter(|_| can_move);
-    let offers = Vec::from_iter(offers.map(|offer| offer.named.clone()));
-    let mut of_cluster = Vec::new();
-    for offer in offers.iter().filter(|offer| offer.place.is_empty()) {
-        of_cluster.push(button("button", &["move:", &offer.id].concat(), &offer.text));
-    }
-    if can_move && summary.has_faults && summary.drill.is_none() {
-        of_cluster.push(button("button", "undo:", "Undo all faults"));
-    }
-    let controls = Controls { offers: &offers, open: &open, ..Controls::default() };
-    let parts = vec![
-        render_ring(board, controls),
-        tag(
-            "div",
-            "subject",
-            vec![
-                tag("div", "beside", of_cluster),
-                render_clients(&board.clients),
-                render_gauges(&summary.gauges),
-            ],
-        ),
-        render_logs(board),
-    ];
-    let act = Callback::from(move |action: String| {
-        let action = BoardAction::parse(&action);
-        open.set(match action {
-            BoardAction::Open(place) if *open != place => place.to_owned(),
-            _ => String::new(),
-        });
-        let send = |command| on_action.emit(Action::SendCommand(command));
-        match action {
-            BoardAction::Move(id) => {
-                let offer = summary.offers.iter().find(|offer| offer.named.id == id);
-                offer.into_iter().flat_map(|offer| offer.commands.clone()).for_each(send);
-            }
-            BoardAction::UndoFaults => send(Command::UndoFaults),
-            BoardAction::Open(place) if let Ok(member) = place.parse() => {
-                on_action.emit(Action::Select(member))
-            }
-            _ => {}
+    let PictureProps { summary, disabled_reason, on_action } = props;
+    let Some(board) = &summary.board else { return Html::default() };
+    let can_move = disabled_reason.is_none();
+    let of_cluster = summary.offers.iter().filter(|offer| can_move && offer.named.place.is_empty());
+    let of_cluster = of_cluster.map(|offer| {
+        let NamedMove { id, text, .. } = offer.named.clone();
+        html! {
+            <button type="button" class="button" data-move={id.clone()}
+                onclick={on_action.reform(move |_| Action::Move(id.clone()))}>{text}</button>
         }
     });
-    play::render_page("picture", &act, tag("div", "parts", parts))
+    let is_lesson = summary.lesson.is_some() && summary.drill.is_none();
+    html! {
+        <div class="picture">
+            <div class={classes!("parts", (board.members.len() > 3).then_some("is-crowded"))}>
+                {props.render_ring(board)}
+                <div class="subject">
+                    <div class="beside">
+                        {for of_cluster}
+                        if can_move && summary.has_faults && is_lesson {
+                            <button type="button" class="button" id="undo-faults"
+                                onclick={on_action.reform(|_| Action::SendCommand(Command::UndoFaults))}>
+                                {"Undo all faults"}
+                            </button>
+                        }
+                    </div>
+                    {render_clients(&board.clients)}
+                    <ul class="gauges">{for summary.gauges.iter().map(render_gauge)}</ul>
+                    if let Some(file) = summary.recovery.files.first() {
+                        <button type="button" class="sheet is-small"
+                            onclick={on_action.reform(|_| Action::ShowRecovery(true))}>
+                            <b translate="no">{file.name.clone()}</b><span>{file.facts.clone()}</span>
+                        </button>
+                    }
+                </div>
+                {render_logs(board)}
+            </div>
+        </div>
+    }
 }
 
 /// Renders a card for each client. Its requests follow each other, and have its name as their place.
-fn render_clients(requests: &[Piece]) -> Html {
-    let card = |own: &[Piece]| {
-        tag("div", "client", vec![text("h2", "heading", &own[0].place), render_lines(own)])
-    };
-    tag(
-        "div",
-        "callers",
-        requests.chunk_by(|one, next| one.place == next.place).map(card).collect(),
-    )
+pub(super) fn render_clients(requests: &[Piece]) -> Html {
+    let cards = requests.chunk_by(|one, next| one.place == next.place).map(|own| {
+        html! {
+            <div class="client"><h2 class="heading">{own[0].place.clone()}</h2>{render_lines(own)}</div>
+        }
+    });
+    html! { <div class="callers">{for cards}</div> }
 }
 
-/// Renders a name, a sentence and a bar for each thing.
-pub(super) fn render_gauges(gauges: &[Gauge]) -> Html {
-    let mut rows = Vec::new();
-    for Gauge { name, text: words, part, compacted, is_bad, is_value } in gauges {
-        let bar = |class, part: f32| {
-            let bar = with(tag("progress", class, Vec::new()), "max", "100");
-            with(with(bar, "value", &((part * 100.0) as u8).to_string()), "aria-hidden", "true")
-        };
-        let parts = vec![
-            text("b", "", name),
-            text("span", "", words),
-            bar("", *part),
-            bar("hatch", *compacted),
-        ];
-        let class = if *is_bad {
-            "is-bad"
-        } else if *is_value {
-            "is-value"
-        } else {
-            ""
-        };
-        rows.push(tag("li", class, parts));
+/// Renders the name, the sentence and the bar of a thing.
+fn render_gauge(Gauge { name, text, part, is_bad, is_value }: &Gauge) -> Html {
+    html! {
+        <li class={classes!(is_bad.then_some("is-bad"), is_value.then_some("is-value"))}>
+            <b>{name.clone()}</b>
+            <span>{text.clone()}</span>
+            if !is_value {
+                <progress max="100" value={((part * 100.0) as u8).to_string()} aria-hidden="true" />
+            }
+        </li>
     }
-    tag("ul", "gauges", rows)
 }

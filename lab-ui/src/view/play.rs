@@ -1,16 +1,14 @@
-//! What the puzzles, the first track and the start page share: their requests to `lab-puzzle`, their
-//! clicks and keys, and the film of a move.
+//! What the puzzles, the first track and the start page share: their requests to `lab-puzzle`, and
+//! the film of a move.
 
 use std::cell::Cell;
 
 use js_sys::Uint8Array;
 use lab_state::puzzle::{Board, LessonView};
-use wasm_bindgen::JsCast as _;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use yew::prelude::*;
 
-use super::board_action::BoardAction;
-use super::elements::{after, clicked};
+use super::elements::after;
 use crate::course;
 use crate::settings::{REDUCED_MOTION, media_matches};
 
@@ -33,14 +31,6 @@ pub enum PlayRequest {
     Lesson,
 }
 
-/// An input of such a page.
-pub enum Input {
-    /// The kind of a request, and the bytes of its answer; none if it has failed.
-    Answer(PlayRequest, Vec<u8>),
-    /// The text of an action: the `data-do` of a button, the key `Escape`, or the end of a timer.
-    Do(String),
-}
-
 /// Returns the fragment of the page's address.
 pub(super) fn address_of_page() -> String {
     let hash = web_sys::window().and_then(|it| it.location().hash().ok()).unwrap_or_default();
@@ -48,12 +38,13 @@ pub(super) fn address_of_page() -> String {
     js_sys::decode_uri_component(&hash).map_or(hash, String::from)
 }
 
-/// Sends a request. Its file is at a path, unless the address has it in base64.
+/// Sends a request. Its file is at a path, unless the address has it in base64. `page` receives the
+/// bytes of the answer; none if the request has failed.
 pub(super) fn request(
     kind: PlayRequest,
     moves: &str,
     (path, base64): (&str, Option<&str>),
-    page: Callback<Input>,
+    page: Callback<Vec<u8>>,
 ) {
     let word = match kind {
         PlayRequest::Puzzle => "puzzle",
@@ -65,17 +56,18 @@ pub(super) fn request(
     let answer = JsFuture::from(course::play(&line, path, base64));
     spawn_local(async move {
         let bytes = answer.await.map(|bytes| Uint8Array::new(&bytes).to_vec());
-        page.emit(Input::Answer(kind, bytes.unwrap_or_default()));
+        page.emit(bytes.unwrap_or_default());
     });
 }
 
 /// Asks for all steps of a file in `track`.
-pub(super) fn request_lesson(name: &str, page: Callback<Input>) {
+pub(super) fn request_lesson(name: &str, page: &Callback<LessonView>) {
+    let page = page.reform(|bytes: Vec<u8>| lesson_in(&bytes));
     request(PlayRequest::Lesson, "", (&["track/", name, ".toml"].concat(), None), page);
 }
 
 /// Reads the answer to [`request_lesson`].
-pub(super) fn lesson_in(answer: &[u8]) -> LessonView {
+fn lesson_in(answer: &[u8]) -> LessonView {
     postcard::from_bytes(answer).unwrap_or_else(|_| LessonView {
         problem: "The cluster could not be loaded. Check your connection, and reload the page."
             .into(),
@@ -83,43 +75,22 @@ pub(super) fn lesson_in(answer: &[u8]) -> LessonView {
     })
 }
 
-/// Renders the outermost element, which turns clicks and the key Escape into actions.
-pub(super) fn render_page(class: &'static str, act: &Callback<String>, content: Html) -> Html {
-    let on_click = act.clone();
-    let onclick = move |event: MouseEvent| {
-        let action = clicked(&event).unwrap_or_default();
-        // The second half of a double click would skip the move, or make the next one. Two quick
-        // touches on neighbouring buttons are counted as one too, but both are meant.
-        let is_touch =
-            event.dyn_ref::<PointerEvent>().is_some_and(|it| it.pointer_type() == "touch");
-        if event.detail() < 2
-            || is_touch
-            || matches!(BoardAction::parse(&action), BoardAction::Back(_))
-        {
-            on_click.emit(action);
-        }
-    };
-    let act = act.clone();
-    let onkeydown = move |event: KeyboardEvent| {
-        if event.key() == "Escape" {
-            act.emit(event.key());
-        }
-    };
-    html! { <div {class} {onclick} {onkeydown} onchange={course::open_puzzle_file}>{content}</div> }
-}
+/// Names the timer that ends one frame of one film.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ticket(u32);
 
-/// Shows the frames of a move one after the other. Its timers send the action `frame:TICKET`.
+/// Shows the frames of a move one after the other. Its timers send their tickets to the page.
 #[derive(Default)]
 pub(super) struct Film {
     /// Number of frames until the end, with the one that is shown.
     left: usize,
     /// The ticket of the timer that ends this frame.
-    ticket: u32,
+    ticket: Ticket,
 }
 
 impl Film {
     /// Begins a film with this many frames, unless the user wants no motion.
-    pub(super) fn start(&mut self, count: usize, act: &Callback<String>) {
+    pub(super) fn start(&mut self, count: usize, act: &Callback<Ticket>) {
         self.left = if media_matches(REDUCED_MOTION) { 0 } else { count };
         self.start_timer(act);
     }
@@ -133,8 +104,8 @@ impl Film {
     }
 
     /// Shows the next frame, if the ticket is that of this frame. Returns whether this ends the film.
-    pub(super) fn go_on(&mut self, ticket: &str, act: &Callback<String>) -> bool {
-        if !self.is_playing() || ticket != self.ticket.to_string() {
+    pub(super) fn go_on(&mut self, ticket: Ticket, act: &Callback<Ticket>) -> bool {
+        if !self.is_playing() || ticket != self.ticket {
             return false;
         }
         self.left -= 1;
@@ -142,12 +113,12 @@ impl Film {
         !self.is_playing()
     }
 
-    fn start_timer(&mut self, act: &Callback<String>) {
+    fn start_timer(&mut self, act: &Callback<Ticket>) {
         if self.is_playing() {
-            let ticket = LAST_TICKET.get() + 1;
-            LAST_TICKET.set(ticket);
+            let ticket = Ticket(LAST_TICKET.get() + 1);
+            LAST_TICKET.set(ticket.0);
             self.ticket = ticket;
-            after(FRAME_MILLIS, act.reform(move |()| format!("frame:{ticket}")));
+            after(FRAME_MILLIS, act.reform(move |()| ticket));
         }
     }
 

@@ -5,11 +5,9 @@ mod panels;
 use lab_state::puzzle::PuzzleView;
 use yew::prelude::*;
 
-use super::board::with;
-use super::board_action::BoardAction;
 use super::course::CourseProps;
 use super::elements::{after, find, focus};
-use super::play::{self, Film, Input, PlayRequest, address_of_page};
+use super::play::{self, Film, PlayRequest, Ticket, address_of_page};
 use crate::model::{course::Achieved, fragment};
 use crate::{course, feed::replace_fragment};
 
@@ -35,14 +33,12 @@ pub struct PuzzlePage {
     film: Film,
     /// Plays the move of the twin, after the winning move.
     twin_film: Film,
-    /// The place whose menu is open.
-    open: String,
     /// Number of the hints that are shown.
     hints: usize,
     /// The change whose result the page waits for.
     waiting_for: Option<Change>,
     /// The selector of the element that gets the focus after the next rendering.
-    next_focus: String,
+    next_focus: &'static str,
 }
 
 /// A change of the list of moves.
@@ -56,8 +52,31 @@ enum Change {
     Replay,
 }
 
+/// An input of [`PuzzlePage`].
+#[derive(Clone)]
+pub enum PuzzleInput {
+    /// The kind of a request, and the bytes of its answer; none if it has failed.
+    Answer(PlayRequest, Vec<u8>),
+    /// A frame of a film has ended.
+    FrameEnded(Ticket),
+    /// Skips the rest of the move.
+    Skip,
+    /// Makes the move with this id.
+    Move(String),
+    /// Takes moves back, and keeps this number of them.
+    Back(usize),
+    /// Makes the next move of a shared solution.
+    Replay,
+    /// Shows one more hint.
+    Hint,
+    /// Copies the address in the field with this id.
+    Copy(&'static str),
+    /// Goes to the explanation.
+    Why,
+}
+
 impl Component for PuzzlePage {
-    type Message = Input;
+    type Message = PuzzleInput;
     type Properties = CourseProps;
 
     fn create(context: &Context<Self>) -> Self {
@@ -89,104 +108,87 @@ impl Component for PuzzlePage {
         page
     }
 
-    fn update(&mut self, context: &Context<Self>, input: Input) -> bool {
+    fn update(&mut self, context: &Context<Self>, input: PuzzleInput) -> bool {
         match input {
-            Input::Do(action) => self.act(context, BoardAction::parse(&action)),
-            Input::Answer(kind, bytes) => match postcard::from_bytes(&bytes) {
-                Ok(view) if kind == PlayRequest::Twin => self.show_twin(context, view),
-                Ok(view) => self.show(context, view),
-                Err(_) if self.view.title.is_empty() => {
-                    self.view.problem =
-                        "The puzzle could not be loaded. Check the address and your connection."
-                            .into();
-                }
-                Err(_) => {
-                    self.view.problem =
-                        "This move could not be played. Reload the page to continue before it."
-                            .into();
-                }
-            },
-        }
-        true
-    }
-
-    fn view(&self, context: &Context<Self>) -> Html {
-        let page =
-            play::render_page("start puzzle", &actions(context), self.render(context.props()));
-        with(page, "data-moves", &self.view.moves.len().to_string())
-    }
-
-    fn rendered(&mut self, _: &Context<Self>, _: bool) {
-        if self.waiting_for.is_none() && !self.film.is_playing() && !self.next_focus.is_empty() {
-            let selector = std::mem::take(&mut self.next_focus);
-            // A message is gone after its delivery.
-            focus(if find(&selector).is_some() { &selector } else { "button.face" });
-        }
-    }
-}
-
-/// Returns the callback that sends the text of a [`BoardAction`] to the page.
-fn actions(context: &Context<PuzzlePage>) -> Callback<String> {
-    context.link().callback(Input::Do)
-}
-
-impl PuzzlePage {
-    /// Performs an action. Each one but the end of a frame first closes the menu and ends the film.
-    fn act(&mut self, context: &Context<Self>, action: BoardAction<'_>) {
-        if let BoardAction::Frame(ticket) = action {
-            return self.show_next_frame(context, ticket);
-        }
-        let was_open = std::mem::take(&mut self.open);
-        if !was_open.is_empty() && matches!(action, BoardAction::Move(_) | BoardAction::Escape) {
-            self.next_focus = format!("button[data-do='open:{was_open}']");
-        }
-        if matches!(action, BoardAction::Move(_) | BoardAction::Back(_)) {
-            self.replay.clear();
-        }
-        if self.film.is_playing() {
-            self.film.stop();
-            self.after_move(context);
-        }
-        match action {
-            BoardAction::Open(place) if was_open != place => {
-                self.open = place.into();
-                self.next_focus = match self.view.offers.iter().any(|offer| offer.place == place) {
-                    true => ".possible>button".into(),
-                    false => String::new(),
-                };
+            PuzzleInput::Answer(kind, bytes) => self.receive(context, kind, &bytes),
+            PuzzleInput::FrameEnded(ticket) => self.show_next_frame(context, ticket),
+            PuzzleInput::Skip => self.skip_film(context),
+            PuzzleInput::Move(id) => {
+                self.replay.clear();
+                // A message is gone after its delivery, and with it the focus.
+                self.next_focus = ".arena :focus";
+                self.ask(context, Change::Move, ALL_MOVES, &id);
             }
-            BoardAction::Move(id) => self.ask(context, Change::Move, ALL_MOVES, id),
-            BoardAction::Back(kept) => self.ask(context, Change::Undo, kept, ""),
-            BoardAction::Replay if !self.replay.is_empty() => {
+            PuzzleInput::Back(kept) => {
+                self.replay.clear();
+                self.ask(context, Change::Undo, kept, "");
+            }
+            PuzzleInput::Replay if self.replay.is_empty() => {}
+            PuzzleInput::Replay => {
                 let all = std::mem::take(&mut self.replay);
                 let (next, rest) = all.split_once(',').unwrap_or((&all, ""));
                 self.replay = rest.into();
                 self.ask(context, Change::Replay, ALL_MOVES, next);
             }
-            BoardAction::Hint => {
+            PuzzleInput::Hint => {
                 self.hints = self.view.hints.len().min(self.hints + 1);
-                self.next_focus = ".clues>:last-child".into();
+                self.next_focus = ".clues>:last-child";
             }
-            BoardAction::Copy(field_id) => _ = super::share::copy_address(field_id, "copied"),
-            BoardAction::Why => {
+            PuzzleInput::Copy(field_id) => _ = super::share::copy_address(field_id, "copied"),
+            PuzzleInput::Why => {
                 // A focus alone does not scroll to an element whose top is in sight.
                 find("#why").inspect(|element| element.scroll_into_view());
                 focus("#why");
             }
-            BoardAction::Frame(_)
-            | BoardAction::Open(_)
-            | BoardAction::Guess(_)
-            | BoardAction::UndoFaults
-            | BoardAction::Replay
-            | BoardAction::Escape
-            | BoardAction::Other => {}
+        }
+        true
+    }
+
+    fn view(&self, context: &Context<Self>) -> Html {
+        self.render(context.props(), &context.link().callback(|input| input))
+    }
+
+    fn rendered(&mut self, _: &Context<Self>, _: bool) {
+        if self.waiting_for.is_none() && !self.film.is_playing() && !self.next_focus.is_empty() {
+            let selector = std::mem::take(&mut self.next_focus);
+            focus(if find(selector).is_some() { selector } else { "button.face" });
+        }
+    }
+}
+
+/// Returns the callback for the timers of the films.
+fn timers(context: &Context<PuzzlePage>) -> Callback<Ticket> {
+    context.link().callback(PuzzleInput::FrameEnded)
+}
+
+impl PuzzlePage {
+    /// Shows the answer to a request.
+    fn receive(&mut self, context: &Context<Self>, kind: PlayRequest, bytes: &[u8]) {
+        match postcard::from_bytes(bytes) {
+            Ok(view) if kind == PlayRequest::Twin => self.show_twin(context, view),
+            Ok(view) => self.show(context, view),
+            Err(_) if self.view.title.is_empty() => {
+                self.view.problem =
+                    "The puzzle could not be loaded. Check the address and your connection.".into();
+            }
+            Err(_) => {
+                self.view.problem =
+                    "This move could not be played. Reload the page to continue before it.".into();
+            }
+        }
+    }
+
+    fn skip_film(&mut self, context: &Context<Self>) {
+        if self.film.is_playing() {
+            self.film.stop();
+            self.after_move(context);
         }
     }
 
     /// Advances the film whose timer has this ticket.
-    fn show_next_frame(&mut self, context: &Context<Self>, ticket: &str) {
-        self.twin_film.go_on(ticket, &actions(context));
-        if self.film.go_on(ticket, &actions(context)) {
+    fn show_next_frame(&mut self, context: &Context<Self>, ticket: Ticket) {
+        self.twin_film.go_on(ticket, &timers(context));
+        if self.film.go_on(ticket, &timers(context)) {
             self.after_move(context);
         }
     }
@@ -203,11 +205,12 @@ impl PuzzlePage {
         self.request(context, PlayRequest::Puzzle, &[&self.first_moves(count), ",", next].concat());
     }
 
-    /// Sends the puzzle and these moves to `lab-puzzle`. The result is an [`Input::Answer`].
+    /// Sends the puzzle and these moves to `lab-puzzle`. The result is an [`PuzzleInput::Answer`].
     fn request(&self, context: &Context<Self>, kind: PlayRequest, moves: &str) {
         let path = ["puzzles/", self.name(), ".toml"].concat();
         let file = fragment::value(&self.address, "file");
-        play::request(kind, moves, (&path, file), context.link().callback(|input| input));
+        let answer = context.link().callback(move |bytes| PuzzleInput::Answer(kind, bytes));
+        play::request(kind, moves, (&path, file), answer);
     }
 
     /// Returns the puzzle's name in the address.
@@ -226,7 +229,7 @@ impl PuzzlePage {
         let change = self.waiting_for.take();
         let is_won = !view.harm.is_empty();
         if change == Some(Change::Move) && is_won {
-            self.next_focus = "#won".into();
+            self.next_focus = "#won";
             course::report_puzzle(&view.title, &view.goal, &moves, self.hints);
             if self.position.is_some() {
                 let score = (100 * view.fewest / view.moves.len().max(view.fewest)) as u32;
@@ -238,7 +241,7 @@ impl PuzzlePage {
         }
         let is_new =
             matches!(change, Some(Change::Move | Change::Replay)) && view.problem.is_empty();
-        self.film.start(if is_new { view.frames.len() } else { 0 }, &actions(context));
+        self.film.start(if is_new { view.frames.len() } else { 0 }, &timers(context));
         if !self.film.is_playing() {
             self.after_move(context);
         }
@@ -257,14 +260,14 @@ impl PuzzlePage {
     /// Starts the film of the twin, if there is one.
     fn play_twin(&mut self, context: &Context<Self>) {
         let count = self.view.twin.as_ref().map_or(0, |twin| twin.frames.len());
-        self.twin_film.start(count, &actions(context));
+        self.twin_film.start(count, &timers(context));
     }
 
     /// Starts what follows the last frame of a move.
     fn after_move(&mut self, context: &Context<Self>) {
         self.play_twin(context);
         if !self.replay.is_empty() && self.view.problem.is_empty() {
-            after(REPLAY_MILLIS, actions(context).reform(|()| "replay:".into()));
+            after(REPLAY_MILLIS, context.link().callback(|()| PuzzleInput::Replay));
         }
     }
 }

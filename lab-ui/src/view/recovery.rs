@@ -1,272 +1,199 @@
-//! The recovery view: the old cluster, the snapshot, the restored cluster, and the lost writes.
+//! The picture of a restore: the old cluster, the files, the new cluster, and the line of time.
 
-use std::rc::Rc;
-
-use lab_protocol::Command;
+use lab_protocol::{Command, Integrity};
 use yew::prelude::*;
 
-use super::{
-    Action,
-    marks::{Badge, highlighted},
-};
-use crate::{
-    model::{
-        fog,
-        recovery::{ClusterCard, FileCard, LostCard, MemberCard, MemberLook, RecoverySummary},
-        survivors::{LogPart, SurvivorLog},
-        typing,
-    },
-    scene::palette,
-};
+use super::Action;
+use super::marks::{Badge, highlighted};
+use super::picture::{PictureProps, render_clients};
+use crate::model::recovery::{ClusterFrame, FileSheet, Keys, MissingWrites, TimeMark, WriteFate};
+use crate::model::typing;
 
-/// Properties of [`Recovery`].
-#[derive(Clone, PartialEq, Properties)]
-pub struct RecoveryProps {
-    /// Content of the view.
-    pub recovery: Rc<RecoverySummary>,
-    /// Why commands are disabled; `None` while they are accepted.
-    pub disabled_reason: Option<&'static str>,
-    /// Receives the user's actions.
-    pub on_action: Callback<Action>,
-}
+/// Number of the files that are drawn with their keys. The others have only their names and buttons.
+const FULL_SHEETS: usize = 2;
 
-/// The three cards, and the list of lost writes.
+/// The picture.
 #[component]
-pub fn Recovery(props: &RecoveryProps) -> Html {
-    let RecoveryProps { recovery, disabled_reason, on_action } = props;
-    let chosen = use_state(|| None::<String>);
-    let wanted = |file: &&FileCard| Some(&file.name) == chosen.as_ref();
-    let file = recovery.files.iter().find(wanted).or(recovery.files.first());
-    let choose = |name: &str| {
-        let (chosen, name) = (chosen.clone(), name.to_owned());
-        Callback::from(move |_: MouseEvent| chosen.set(Some(name.clone())))
-    };
-    let others = recovery.files.iter().filter(|other| Some(&other.name) != file.map(|it| &it.name));
-    let others = others.map(|other| {
-        html! {
-            <button type="button" class="button other-file" key={other.name.clone()}
-                onclick={choose(&other.name)}>{other.name.clone()}
-                <span class={other.integrity.1}>{other.integrity.0.clone()}</span></button>
-        }
-    });
-    let restore = file.and_then(|file| {
-        let lines = file.restore.as_ref().ok().filter(|_| disabled_reason.is_none())?;
-        Some(Action::Type(lines.clone()))
-    });
-    let show_clusters = !recovery.fogged;
+pub(super) fn Recovery(props: &PictureProps) -> Html {
+    let recovery = &props.summary.recovery;
+    let sheets = recovery
+        .files
+        .iter()
+        .enumerate()
+        .map(|(at, file)| render_file(props, file, at < FULL_SHEETS));
+    if recovery.fogged {
+        return html! { <div class="recovery is-fogged" id="recovery"><div class="files">{for sheets}</div></div> };
+    }
+    let new_title = if recovery.forced.is_some() { "Forced cluster" } else { "New cluster" };
+    let old_title = if recovery.new.is_some() { "Old cluster" } else { "The cluster" };
+    let old_id = recovery.old.as_ref().and_then(|old| old.id);
+    let has_old_id = recovery.new.as_ref().is_some_and(|new| new.id == old_id);
+    let clients = props.summary.board.as_ref().filter(|_| props.summary.lesson.is_some());
     html! {
         <div class="recovery" id="recovery">
-            if !recovery.logs.is_empty() {
-                {render_logs(&recovery.logs)}
-            }
             <div class="clusters">
-                if show_clusters {
-                    {render_cluster("Old cluster", recovery.old.as_ref(), None, on_action)}
+                if let Some(old) = &recovery.old {
+                    {render_frame(props, ("old-cluster", old_title), old, render_missing(&recovery.missing))}
                 }
-                <div>
-                    if let Some(file) = file {
-                        {render_file(file, disabled_reason.is_none(), on_action)}
-                        <p class="why">
-                            if recovery.fogged {
-                                {fog::HIDDEN_TEXT}
-                            } else if let Err(why) = &file.restore {
-                                {format!("Restore: {why}.")}
-                            } else {
-                                {"Restore gives every member a new identity, so the old ones can \
-                                  never join by accident."}
-                            }
+                <div class="files">
+                    if let Some(member) = recovery.forced {
+                        <p class="forced" id="forced">
+                            <code>{"--force-new-cluster"}</code>
+                            <span>{format!("No file: {member} goes on alone, with its own disk.")}</span>
                         </p>
                     }
-                    <div class="other-files">{for others}</div>
+                    {for sheets}
                 </div>
-                if show_clusters {
-                    {render_cluster("New cluster", recovery.new.as_ref(), restore, on_action)}
+                if let Some(new) = &recovery.new {
+                    {render_frame(props, ("new-cluster", new_title), new, html! {
+                        if has_old_id {
+                            <p class="unknown">{"It has the id of the old cluster."}</p>
+                        }
+                    })}
+                } else {
+                    <section class="frame is-empty" id="new-cluster">
+                        <h2>{new_title}</h2>
+                        <p class="sub">{"Not begun. A restore makes new members from one file."}</p>
+                    </section>
                 }
             </div>
-            if let Some(file) = file.filter(|_| show_clusters) {
-                {render_lost(&file.lost)}
+            if let Some(board) = clients {
+                {render_clients(&board.clients)}
+            }
+            <ol class="time-line" aria-label="The writes in the order of time">
+                {for recovery.missing.line.iter().map(render_mark)}
+            </ol>
+        </div>
+    }
+}
+
+/// Renders a cluster in its frame. `name` is its id on the page, and its title.
+fn render_frame(
+    props: &PictureProps,
+    (id, title): (&'static str, &'static str),
+    frame: &ClusterFrame,
+    below: Html,
+) -> Html {
+    html! {
+        <section class={classes!("frame", frame.runs.then_some("is-running"))} {id} aria-label={title}>
+            <h2><span>{title}</span>{frame.id.map(|id| html! { <Badge {id} name="id" groups={1} /> })}</h2>
+            {props.render_ring(&frame.board)}
+            if !frame.harm.is_empty() {
+                <p class="fault">{frame.harm.clone()}</p>
+            }
+            {below}
+        </section>
+    }
+}
+
+fn class_of(fate: WriteFate) -> &'static str {
+    match fate {
+        WriteFate::Saved => "is-saved",
+        WriteFate::Unsaved => "is-unsaved",
+        WriteFate::Lost => "is-lost",
+    }
+}
+
+/// Renders the acknowledged writes that stay behind.
+fn render_missing(missing: &MissingWrites) -> Html {
+    let more = missing.count.saturating_sub(missing.keys.len() as u64);
+    html! {
+        <div class={classes!("missing", class_of(missing.fate))} id="lost" data-count={missing.count.to_string()}>
+            <p><b>{missing.title.clone()}</b></p>
+            <ul class="key-list">
+                {for missing.keys.iter().map(|key| html! { <li translate="no">{key.clone()}</li> })}
+                if more > 0 {
+                    <li class="more">{format!("and {more} more")}</li>
+                }
+            </ul>
+            if let Some((_, sentence)) = &missing.holder {
+                <p class="holder">{highlighted(sentence)}</p>
             }
         </div>
     }
 }
 
-/// Renders the logs of the survivors on one scale.
-fn render_logs(logs: &[SurvivorLog]) -> Html {
-    let part = |&LogPart { left_percent, width_percent, term, is_committed }: &LogPart| {
-        let class = format!("term{}", palette::term_hue(term));
-        let (x, width) = (format!("{left_percent}%"), format!("{width_percent}%"));
-        html! {
-            <svg {class} {x} {width} data-committed={is_committed.to_string()}>
-                <rect width="100%" height="100%" /><text x="50%" y="72%">{term}</text>
-            </svg>
-        }
+fn render_keys(Keys { names, has_more }: &Keys) -> Html {
+    html! {
+        <ul class="key-list">
+            {for names.iter().map(|key| html! { <li translate="no">{key.clone()}</li> })}
+            if *has_more {
+                <li class="more">{if names.is_empty() { "the clients' keys" } else { "and other keys" }}</li>
+            }
+        </ul>
+    }
+}
+
+/// Renders a file as a sheet of paper, between the arrow of its origin and that of its use.
+fn render_file(props: &PictureProps, file: &FileSheet, is_full: bool) -> Html {
+    let (integrity, colour, paper) = match file.integrity {
+        Integrity::Verified => ("hash verified", "holds", None),
+        Integrity::NoHash => ("no hash", "unknown", Some("is-copy")),
+        Integrity::Damaged(_) => ("damaged", "fault", Some("is-damaged")),
     };
-    let rows = logs.iter().map(|log| {
-        html! {
-            <li><b>{log.no.to_string()}</b>
-                <svg aria-hidden="true">{for log.parts.iter().map(part)}</svg>
-                <span>{log.words.clone()}</span>
-                if log.is_newest {
-                    <b class="holds">{"newest log"}</b>
+    let names = lab_state::story::join_names(file.restored.iter().copied());
+    html! {
+        <div class="file" key={file.name.clone()} data-name={file.name.clone()}>
+            <p class="arrow">{file.origin.clone()}</p>
+            <section class={classes!("sheet", paper)} aria-label={format!("Snapshot {}", file.name)}>
+                <h3 translate="no">{file.name.clone()}</h3>
+                <p class="sub">{file.facts.clone()}</p>
+                if is_full {
+                    {render_keys(&file.keys)}
                 }
+                <p class={classes!("integrity", colour)}>{integrity}</p>
+                if props.disabled_reason.is_none() {
+                    {render_file_actions(file, &props.on_action)}
+                }
+            </section>
+            if !file.restored.is_empty() {
+                <p class="arrow is-used">{format!("copied into {names}")}</p>
+            } else if file.was_refused {
+                <p class="arrow is-refused">{"refused"}</p>
+            }
+        </div>
+    }
+}
+
+fn render_file_actions(file: &FileSheet, on_action: &Callback<Action>) -> Html {
+    let on_click = |actions: Vec<Action>| {
+        let on_action = on_action.clone();
+        move |_: MouseEvent| actions.iter().for_each(|action| on_action.emit(action.clone()))
+    };
+    let inspect =
+        vec![Action::ShowTerminal(true), Action::Type(vec![typing::inspect_line(&file.name)])];
+    let damage = Action::SendCommand(Command::DamageSnapshot { name: file.name.clone() });
+    html! {
+        <div class="file-acts">
+            <button type="button" class="button strong restore"
+                onclick={on_click(vec![Action::Type(file.restore_lines.clone())])}>
+                {if file.stops_members { "Stop all and restore" } else { "Restore" }}
+            </button>
+            <button type="button" class="button" onclick={on_click(inspect)}>{"Inspect"}</button>
+            <button type="button" class="button harm" onclick={on_click(vec![damage])}>{"Damage"}</button>
+        </div>
+    }
+}
+
+fn render_mark(mark: &TimeMark) -> Html {
+    let fate_in_words = |fate| match fate {
+        WriteFate::Saved => "in the file",
+        WriteFate::Unsaved => "in no file",
+        WriteFate::Lost => "lost",
+    };
+    match mark {
+        TimeMark::Write(key, fate) => html! {
+            <li class={classes!("write", class_of(*fate))}>
+                <code translate="no">{key.clone()}</code><small>{fate_in_words(*fate)}</small>
             </li>
-        }
-    });
-    html! {
-        <section class="survivors" id="survivors">
-            <h2 class="heading">{"The logs of the survivors"}</h2>
-            <ul>{for rows}</ul>
-            <p class="sub">{"The numbers are terms. Dashed entries were not known to be committed."}</p>
-        </section>
-    }
-}
-
-/// Renders a cluster. `drop` is the action when a file is dropped on the card.
-fn render_cluster(
-    title: &'static str,
-    card: Option<&ClusterCard>,
-    drop: Option<Action>,
-    on_action: &Callback<Action>,
-) -> Html {
-    let ondragover = {
-        let accepts = drop.is_some();
-        Callback::from(move |event: DragEvent| {
-            if accepts {
-                event.prevent_default();
-            }
-        })
-    };
-    let ondrop = {
-        let act = on_action.clone();
-        Callback::from(move |event: DragEvent| {
-            event.prevent_default();
-            if let Some(action) = &drop {
-                act.emit(action.clone());
-            }
-        })
-    };
-    let members = card.iter().flat_map(|card| &card.members).map(render_member);
-    let name = if title == "Old cluster" { "old-cluster" } else { "new-cluster" };
-    html! {
-        <section class="card cluster" id={name} aria-label={title} {ondragover} {ondrop}>
-            <h2 class="cluster-head"><span>{title}</span>
-                if let Some(card) = card {
-                    <Badge id={card.id} groups={2} />
-                }
-            </h2>
-            if card.is_none() {
-                <p class="sub">{"Not begun. Restore a snapshot, or drag its card here: every member \
-                    gets a new identity."}</p>
-            }
-            <ul>{for members}</ul>
-        </section>
-    }
-}
-
-/// Renders a member of a cluster.
-fn render_member(member: &MemberCard) -> Html {
-    let MemberCard { no, id, what, detail, look, term } = member;
-    let class = match look {
-        MemberLook::Runs => format!("member-circle term{}", palette::term_hue(*term)),
-        MemberLook::Gone => "member-circle gone".to_owned(),
-        MemberLook::Destroyed => "member-circle gone fault".to_owned(),
-    };
-    html! {
-        <li class="cluster-member" key={no.0} data-member={no.to_string()} data-what={what.clone()}>
-            <span {class} aria-hidden="true">{no.to_string()}</span>
-            <span class="fate"><span class="seen-by-readers">{no.to_string()}</span>
-                <b>{what.clone()}</b><span class="sub">{detail.clone()}</span></span>
-            if let Some(id) = id {
-                <Badge id={*id} groups={1} />
-            }
-        </li>
-    }
-}
-
-/// Renders a file with its buttons.
-fn render_file(file: &FileCard, can_act: bool, on_action: &Callback<Action>) -> Html {
-    let FileCard { name, hash, integrity: (integrity, class), rows, restore, .. } = file;
-    // The callback of a button that performs `action`. With `None` the button does nothing.
-    let on_click = |action: Option<Action>| {
-        let (act, action) = (on_action.clone(), action.filter(|_| can_act));
-        Callback::from(move |_: MouseEvent| {
-            if let Some(action) = &action {
-                act.emit(action.clone());
-            }
-        })
-    };
-    let inspect = on_click(Some(Action::Type(vec![typing::inspect_line(name)])));
-    let damage =
-        on_click(Some(Action::SendCommand(Command::DamageSnapshot { name: name.clone() })));
-    let lines = restore.as_ref().ok().cloned();
-    let may_restore = can_act && lines.is_some();
-    let restore_members = on_click(lines.map(Action::Type));
-    let ondragstart = {
-        let name = name.clone();
-        Callback::from(move |event: DragEvent| {
-            if let Some(data) = event.data_transfer() {
-                data.set_data("text/plain", &name).ok(); // The drop does not read it.
-            }
-        })
-    };
-    let rows = rows.iter().map(|(what, fact)| {
-        html! { <div key={*what}><dt>{*what}</dt><dd>{fact.clone()}</dd></div> }
-    });
-    html! {
-        <section class="file" id="snapshot-file" data-name={name.clone()} draggable="true"
-            aria-label={format!("Snapshot {name}")} {ondragstart}>
-            <svg class="fold" viewBox="0 0 23 23" aria-hidden="true">
-                <path class="fold-off" d="M0 0H23V23Z" /><path class="fold-line" d="M0 .8 22.2 23" />
-            </svg>
-            <h2>{name.clone()}</h2>
-            <dl class="inspector">
-                <div><dt>{"Hash"}</dt><dd>{hash.clone()}{" "}
-                    <span class={*class} id="integrity">{integrity.clone()}</span></dd></div>
-                {for rows}
-            </dl>
-            <div class="file-acts">
-                <button type="button" class="button" onclick={inspect}
-                    aria-disabled={(!can_act).to_string()}>{"Inspect"}</button>
-                <button type="button" class="button harm" onclick={damage}
-                    aria-disabled={(!can_act).to_string()}>{"Damage"}</button>
-                <button type="button" class="button strong" onclick={restore_members} id="restore"
-                    aria-disabled={(!may_restore).to_string()}>{"Restore"}</button>
-            </div>
-        </section>
-    }
-}
-
-/// Renders the acknowledged writes that are not in the file.
-fn render_lost(card: &LostCard) -> Html {
-    let LostCard { title, any, rows, more, holder, moment } = card;
-    let rows = rows.iter().map(|(revision, key, at)| {
-        html! {
-            <li key={revision.clone()}><span>{revision.clone()}</span><span>{key.clone()}</span>
-                <span>{at.clone()}</span></li>
-        }
-    });
-    html! {
-        <section class="lost-writes" id="lost" aria-label="Writes that are not in the snapshot"
-            data-any={any.to_string()}>
-            <h2 class="heading"><span class={if *any { "fault" } else { "holds" }}>{title.clone()}</span></h2>
-            if let Some(moment) = moment {
-                <p class="restored-moment" id="restored-moment">
-                    <svg aria-hidden="true">
-                        <line x2="100%" y1="50%" y2="50%" />
-                        <rect width={format!("{}%", moment.percent)} y="25%" height="50%" />
-                        <circle cx={format!("{}%", moment.percent)} cy="50%" r="6" />
-                    </svg>
-                    {for moment.labels.iter().map(|label| html! { <span>{label.clone()}</span> })}
-                </p>
-            }
-            <ol>{for rows}
-                if *more > 0 {
-                    <li class="more">{format!("and {more} before them")}</li>
-                }
-            </ol>
-            if let Some((first, then)) = holder {
-                <p class="holder"><b>{highlighted(first)}</b>{then.clone()}</p>
-            }
-        </section>
+        },
+        TimeMark::More(count, fate) => html! {
+            <li class={classes!("write", "is-many", class_of(*fate))}>
+                <span>{format!("and {count} more")}</span><small>{fate_in_words(*fate)}</small>
+            </li>
+        },
+        TimeMark::File(name) => html! { <li class="event" translate="no">{name.clone()}</li> },
+        TimeMark::Disaster => html! { <li class="event fault">{"disks lost"}</li> },
+        TimeMark::Restore => html! { <li class="event">{"restore"}</li> },
     }
 }

@@ -1,4 +1,4 @@
-//! The right column: the selected member's status, the links, the story and the counters.
+//! The drawer with the details: the selected member's status, the links, the story and the counters.
 
 use std::rc::Rc;
 
@@ -33,6 +33,8 @@ pub struct RightProps {
     pub summary: Rc<Summary>,
     /// Selected member.
     pub selected: Option<MemberNo>,
+    /// The story stands here, and not in the left column.
+    pub has_story: bool,
     /// Why commands are disabled; `None` while they are accepted.
     pub disabled_reason: Option<&'static str>,
     /// Receives the user's actions.
@@ -42,7 +44,7 @@ pub struct RightProps {
 /// The column.
 #[component]
 pub fn Right(props: &RightProps) -> Html {
-    let RightProps { summary, selected, disabled_reason, on_action } = props;
+    let RightProps { summary, selected, has_story, disabled_reason, on_action } = props;
     let member = selected.and_then(|no| summary.member(no)).cloned();
     let current_members = summary.current_members();
     if summary.is_fogged() {
@@ -56,7 +58,6 @@ pub fn Right(props: &RightProps) -> Html {
     }
     html! {
         <aside class="right" id="right" aria-label="The selected member, and what happened">
-            {render_programs(summary)}
             if let Some(member) = member {
                 <Inspector save={summary.save_line(member.no)} {member} disabled_reason={*disabled_reason}
                     on_action={on_action.clone()} />
@@ -65,12 +66,24 @@ pub fn Right(props: &RightProps) -> Html {
                 <Links members={current_members} links={summary.links.clone()} disabled_reason={*disabled_reason}
                     on_action={on_action.clone()} />
             }
-            <h2 class="heading story-heading"><span>{"What happened"}</span></h2>
-            <Story lines={summary.story.clone()} on_action={on_action.clone()} />
+            if *has_story {
+                {render_story(summary, on_action)}
+            }
             if summary.has_state && !summary.is_observed() {
                 <Counters writes={summary.writes} leaders={summary.leaders_in_a_term} />
             }
         </aside>
+    }
+}
+
+/// Renders the copies of a scenario's programs, and the story.
+pub fn render_story(summary: &Summary, on_action: &Callback<Action>) -> Html {
+    html! {
+        <>
+            {render_programs(summary)}
+            <h2 class="heading story-heading"><span>{"What happened"}</span></h2>
+            <Story lines={summary.story.clone()} on_action={on_action.clone()} />
+        </>
     }
 }
 

@@ -1,19 +1,13 @@
-//! The middle of the page: the quorum meter, the ring and the log lanes, and a table for screen
+//! The middle of the page: the picture with its quorum meter, the terminal, and a table for screen
 //! readers.
 
 use std::rc::Rc;
 
-use lab_protocol::MemberNo;
 use lab_state::Standing;
 use yew::prelude::*;
 
 use super::{
-    Action, callout,
-    frames::PointerCallbacks,
-    legend::Legend,
-    picture::{Picture, render_gauges},
-    recovery::Recovery,
-    terminal::Terminal,
+    Action, legend::Legend, picture::Picture, recovery::Recovery, slow_motion, terminal::Terminal,
     twins,
 };
 use crate::model::{
@@ -28,18 +22,12 @@ use crate::model::{
 pub struct StageProps {
     /// Content of all panels.
     pub summary: Rc<Summary>,
-    /// Selected member.
-    pub selected: Option<MemberNo>,
-    /// The decisive moment of a lesson that the picture shows.
-    pub key_moment: Option<lab_protocol::KeyMoment>,
     /// The terminal is open.
     pub terminal: bool,
-    /// The recovery is shown instead of the ring.
+    /// The picture of a restore is shown instead of the cluster.
     pub recovering: bool,
     /// Why commands are disabled; `None` while they are accepted.
     pub disabled_reason: Option<&'static str>,
-    /// Callbacks of the pointer over the canvases.
-    pub pointer_callbacks: PointerCallbacks,
     /// Receives the user's actions.
     pub on_action: Callback<Action>,
 }
@@ -47,39 +35,7 @@ pub struct StageProps {
 /// The middle of the page.
 #[component]
 pub fn Stage(props: &StageProps) -> Html {
-    let StageProps {
-        summary,
-        selected,
-        key_moment,
-        terminal,
-        recovering,
-        disabled_reason,
-        pointer_callbacks,
-        on_action,
-    } = props;
-    let buttons = summary.members.iter().map(|member| {
-        let no = member.no;
-        let onclick = {
-            let act = on_action.clone();
-            move |event: MouseEvent| {
-                act.emit(Action::Select(no));
-                if event.shift_key() {
-                    act.emit(Action::SendCommand(lab_protocol::Command::Isolate { member: no }));
-                }
-            }
-        };
-        let chosen = *selected == Some(no);
-        html! {
-            <button type="button" class="ring-member" key={no.0} {onclick}
-                data-member={no.to_string()} aria-label={member.label.clone()}
-                aria-pressed={chosen.to_string()} tabindex={if chosen { "0" } else { "-1" }}></button>
-        }
-    });
-    // The hint points at the recovery view until the user has opened it.
-    let has_seen_recovery = use_mut_ref(|| false);
-    *has_seen_recovery.borrow_mut() |= *recovering;
-    let has_new_recovery = !summary.recovery.is_empty() && !*has_seen_recovery.borrow();
-    let log_callbacks = pointer_callbacks.clone();
+    let StageProps { summary, terminal, recovering, disabled_reason, on_action } = props;
     let class = classes!(
         "stage",
         recovering.then_some("recovering"),
@@ -98,62 +54,48 @@ pub fn Stage(props: &StageProps) -> Html {
                     <button type="button" class="button"
                         onclick={on_action.reform(|_: MouseEvent| Action::CloseNotice)}>{"Close"}</button></p>
             }
-            if !summary.recovery.is_empty() {
-                {render_view_switch(*recovering, has_new_recovery, on_action)}
-            }
-            if *recovering {
-                <Recovery recovery={summary.recovery.clone()} disabled_reason={*disabled_reason}
-                    on_action={on_action.clone()} />
+            if !summary.recovery.is_empty() && !summary.is_fogged() {
+                {render_view_switch(*recovering, on_action)}
             }
             <div class="ring" id="ring-box">
+                if *recovering {
+                    <Recovery summary={summary.clone()} disabled_reason={*disabled_reason} on_action={on_action.clone()} />
+                } else {
+                    <Picture summary={summary.clone()} disabled_reason={*disabled_reason} on_action={on_action.clone()} />
+                    <Legend />
+                }
                 if summary.has_state {
                     <Meter id="quorum" quorum={summary.quorum.clone()} />
-                    if let Some(at_micros) = summary.moment_micros {
-                        {render_past(summary, at_micros, on_action)}
-                    } else {
-                        <p class="hint">{hint(summary, has_new_recovery)}</p>
-                    }
+                    <p class="seen-by-readers" id="ring">{summary.ring_label.clone()}</p>
                 }
-                <canvas id="ring" role="img" aria-label={summary.ring_label.clone()}
-                    onclick={pointer_callbacks.click.clone()} onpointermove={pointer_callbacks.over_ring.clone()}
-                    onpointerleave={pointer_callbacks.off_ring.clone()}></canvas>
-                if summary.board.is_some() {
-                    <Picture summary={summary.clone()} can_move={disabled_reason.is_none()} on_action={on_action.clone()} />
+                if let Some(at_micros) = summary.moment_micros.filter(|_| summary.replay.is_none()) {
+                    {render_past(summary, at_micros, on_action)}
                 }
-                <div role="group" aria-label="Members; select with the arrow keys">{for buttons.filter(|_| summary.board.is_none())}</div>
-                <span class="seen-by-readers" id="ring-clients" role="img" aria-label="Clients" translate="no"></span>
-                <>{for key_moment.iter().map(callout::render)}</>
-                <Legend />
                 if !summary.has_state && summary.connection != Connection::NoRun {
                     <p class="empty">{"Waiting for the first data from the lab."}</p>
-                } else if summary.is_fogged() {
+                } else if summary.is_fogged() && !*recovering {
                     <p class="empty">{crate::model::fog::HIDDEN_TEXT}</p>
                 }
             </div>
             if let Some(comparison) = &summary.twins {
                 {twins::render(comparison, html! { <Meter id="twin-quorum" quorum={comparison.quorum.clone()} /> })}
             }
-            <div class="log" id="log-box">
-                <canvas id="log" role="img" aria-label={format!("Logs of the members. Newest entry: {}", summary.newest_entry)}
-                    onpointermove={log_callbacks.over_log} onpointerleave={log_callbacks.off_log}></canvas>
-                if summary.board.is_none() {
-                    {render_gauges(&summary.gauges)}
-                }
-            </div>
+            if let Some(replay) = &summary.replay {
+                {slow_motion::render_steps(replay, on_action)}
+            }
             if *terminal {
                 <Terminal lines={summary.terminal.clone()} variables={summary.variables.clone()}
                     recovery={summary.recovery.clone()}
                     disabled_reason={*disabled_reason} on_action={on_action.clone()} />
             }
-            <span id="one-rem"></span>
             <Table members={summary.members.clone()} />
         </main>
     }
 }
 
-/// Renders the switch between the ring and the recovery view.
-fn render_view_switch(recovering: bool, is_new: bool, on_action: &Callback<Action>) -> Html {
-    let views = [("Cluster", false), ("Recovery", true)].map(|(name, shows)| {
+/// Renders the switch between the cluster and the picture of a restore.
+fn render_view_switch(recovering: bool, on_action: &Callback<Action>) -> Html {
+    let views = [("Cluster", false), ("Restore", true)].map(|(name, shows)| {
         let onclick = on_action.reform(move |_: MouseEvent| Action::ShowRecovery(shows));
         html! {
             <button type="button" class="segment" key={name} data-view={name} {onclick}
@@ -161,7 +103,7 @@ fn render_view_switch(recovering: bool, is_new: bool, on_action: &Callback<Actio
         }
     });
     html! {
-        <div class={classes!("views", is_new.then_some("new"))}><span class="segments" role="group" aria-label="What the stage shows">
+        <div class="views"><span class="segments" role="group" aria-label="What the stage shows">
             {for views}</span></div>
     }
 }
@@ -183,24 +125,6 @@ fn render_past(summary: &Summary, at_micros: u64, on_action: &Callback<Action>) 
             }
         </p>
     }
-}
-
-/// The text in the upper right corner of the ring: what the user can click, or that there is no
-/// leader.
-fn hint(summary: &Summary, has_new_recovery: bool) -> Html {
-    let asks = summary.lesson.as_ref().is_some_and(|lesson| lesson.began_at_micros.is_none());
-    let (is_news, text) = match summary.leader {
-        _ if asks || summary.is_observed() => (false, ""),
-        _ if summary.may_command && !summary.step.held.is_empty() => {
-            (true, "Click a waiting message to deliver it.")
-        }
-        None => (true, "No leader now"),
-        Some(_) if has_new_recovery => (true, "See the snapshot under Recovery."),
-        Some(_) if summary.is_viewer => (false, "You watch the teacher's lab."),
-        Some(_) if !summary.may_command => (false, "A recording: nothing can be broken."),
-        Some(_) => (false, "Click a link to cut it, a member to look at it."),
-    };
-    html! { <span class={is_news.then_some("news")}>{text}</span> }
 }
 
 #[derive(Clone, PartialEq, Properties)]
@@ -255,7 +179,7 @@ struct TableProps {
     members: Rc<Vec<MemberSummary>>,
 }
 
-/// The content of the ring and the log lanes as a table, for screen readers.
+/// The content of the picture as a table, for screen readers.
 #[component]
 fn Table(props: &TableProps) -> Html {
     let rows = props.members.iter().map(|member| {

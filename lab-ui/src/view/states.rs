@@ -2,15 +2,17 @@
 
 use yew::prelude::*;
 
-use super::board::{tag, text, with};
 use super::course::render_top;
 use super::marks::Logo;
 
 /// Renders the page for the time in which the server starts a lesson or drill.
 pub fn render_starting() -> Html {
-    let words =
-        with(text("h1", "question", "The lab starts a new cluster."), "aria-live", "polite");
-    tag("div", "start", vec![render_top(Html::default()), tag("main", "", vec![words])])
+    html! {
+        <div class="start">
+            {render_top(Html::default())}
+            <main><h1 class="question" aria-live="polite">{"The lab starts a new cluster."}</h1></main>
+        </div>
+    }
 }
 
 /// Properties of [`NoSession`].

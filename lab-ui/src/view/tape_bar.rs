@@ -7,7 +7,8 @@ use lab_state::Pace;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
-use super::{Action, frames::PointerCallbacks};
+use super::{Action, slow_motion::EpisodeMarks, tape_canvas::PointerCallbacks};
+use crate::model::slow_motion::episodes::Episode;
 use crate::model::{Connection, wording};
 
 /// Properties of [`TapeBar`].
@@ -33,9 +34,13 @@ pub struct TapeBarProps {
     pub branching: bool,
     /// Description of the newest events while the time stands still.
     pub newest_step: String,
+    /// The episodes that can be replayed.
+    pub episodes: Vec<Episode>,
+    /// End of the tape, microseconds of the run.
+    pub until_micros: u64,
     /// Connection to the lab.
     pub connection: Connection,
-    /// Callbacks of the pointer over the canvases.
+    /// Callbacks of the pointer over the tape.
     pub pointer_callbacks: PointerCallbacks,
     /// Receives the user's actions.
     pub on_action: Callback<Action>,
@@ -123,6 +128,8 @@ pub fn TapeBar(props: &TapeBarProps) -> Html {
             <canvas id="tape" role="img" aria-label={label.clone()}
                 onpointerdown={pointer_callbacks.press_tape.clone()}
                 onpointermove={pointer_callbacks.over_tape.clone()}></canvas>
+            <EpisodeMarks episodes={props.episodes.clone()} until_micros={props.until_micros}
+                span_micros={span_seconds * 1_000_000} on_action={on_action.clone()} />
             <div class="tape-bar">
                 <span class="fact" id="shown-time">{time_text(shown, *pace)}</span>
                 <span class="tape-words muted" title={words.clone()}>{words}</span>

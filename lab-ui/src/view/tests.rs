@@ -16,18 +16,19 @@ use super::{
     ActionGroup, MemberAction,
     break_panel::{BreakPanel, BreakProps, PartitionEditor, PartitionProps},
     clients::{Clients, ClientsProps},
-    frames::PointerCallbacks,
     links::{Links, LinksProps},
-    recovery::{Recovery, RecoveryProps},
+    picture::PictureProps,
+    recovery::Recovery,
     right::{Counters, CountersProps, Right, RightProps, StoryItem, StoryItemProps},
     states::{NoSession, NoSessionProps},
     tape_bar::{TapeBar, TapeBarProps},
+    tape_canvas::PointerCallbacks,
     terminal::{Terminal, TerminalProps},
     top::{Top, TopProps},
 };
 use crate::model::{
     Connection,
-    recovery::{ClusterCard, FileCard, LostCard, MemberCard, MemberLook, RecoverySummary},
+    recovery::{ClusterFrame, FileSheet, Keys, MissingWrites, RecoverySummary, WriteFate},
     summary::{Condition, LinkSummary, MemberSummary, OperationState, ResultSummary},
 };
 
@@ -230,7 +231,13 @@ fn a_program_is_shown_with_its_links_and_its_lines_as_text() {
         };
         let programs = vec![(program, vec!["m2".into()])];
         let summary = Rc::new(crate::model::Summary { programs, ..Default::default() });
-        RightProps { summary, selected: None, disabled_reason: None, on_action: Callback::noop() }
+        RightProps {
+            summary,
+            selected: None,
+            has_story: true,
+            disabled_reason: None,
+            on_action: Callback::noop(),
+        }
     });
     for words in [
         "Program p1 is paused.",
@@ -329,12 +336,9 @@ fn tape_bar_props(pace: Option<Pace>) -> TapeBarProps {
         newest_step: String::new(),
         connection: Connection::Live,
         end_micros: None,
+        episodes: Vec::new(),
+        until_micros: 60_000_000,
         pointer_callbacks: PointerCallbacks {
-            click: Callback::noop(),
-            over_ring: Callback::noop(),
-            off_ring: Callback::noop(),
-            over_log: Callback::noop(),
-            off_log: Callback::noop(),
             press_tape: Callback::noop(),
             over_tape: Callback::noop(),
         },
@@ -459,48 +463,45 @@ fn the_terminal_is_a_log_and_lists_its_variables() {
 }
 
 #[test]
-fn the_recovery_view_shows_the_old_cluster_the_file_and_the_lost_writes() {
+fn the_picture_of_a_restore_has_the_old_cluster_the_file_and_the_lost_writes() {
     let html = render::<Recovery>(|| {
-        let member = MemberCard {
-            no: MemberNo(2),
-            id: Some(0xfd42_0000_0000_0000),
-            what: "disk destroyed".into(),
-            detail: "process gone".into(),
-            look: MemberLook::Destroyed,
-            term: 0,
-        };
-        let file = FileCard {
+        let file = FileSheet {
             name: "a.db".into(),
-            hash: "9c330b85".into(),
-            integrity: ("verified".into(), "holds"),
-            rows: vec![("Revision", "1 204".into())],
-            restore: Err("m1 still runs: stop or crash it first".into()),
-            lost: LostCard {
-                title: "Acknowledged, and not in this snapshot: 46 writes".into(),
-                any: true,
-                rows: vec![("1 205".into(), "k/0172".into(), "acked 41.3 s".into())],
-                more: 45,
-                holder: Some(("m1 still holds them.".into(), " Did you look?".into())),
-                moment: None,
-            },
+            integrity: lab_protocol::Integrity::Verified,
+            facts: "revision 1204, 53 kB".into(),
+            origin: "saved from m1".into(),
+            keys: Keys { names: vec!["<b>order/1".into()], has_more: false },
+            restored: Vec::new(),
+            was_refused: false,
+            restore_lines: Vec::new(),
+            stops_members: true,
         };
-        RecoveryProps {
-            recovery: Rc::new(RecoverySummary {
-                old: Some(ClusterCard { id: 0xcdf8_1819_0000_0000, members: vec![member] }),
-                new: None,
-                files: vec![file],
-                logs: Vec::new(),
-                fogged: false,
-            }),
-            disabled_reason: None,
-            on_action: Callback::noop(),
-        }
+        let (id, harm) = (Some(0xcdf8_1819_0000_0000), "All disks are gone.".into());
+        let recovery = Rc::new(RecoverySummary {
+            old: Some(ClusterFrame { id, board: Default::default(), runs: false, harm }),
+            files: vec![file],
+            missing: MissingWrites {
+                fate: WriteFate::Lost,
+                count: 46,
+                keys: vec!["order/2".into()],
+                ..MissingWrites::default()
+            },
+            ..RecoverySummary::default()
+        });
+        let summary = Rc::new(crate::model::Summary { recovery, ..Default::default() });
+        PictureProps { summary, disabled_reason: None, on_action: Callback::noop() }
     });
-    for expected in ["cdf8 1819", "fd42", "disk destroyed", ">verified<", "Not begun."] {
+    for expected in [
+        "id cdf8",
+        "All disks are gone.",
+        ">&lt;b&gt;order/1<",
+        ">hash verified<",
+        "Stop all and restore",
+        "missing is-lost",
+        ">order/2<",
+        "and 45 more",
+        "Not begun.",
+    ] {
         assert!(html.contains(expected), "{expected} in {html}");
     }
-    assert!(html.contains("and 45 before them"), "{html}");
-    assert!(html.contains("<b>m1</b> still holds them.</b> Did you look?"), "{html}");
-    assert!(html.contains("Restore: m1 still runs: stop or crash it first."), "{html}");
-    assert_eq!(html.matches("aria-disabled=\"true\"").count(), 1, "{html}");
 }

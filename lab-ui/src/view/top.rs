@@ -38,7 +38,7 @@ pub struct TopProps {
     pub menu: Html,
     /// This browser watches a teacher's lab.
     pub is_viewer: bool,
-    /// The right column is open, on a screen of medium width.
+    /// The drawer with the details is open.
     pub drawer: bool,
     /// The terminal is open.
     pub terminal: bool,

@@ -2,7 +2,7 @@
 
 use yew::prelude::*;
 
-use super::Action;
+use super::{Action, board::Ring};
 use crate::model::twins::Comparison;
 
 /// The text of each button, and its value of `twin` in the address.
@@ -33,7 +33,7 @@ pub fn render_choices(has_twin: bool, on_action: &Callback<Action>) -> Html {
 
 /// Renders the names of both clusters, the twin's ring with its quorum `meter`, and the table.
 pub fn render(comparison: &Comparison, meter: Html) -> Html {
-    let Comparison { names: [first, second], rows, ring_label, .. } = comparison;
+    let Comparison { names: [first, second], rows, board, ring_label, .. } = comparison;
     let rows = rows.iter().map(|(name, [first, second])| {
         let result = if first == second { "same" } else { "differs" };
         let cells = [first.as_str(), second, result].map(|text| html! { <td>{text}</td> });
@@ -46,7 +46,8 @@ pub fn render(comparison: &Comparison, meter: Html) -> Html {
             <h2 class="twin-name second">{format!("Twin, {second}")}</h2>
             <div class="ring twin">
                 {meter}
-                <canvas id="twin-ring" role="img" aria-label={ring_label.clone()}></canvas>
+                <div class="picture"><div class="parts"><Ring board={board.clone()} /></div></div>
+                <p class="seen-by-readers" id="twin-ring">{ring_label.clone()}</p>
             </div>
             <section class="differences" aria-label="Differences between the twins" tabindex="0">
                 <table id="differences"><thead><tr>{for heads}</tr></thead><tbody>{for rows}</tbody></table>

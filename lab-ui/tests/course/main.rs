@@ -3,6 +3,7 @@
 mod by_hand;
 mod guessing;
 mod pictures;
+mod slow_motion;
 mod tasks;
 
 use std::fs;

@@ -7,7 +7,7 @@ use lab_protocol::{Call, Delivery, Event, LessonEvent, Numbered, Outcome, Pictur
 use lab_sim::Player;
 use lab_state::puzzle::{Board, Piece};
 use lab_state::{LabState, ServerFrame};
-use lab_ui::model::{Store, gauges};
+use lab_ui::model::{Store, gauges, recovery::RecoverySummary};
 use node_protocol::FrameKind;
 
 use crate::{perform, scenarios, seeds};
@@ -74,15 +74,36 @@ fn texts(store: &Store, board: &Board) -> String {
         texts.push(format!("{} {:?} {}", member.piece.text, member.notes, member.keys));
         texts.extend(member.log.iter().map(of_piece));
     }
+    let recovery = RecoverySummary::of(store.shown_state().expect("a state"), board);
+    if recovery.is_subject {
+        texts = texts_of_restore(&recovery);
+    }
     let others = board
         .messages
         .iter()
         .chain(&board.clients)
         .chain(board.groups.iter().map(|group| &group.label));
     texts.extend(others.map(of_piece));
-    // A key is named both as `x = 1` and as `x=1`.
+    // A key is named as `x = 1`, as `x=1`, or as `x`.
     let all = texts.join(" | ").to_lowercase();
-    format!("{all} | {}", all.replace(" = ", "="))
+    format!("{all} | {} | {}", all.replace(" = ", "="), all.replace('=', " "))
+}
+
+/// Returns the texts of the picture of a restore, which takes the place of members and logs.
+fn texts_of_restore(recovery: &RecoverySummary) -> Vec<String> {
+    let frames = [&recovery.old, &recovery.new].into_iter().flatten();
+    let members = frames.flat_map(|frame| &frame.board.members);
+    let mut texts =
+        Vec::from_iter(members.map(|it| format!("{} {:?} {}", it.piece.text, it.notes, it.keys)));
+    for file in &recovery.files {
+        texts.push(format!(
+            "snapshot backup {} {} keys {:?}",
+            file.name, file.facts, file.keys.names
+        ));
+    }
+    let missing = &recovery.missing;
+    texts.push(format!("{} {:?} {:?}", missing.title, missing.keys, missing.line));
+    texts
 }
 
 /// Returns the words that show a word of a moment; `None` if it names no thing. Keys, values,
@@ -234,8 +255,9 @@ fn each_thing_in_the_words_is_in_the_picture() {
             let faults = faults.chain(lacks_leader.then(|| "no leader".into()));
             let has_caught_up =
                 text.contains("caught up") || text.contains("entries that it missed");
-            let faults = faults
-                .chain((has_caught_up && drawn.contains("not applied")).then(|| "behind".into()));
+            let faults = faults.chain(
+                (has_caught_up && drawn.contains("entries behind")).then(|| "behind".into()),
+            );
             wrong.extend(faults.map(|fault| format!("`{fault}` in `{}`: {drawn}", moment.text)));
         }
         assert!(count >= learn.moments.iter().filter(|it| !it.rare).count(), "{}", scenario.title);

@@ -72,9 +72,16 @@ fn lost_disks(cluster: &Cluster<'_>) -> Option<(String, Vec<Offer>)> {
     if all - lost >= cluster.quorum.needed {
         return None;
     }
-    let survivor = cluster.voters.iter().copied().find(|no| !wiped.contains(no));
+    let revision = |no: MemberNo| Some(state.members.get(&no)?.status.as_ref()?.revision.0);
+    let survivors = cluster.voters.iter().copied().filter(|no| !wiped.contains(no));
+    let survivor = survivors.rev().max_by_key(|no| revision(*no));
+    let saved = state.snapshots.iter().map(|file| file.revision).max();
+    let is_newer = |no| saved < revision(no);
     let (way_out, offer) = match survivor {
-        _ if !state.snapshots.is_empty() => {
+        Some(no) if saved.is_some() && is_newer(no) => {
+            (format!("{no} has newer data than any snapshot."), Offer::save_data(cluster, no))
+        }
+        _ if saved.is_some() => {
             ("A snapshot can start a new cluster.".to_owned(), Offer::show_snapshots())
         }
         Some(no) => {

@@ -7,16 +7,22 @@
 //!
 //! The lab itself never waits: a real cluster cannot be stopped without an effect on its timers and
 //! clients. The page holds only its picture, and plays the rest of the run from its own past. So a
-//! moment can be as short as one report of a member.
+//! moment can be as short as one report of a member. An election between two moments is shown in
+//! slow motion.
 
 use lab_protocol::KeyMoment;
 use lab_state::{LessonPlace, LessonState, Pace, RunHead};
 
-use super::Store;
+use super::{ReplayCause, Store};
 use crate::model::playback::Playback;
+use crate::model::recovery::typed;
+use crate::model::slow_motion::episodes::{self, Episode};
 
 /// A picture that is less than this behind the lab becomes live again.
 const NEARLY_LIVE_MICROS: u64 = 300_000;
+
+/// Number of a lesson's elections that are shown in slow motion. More would tire the learner.
+const SLOW_ELECTIONS: usize = 1;
 
 /// The user's position in the run of a lesson.
 #[derive(Debug, Default)]
@@ -31,6 +37,10 @@ pub struct Tour {
     class_place: LessonPlace,
     /// The position that is kept for a reload; `None` until the one before the reload was read.
     kept_micros: Option<u64>,
+    /// The elections up to this time are over, microseconds of the run.
+    elected_micros: u64,
+    /// Number of the elections that were shown in slow motion.
+    slow_elections: usize,
 }
 
 impl Tour {
@@ -71,7 +81,8 @@ impl TourSummary {
         let Some(lesson) = store.lesson() else { return Self::default() };
         let shown = store.shown_state();
         let at_micros = store.moment.as_ref().map_or(u64::MAX, |moment| moment.at_micros);
-        let is_paused = store.moment.is_some() && !store.tour.is_playing();
+        let is_paused =
+            store.moment.is_some() && !store.tour.is_playing() && store.replay.is_none();
         let mut held = lesson.moments.iter().filter(|it| is_paused && it.at_micros == at_micros);
         let first = held.next().cloned();
         let join = |all: KeyMoment, next: &KeyMoment| KeyMoment {
@@ -106,11 +117,17 @@ impl Store {
 
     /// Moves the picture of a lesson forward, and holds it at the next decisive moment.
     pub fn follow_lesson(&mut self, page_millis: f64) {
-        let Some(lesson) = self.lesson().filter(|_| self.is_touring()) else { return };
+        let Some(lesson) = self.lesson().filter(|_| self.is_touring() && self.replay.is_none())
+        else {
+            return;
+        };
         // A page that was opened late does not have the earlier moments.
         let after = self.tour.passed_micros.max(self.past.oldest_micros().unwrap_or(0));
         let next = lesson.moments.iter().map(|it| it.at_micros).find(|at| *at > after);
         let is_revealed = lesson.reveal.is_some();
+        if self.replay_election(after.max(lesson.began_at_micros.unwrap_or(0)), next, page_millis) {
+            return;
+        }
         if self.moment.is_some() {
             self.play_tour(next, page_millis);
         } else if let Some(next) = next {
@@ -143,7 +160,9 @@ impl Store {
 
     /// Returns a teacher's place in the run, if it has changed since the last call.
     pub fn new_place_of_teacher(&mut self) -> Option<LessonPlace> {
-        self.class.as_ref().filter(|class| !class.is_viewer && self.is_touring())?;
+        self.class
+            .as_ref()
+            .filter(|class| !class.is_viewer && self.is_touring() && self.replay.is_none())?;
         let place = match self.tour.is_playing() {
             true => LessonPlace::Playing(self.tour.passed_micros),
             false => LessonPlace::Held(self.moment.as_ref()?.at_micros),
@@ -183,6 +202,45 @@ impl Store {
     pub fn skip_tour(&mut self) {
         self.tour.passed_micros = u64::MAX;
         self.show_now();
+    }
+
+    /// Plays the lesson from a time, after a replay.
+    pub(super) fn continue_tour_from(&mut self, at_micros: u64, page_millis: f64) {
+        // A moment at this time is still to come.
+        let passed_micros = self.tour.passed_micros;
+        self.show_moment(at_micros, at_micros);
+        self.continue_tour(page_millis);
+        self.tour.passed_micros = passed_micros;
+    }
+
+    /// Begins the slow motion of an election, if the picture has reached one that ends before the
+    /// `next` moment. Returns whether it has begun.
+    fn replay_election(&mut self, after_micros: u64, next: Option<u64>, page_millis: f64) -> bool {
+        let is_held = self.moment.is_some() && !self.tour.is_playing();
+        let is_wanted = !self.skips_slow_motion && self.tour.slow_elections < SLOW_ELECTIONS;
+        let Some(live) = self.state.as_ref().filter(|_| is_wanted && !is_held) else {
+            return false;
+        };
+        let shown_micros = self.moment.as_ref().map_or(u64::MAX, |moment| moment.at_micros);
+        let next_micros = next.unwrap_or(u64::MAX);
+        let passed_micros = after_micros.max(self.tour.elected_micros);
+        let found = episodes::elections(live).find(|election| election.at_micros > passed_micros);
+        let is_due = |it: &Episode| it.from_micros <= shown_micros && it.at_micros <= next_micros;
+        let Some(election) = found.filter(is_due) else { return false };
+        self.tour.elected_micros = election.at_micros;
+        // The lesson explains an election itself if it has held its picture in the middle of it.
+        let is_explained =
+            self.moment.as_ref().is_some_and(|moment| !moment.state.story.ballots.is_empty());
+        if is_explained || typed::has_begun_since(live, 0) {
+            return false;
+        }
+        let episode = Episode {
+            from_micros: election.from_micros.max(after_micros.saturating_add(1)),
+            until_micros: election.until_micros.min(next_micros),
+            ..election
+        };
+        self.tour.slow_elections += 1;
+        self.begin_replay(episode, ReplayCause::Lesson, page_millis)
     }
 
     fn hold_at(&mut self, at_micros: u64) {

@@ -126,7 +126,7 @@ pub(super) fn Answers(props: &LessonProps) -> Html {
         _ if is_led => html! { <p class="sub">{"Your page follows the teacher."}</p> },
         (Page::End, _) => html! {
             <>
-                {next.as_ref().map(|next| scenario::render_next(next, if next.is_drill { "Next: a drill" } else { "Next lesson" }))}
+                {next.as_ref().map(|next| scenario::render_next(next, next_words(next)))}
                 {name.as_ref().map(|name| scenario::render_again(name, "button", "Again"))}
             </>
         },
@@ -318,5 +318,14 @@ fn render_end(props: &LessonProps) -> Html {
                 <p>{next.title.clone()}</p>
             }
         </div>
+    }
+}
+
+/// Returns the words of the link to the next entry of the course.
+fn next_words(next: &crate::model::course::Entry) -> &'static str {
+    match (next.is_drill, next.is_puzzle) {
+        (true, _) => "Next: a drill",
+        (_, true) => "Next puzzle",
+        _ => "Next lesson",
     }
 }

@@ -1,30 +1,41 @@
 //! The parts of a puzzle's page: task, board, moves, and the twin after a win.
 
-use lab_state::puzzle::{Board, Piece, Twin};
-use yew::Html;
+use lab_state::puzzle::{Board, NamedMove, Piece, Twin};
+use yew::prelude::*;
 
-use super::PuzzlePage;
-use crate::view::board::{
-    Controls, button, link, render_lines, render_logs, render_ring, tag, text, with,
-};
+use super::{ALL_MOVES, PuzzleInput, PuzzlePage};
+use crate::course::open_puzzle_file;
+use crate::model::course::Entry;
+use crate::view::board::{Ring, render_lines, render_logs};
 use crate::view::course::{CourseProps, render_top};
+use crate::view::elements::single_click;
 
-fn heading(words: &str) -> Html {
-    text("h2", "heading", words)
+/// Returns the callback of a button that sends this input.
+fn on_click(send: &Callback<PuzzleInput>, input: PuzzleInput) -> Callback<MouseEvent> {
+    single_click(send.reform(move |()| input.clone()))
 }
 
 impl PuzzlePage {
-    pub(super) fn render(&self, props: &CourseProps) -> Html {
+    pub(super) fn render(&self, props: &CourseProps, send: &Callback<PuzzleInput>) -> Html {
         let crumb = match self.position {
             Some(at) => format!("Break Raft / {} of {}", at + 1, props.course.puzzles.len()),
             None => "Break Raft".into(),
         };
-        let mut parts = vec![self.render_task()];
-        if !self.view.title.is_empty() {
-            parts.extend([self.render_board(props), self.render_moves()]);
+        // Any click skips the rest of a move.
+        let skip = self.film.is_playing().then(|| on_click(send, PuzzleInput::Skip));
+        html! {
+            <div class="start puzzle" data-moves={self.view.moves.len().to_string()} onclick={skip}>
+                {render_top(html! { <span class="muted">{crumb}</span> })}
+                <main>
+                    {self.render_task()}
+                    if !self.view.title.is_empty() {
+                        {self.render_board(props, send)}
+                        {self.render_moves(send)}
+                    }
+                    {self.render_others(props, send)}
+                </main>
+            </div>
         }
-        parts.push(self.render_others(props));
-        tag("div", "", vec![render_top(text("span", "muted", &crumb)), tag("main", "", parts)])
     }
 
     fn render_task(&self) -> Html {
@@ -34,235 +45,255 @@ impl PuzzlePage {
             ("", _) => "The puzzle did not start",
             (title, _) => title,
         };
-        let mut parts =
-            vec![text("h1", "", title), with(text("p", "banner", &view.problem), "role", "alert")];
-        if !view.title.is_empty() {
-            parts.extend([
-                match view.rule.is_empty() {
-                    true => text("h2", "heading holds", "Every rule is on"),
-                    false => text("h2", "heading fault", "This rule is switched off"),
-                },
-                text("p", "rule-off", &view.rule),
-                heading("Your goal"),
-                text("p", "question", &view.goal),
-                text("p", "sub", &view.about),
-            ]);
+        html! {
+            <div class="mission">
+                <h1>{title}</h1>
+                if !view.problem.is_empty() {
+                    <p class="banner" role="alert">{view.problem.clone()}</p>
+                }
+                if !view.title.is_empty() {
+                    if view.rule.is_empty() {
+                        <h2 class="heading holds">{"Every rule is on"}</h2>
+                    } else {
+                        <h2 class="heading fault">{"This rule is switched off"}</h2>
+                        <p class="rule-off">{view.rule.clone()}</p>
+                    }
+                    <h2 class="heading">{"Your goal"}</h2>
+                    <p class="question">{view.goal.clone()}</p>
+                    <p class="sub">{view.about.clone()}</p>
+                }
+            </div>
         }
-        tag("div", "mission", parts)
     }
 
-    fn render_moves(&self) -> Html {
+    fn render_moves(&self, send: &Callback<PuzzleInput>) -> Html {
         let (view, count) = (&self.view, self.view.moves.len());
-        let (mut moves, mut hints) = (Vec::new(), Vec::new());
-        for one in &view.moves {
-            moves.push(text("li", "", &one.text));
+        let moves = view.moves.iter().map(|one| html! { <li>{one.text.clone()}</li> });
+        let hints = view.hints.iter().take(self.hints);
+        let has_no_moves = (count == 0).to_string();
+        html! {
+            <div class="played-moves">
+                <div class="beside">
+                    <button type="button" class="button" id="undo" aria-disabled={has_no_moves.clone()}
+                        onclick={send.reform(move |_| PuzzleInput::Back(count.saturating_sub(1)))}>
+                        {"Undo"}
+                    </button>
+                    <button type="button" class="button" id="start-over" aria-disabled={has_no_moves}
+                        onclick={on_click(send, PuzzleInput::Back(0))}>{"Start over"}</button>
+                    <button type="button" class="button" id="hint" onclick={on_click(send, PuzzleInput::Hint)}
+                        aria-disabled={(self.hints == view.hints.len()).to_string()}>
+                        {if self.hints + 1 == view.hints.len() { "Last hint" } else { "Hint" }}
+                    </button>
+                </div>
+                <ol class="numbered">{for moves}</ol>
+                <p class="sub">{format!("Moves: {count}. The solution has {}.", view.fewest)}</p>
+                <ol class="clues">
+                    {for hints.map(|hint| html! { <li class="card" tabindex="-1">{hint.clone()}</li> })}
+                </ol>
+            </div>
         }
-        for hint in view.hints.iter().take(self.hints) {
-            hints.push(with(text("li", "card", hint), "tabindex", "-1"));
-        }
-        let act = |action: &str, words, is_off: bool| {
-            with(button("button", action, words), "aria-disabled", &is_off.to_string())
-        };
-        let buttons = vec![
-            act(&format!("back:{}", count.saturating_sub(1)), "Undo", count == 0),
-            act("back:", "Start over", count == 0),
-            act(
-                "hint:",
-                if self.hints + 1 == view.hints.len() { "Last hint" } else { "Hint" },
-                self.hints == view.hints.len(),
-            ),
-        ];
-        tag(
-            "div",
-            "played-moves",
-            vec![
-                tag("div", "beside", buttons),
-                tag("ol", "numbered", moves),
-                text("p", "sub", &format!("Moves: {count}. The solution has {}.", view.fewest)),
-                tag("ol", "clues", hints),
-            ],
-        )
     }
 
-    fn render_board(&self, props: &CourseProps) -> Html {
+    fn render_board(&self, props: &CourseProps, send: &Callback<PuzzleInput>) -> Html {
         let view = &self.view;
         let is_won = !view.harm.is_empty() && !self.film.is_playing();
-        let mut top = vec![text(
-            "p",
-            "sub",
-            "Time stands still until you move. Click a member. Waiting messages and round buttons on links have moves too.",
-        )];
-        for offer in view.offers.iter().filter(|offer| offer.place.is_empty()) {
-            top.push(button("button strong", &["move:", &offer.id].concat(), &offer.text));
+        let of_cluster = view.offers.iter().filter(|offer| offer.place.is_empty()).map(|offer| {
+            html! {
+                <button type="button" class="button strong" data-move={offer.id.clone()}
+                    onclick={on_click(send, PuzzleInput::Move(offer.id.clone()))}>
+                    {offer.text.clone()}
+                </button>
+            }
+        });
+        html! {
+            <div class="table">
+                if is_won {
+                    {self.render_win(props, send)}
+                } else {
+                    <div class="beside">
+                        <p class="sub">
+                            {"Time stands still until you move. Click a member. Waiting messages and round buttons on links have moves too."}
+                        </p>
+                        {for of_cluster}
+                        if self.film.is_playing() {
+                            <button type="button" class="button" id="skip">{"Skip"}</button>
+                        }
+                    </div>
+                }
+                if let Some(twin) = view.twin.as_ref().filter(|_| is_won) {
+                    {self.render_pair(twin)}
+                } else {
+                    {self.render_scene(send)}
+                }
+                <p class="sub">
+                    {"A filled entry is committed: its member takes it as final. An outlined one is on \
+                      disk, a dashed one only in memory. Colour and number are the term. Each leader begins with \
+                      “new term”."}
+                </p>
+                if is_won {
+                    {self.render_explanation(props)}
+                }
+            </div>
         }
-        if self.film.is_playing() {
-            top.push(button("button", "skip:", "Skip"));
-        }
-        let legend = "A filled entry is committed: its member takes it as final. An outlined one is on \
-            disk, a dashed one only in memory. Colour and number are the term. Each leader begins with \
-            “new term”.";
-        let parts = vec![
-            if is_won { self.render_win(props) } else { tag("div", "beside", top) },
-            match &view.twin {
-                Some(twin) if is_won => self.render_pair(twin),
-                _ => self.render_scene(),
-            },
-            text("p", "sub", legend),
-            if is_won { self.render_explanation(props) } else { Html::default() },
-        ];
-        tag("div", "table", parts)
     }
 
     /// Renders the cluster with its clients, and the effects of the last move.
-    fn render_scene(&self) -> Html {
+    fn render_scene(&self, send: &Callback<PuzzleInput>) -> Html {
         let view = &self.view;
         let board = self.film.board(&view.frames, &view.board);
         let has_moved = !view.moves.is_empty() && !self.film.is_playing();
-        let is_quiet = has_moved && board.story.is_empty();
-        let news = vec![
-            heading(if board.clients.is_empty() { "" } else { "Clients" }),
-            render_lines(&board.clients),
-            heading(if has_moved { "After your last move" } else { "" }),
-            render_lines(&board.story),
-            text("p", "sub", if is_quiet { "Nothing else has happened." } else { "" }),
-        ];
-        let controls =
-            Controls { offers: &view.offers, open: &self.open, pointed: None, has_fields: true };
-        let scene =
-            vec![render_ring(board, controls), with(tag("div", "", news), "aria-live", "polite")];
-        tag("div", self.film.class(), vec![tag("div", "scene", scene), render_logs(board)])
+        html! {
+            <div class={self.film.class()}>
+                <div class="scene">
+                    <Ring board={board.clone()} offers={view.offers.clone()} has_fields=true
+                        on_move={send.reform(|one: NamedMove| PuzzleInput::Move(one.id))} />
+                    <div aria-live="polite">
+                        if !board.clients.is_empty() {
+                            <h2 class="heading">{"Clients"}</h2>
+                            {render_lines(&board.clients)}
+                        }
+                        if has_moved {
+                            <h2 class="heading">{"After your last move"}</h2>
+                        }
+                        {render_lines(&board.story)}
+                        if has_moved && board.story.is_empty() {
+                            <p class="sub">{"Nothing else has happened."}</p>
+                        }
+                    </div>
+                </div>
+                {render_logs(board)}
+            </div>
+        }
     }
 
-    /// Renders the harm beside the same game with the rule on.
+    /// Renders the harm beside the same game with the rule on. The logs and the clients come first,
+    /// because they show the harm.
     fn render_pair(&self, twin: &Twin) -> Html {
         let card = |[title, caption]: [&str; 2], story: &[Piece], board: &Board, class| {
-            let ring = tag("div", class, vec![render_ring(board, Controls::default())]);
-            let below = vec![render_logs(board), render_lines(&board.clients)];
-            let parts = vec![
-                text("h3", "", title),
-                render_lines(story),
-                text("p", "sub picture-title", caption),
-                ring,
-                tag("div", "", below),
-            ];
-            tag("div", "card", parts)
+            html! {
+                <div class="card">
+                    <h3>{title}</h3>
+                    <p class="sub picture-title">{caption}</p>
+                    <div>{render_logs(board)}{render_lines(&board.clients)}</div>
+                    <div {class}><Ring board={board.clone()} /></div>
+                    {render_lines(story)}
+                </div>
+            }
         };
         let with_rule = self.twin_film.board(&twin.frames, &twin.board);
-        let cards = vec![
-            card(
-                ["Rule off: that move", "The picture at the end of your game:"],
-                &twin.story_with_rule_off,
-                &self.view.board,
-                "",
-            ),
-            card(
-                ["Rule on: that move", "The picture after that move:"],
-                &with_rule.story,
-                with_rule,
-                self.twin_film.class(),
-            ),
-        ];
-        let title =
-            self.view.moves.get(twin.move_number.wrapping_sub(1)).map(|one| {
-                format!("The rule changes your move {}: {}", twin.move_number, one.text)
-            });
-        tag("div", "", vec![heading(&title.unwrap_or_default()), tag("div", "pair", cards)])
+        let off = ["Rule off: that move", "The picture at the end of your game:"];
+        let on = ["Rule on: that move", "The picture after that move:"];
+        html! {
+            <div>
+                if let Some(one) = self.view.moves.get(twin.move_number.wrapping_sub(1)) {
+                    <h2 class="heading">
+                        {format!("The rule changes your move {}: {}", twin.move_number, one.text)}
+                    </h2>
+                }
+                <div class="pair">
+                    {card(off, &twin.story_with_rule_off, &self.view.board, "")}
+                    {card(on, &with_rule.story, with_rule, self.twin_film.class())}
+                </div>
+            </div>
+        }
     }
 
-    fn render_win(&self, props: &CourseProps) -> Html {
-        let title = if self.view.rule.is_empty() {
-            "You did it, with every rule on"
-        } else {
-            "You broke it"
+    fn render_win(&self, props: &CourseProps, send: &Callback<PuzzleInput>) -> Html {
+        let (title, why) = match self.view.rule.is_empty() {
+            true => ("You did it, with every rule on", "Why is that allowed?"),
+            false => ("You broke it", "Why does the rule help?"),
         };
-        let words = vec![
-            with(with(text("h2", "question holds", title), "id", "won"), "tabindex", "-1"),
-            text("p", "", &self.view.harm),
-        ];
-
-        let why = if self.view.rule.is_empty() {
-            "Why is that allowed?"
-        } else {
-            "Why does the rule help?"
-        };
-        tag(
-            "div",
-            "card beside victory",
-            vec![
-                tag("div", "", words),
-                button("button strong", "why:", why),
-                self.render_next(props),
-            ],
-        )
+        html! {
+            <div class="card beside victory">
+                <div>
+                    <h2 class="question holds" id="won" tabindex="-1">{title}</h2>
+                    <p>{self.view.harm.clone()}</p>
+                </div>
+                <button type="button" class="button strong" id="explain"
+                    onclick={on_click(send, PuzzleInput::Why)}>{why}</button>
+                {self.render_next(props)}
+            </div>
+        }
     }
 
-    fn render_next(&self, props: &CourseProps) -> Html {
-        if !self.lesson.is_empty() {
-            let (address, words) = props.course.after_lesson(&self.lesson);
-            return link("button", &address, words);
-        }
-        match self.position.and_then(|at| props.course.puzzles.get(at + 1)) {
-            Some(next) => link("button", &next.link(), "Next puzzle"),
-            None => link("button", "#course", "All lessons, drills and puzzles"),
-        }
+    fn render_next(&self, CourseProps { course, .. }: &CourseProps) -> Html {
+        let (href, words) = match self.position.and_then(|at| course.puzzles.get(at + 1)) {
+            _ if !self.lesson.is_empty() => course.after_lesson(&self.lesson),
+            Some(next) => (next.link(), "Next puzzle"),
+            None => ("#course".to_owned(), "All lessons, drills and puzzles"),
+        };
+        html! { <a class="button" {href}>{words}</a> }
     }
 
     fn render_explanation(&self, props: &CourseProps) -> Html {
-        let mut parts = vec![text("h2", "question", "The explanation")];
-        for (at, paragraph) in self.view.explanation.iter().enumerate() {
-            parts.push(text("p", if at == 0 { "" } else { "sub" }, paragraph));
+        let paragraphs = self.view.explanation.iter().enumerate().map(|(at, paragraph)| {
+            html! { <p class={(at > 0).then_some("sub")}>{paragraph.clone()}</p> }
+        });
+        html! {
+            <div class="contrast" id="why" tabindex="-1">
+                <h2 class="question">{"The explanation"}</h2>
+                {for paragraphs}
+                {self.render_next(props)}
+            </div>
         }
-        parts.push(self.render_next(props));
-        with(with(tag("div", "contrast", parts), "id", "why"), "tabindex", "-1")
     }
 
     /// Renders the links to share, and the ways to other puzzles.
-    fn render_others(&self, CourseProps { course, progress, .. }: &CourseProps) -> Html {
-        let page = web_sys::window().and_then(|it| it.location().href().ok()).unwrap_or_default();
-        let address = [page.split('#').next().unwrap_or_default(), "#", &self.address].concat();
-        let share = |id: &str, address: String, words: &'static str| {
-            let field = yew::html! { <input class="seen-by-readers" tabindex="-1" id={id.to_owned()} readonly=true aria-label="Address" value={address} /> };
-            tag("div", "beside", vec![button("button", &["copy:", id].concat(), words), field])
-        };
-        let mut parts = Vec::new();
-        if !self.view.harm.is_empty() {
-            parts.push(share(
-                "solution-link",
-                [&address, "&solution=", &self.first_moves(usize::MAX)].concat(),
-                "Copy your solution",
-            ));
-        }
-        if !self.view.title.is_empty() {
-            parts.push(share("puzzle-link", address, "Copy the challenge"));
-        }
-        parts = vec![tag("div", "beside", parts)];
-        parts.push(with(with(tag("p", "sub", Vec::new()), "id", "copied"), "role", "status"));
-        let (mut chapters, mut count) = (Vec::new(), 0);
-        for chapter in &course.chapters {
-            let mut row = vec![text("span", "sub", &chapter.title)];
-            for entry in &chapter.entries {
-                let is_current = self.position == Some(count);
-                count += 1;
-                let tick = if progress.of(&entry.name).is_some() { "✓" } else { "" };
-                let number = link("button", &entry.link(), &format!("{count}{tick}"));
-                let number = with(number, "title", &entry.title);
-                row.push(with(number, "aria-current", &is_current.to_string()));
+    fn render_others(&self, props: &CourseProps, send: &Callback<PuzzleInput>) -> Html {
+        let page = web_sys::window().and_then(|window| window.location().href().ok());
+        let page = page.as_deref().and_then(|page| page.split('#').next()).unwrap_or_default();
+        let address = format!("{page}#{}", self.address);
+        let solution = format!("{address}&solution={}", self.first_moves(ALL_MOVES));
+        let share = |id: &'static str, value: String, words: &'static str| {
+            html! {
+                <>
+                    <button type="button" class="button" data-copies={id}
+                        onclick={on_click(send, PuzzleInput::Copy(id))}>{words}</button>
+                    <input class="seen-by-readers" tabindex="-1" {id} readonly=true aria-label="Address" {value} />
+                </>
             }
-            chapters.push(tag("div", "levels", row));
+        };
+        let chapters = props.course.chapters.iter().map(|chapter| {
+            html! {
+                <div class="levels">
+                    <span class="sub">{chapter.title.clone()}</span>
+                    {for chapter.entries.iter().map(|entry| self.render_number(entry, props))}
+                </div>
+            }
+        });
+        html! {
+            <div class="others">
+                <div class="beside">
+                    if !self.view.harm.is_empty() {
+                        {share("solution-link", solution, "Copy your solution")}
+                    }
+                    if !self.view.title.is_empty() {
+                        {share("puzzle-link", address, "Copy the challenge")}
+                    }
+                </div>
+                <p class="sub" id="copied" role="status"></p>
+                <h2 class="heading">{"All puzzles"}</h2>
+                <nav>{for chapters}</nav>
+                <div class="beside">
+                    <label class="button">
+                        {"Open a file"}
+                        <input type="file" class="seen-by-readers" id="puzzle-file" onchange={open_puzzle_file} />
+                    </label>
+                    <a class="sub" href="book/authors.html#write-a-puzzle">{"Write your own puzzle"}</a>
+                </div>
+            </div>
         }
-        let file = yew::html! { <input type="file" class="seen-by-readers" id="puzzle-file" /> };
-        parts.extend([
-            heading("All puzzles"),
-            tag("nav", "", chapters),
-            tag(
-                "div",
-                "beside",
-                vec![
-                    tag("label", "button", vec!["Open a file".into(), file]),
-                    link("sub", "book/authors.html#write-a-puzzle", "Write your own puzzle"),
-                ],
-            ),
-        ]);
-        tag("div", "others", parts)
+    }
+
+    /// Renders the link to a puzzle of the course.
+    fn render_number(&self, entry: &Entry, props: &CourseProps) -> Html {
+        let position = props.course.puzzles.iter().position(|puzzle| puzzle.name == entry.name);
+        let tick = if props.progress.of(&entry.name).is_some() { "✓" } else { "" };
+        html! {
+            <a class="button" href={entry.link()} title={entry.title.clone()}
+                aria-current={(self.position == position).to_string()}>
+                {format!("{}{tick}", position.unwrap_or(0) + 1)}
+            </a>
+        }
     }
 }

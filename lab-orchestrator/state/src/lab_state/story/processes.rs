@@ -54,7 +54,10 @@ impl Story {
                         Some((_, by)) => format!("{} restarted {member}: ", source_name(by)),
                         None => format!("{member} starts again: "),
                     };
+                    let is_typed = self.source(|command| matches!(command, Command::Type { .. }));
                     let disk = match *wiped || before.has_lost_disk {
+                        // A typed line can name another directory, as after a restore.
+                        true if is_typed.is_some() => "without its old disk.",
                         true => "an empty disk.",
                         false => "it reads its log from disk.",
                     };

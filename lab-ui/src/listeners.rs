@@ -5,7 +5,7 @@ use web_sys::{Event, EventTarget, Window};
 use yew::Callback;
 
 /// A callback that the browser calls until it is dropped.
-pub(super) struct Listener {
+pub(crate) struct Listener {
     closure: Closure<dyn FnMut(Event)>,
     source: Source,
 }
@@ -19,7 +19,7 @@ enum Source {
 
 impl Listener {
     /// Listens to the events of one name.
-    pub(super) fn of_event(
+    pub(crate) fn of_event(
         target: &EventTarget,
         name: &'static str,
         call: Callback<Event>,
@@ -31,7 +31,7 @@ impl Listener {
     }
 
     /// Starts a timer that repeats. Returns `None` only while the window closes.
-    pub(super) fn of_interval(window: &Window, millis: i32, call: Callback<Event>) -> Option<Self> {
+    pub(crate) fn of_interval(window: &Window, millis: i32, call: Callback<Event>) -> Option<Self> {
         let closure = closure(call);
         let function = closure.as_ref().unchecked_ref();
         let timer = window.set_interval_with_callback_and_timeout_and_arguments_0(function, millis);

@@ -1,0 +1,103 @@
+//! The rows of the logs: the newest entries of each member, and a remark on the others.
+
+use lab_protocol::{PicturePart, Process};
+use lab_state::MemberState;
+use lab_state::puzzle::{Accent, Piece, PieceLook};
+use node_protocol::{EntryContent, Status};
+
+use super::BoardView;
+use crate::model::{logs, parts};
+
+/// Number of entries in a row.
+const SHOWN_ENTRIES: u64 = 5;
+
+/// Under load, a member's report is this many times a second behind that of another one.
+const REPORTS_PER_SECOND: u64 = 5;
+
+/// The indexes that all rows show.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Window {
+    first: u64,
+    last: u64,
+    /// The number of the first entry in the picture, minus one.
+    pub(super) hidden: u64,
+}
+
+impl BoardView<'_> {
+    /// Chooses the indexes. A lesson without load counts from its first put.
+    pub(super) fn window(&self) -> Window {
+        let state = self.state;
+        let statuses = || state.members.values().filter_map(logs::status);
+        let newest = statuses().map(|status| status.last.0).max().unwrap_or(0);
+        let rate = state.workload.as_ref().map_or(0, |spec| u64::from(spec.puts_per_second));
+        if rate == 0 && parts::are_chosen(state) && parts::shows(state, PicturePart::Entries) {
+            let (first_put, first) = logs::first_indexes(state, SHOWN_ENTRIES);
+            return Window { first, last: newest, hidden: first - first_put };
+        }
+        // The members report at different times. So the rows end at an entry that all of them have,
+        // unless one is really behind.
+        let is_flowing = !self.is_still && state.tape.open_gap(state.at_micros).is_none();
+        let slack = if is_flowing { rate.div_ceil(REPORTS_PER_SECOND) } else { 0 };
+        let running = state.members.values().filter(|it| matches!(it.process, Process::Up { .. }));
+        let lasts = running.filter_map(logs::status).map(|status| status.last.0);
+        let last = lasts.filter(|last| last + slack >= newest).min().unwrap_or(newest);
+        // The entries before the oldest log's first one have only set the cluster up.
+        let oldest = statuses().map(|status| status.first.0).min().unwrap_or(1);
+        let first = (last + 1).saturating_sub(SHOWN_ENTRIES).max(oldest).max(1);
+        Window { first, last, hidden: first - 1 }
+    }
+
+    /// Describes a member's entries, if the picture has logs.
+    pub(super) fn log(&self, member: &MemberState, window: Window) -> Vec<Piece> {
+        let has_logs =
+            [PicturePart::Entries, PicturePart::Logs].map(|part| parts::shows(self.state, part));
+        let Some(status) = logs::status(member).filter(|_| has_logs.contains(&true)) else {
+            return Vec::new();
+        };
+        let mut words =
+            self.text().split(|it: char| !it.is_alphanumeric() && !['=', '/'].contains(&it));
+        let meant = words.find(|word| word.contains(['=', '/'])).map(EntryContent::Put);
+        let entry = |index: u64| {
+            let content = logs::content(self.state, member, index);
+            let (look, detail) = match index {
+                _ if index < status.first.0 => (PieceLook::Compacted, "in a snapshot"),
+                _ if index > status.persisted.0 => (PieceLook::Unsynced, "only in memory"),
+                _ if index > status.commit.0 => (PieceLook::Stored, "on disk, not committed"),
+                _ => (PieceLook::Committed, "on disk and committed"),
+            };
+            let is_known = index >= status.first.0;
+            let is_meant = is_known && meant.is_some() && content == meant;
+            Piece {
+                text: content.filter(|_| is_known).map_or("…", logs::label).into(),
+                detail: detail.into(),
+                look,
+                accents: Vec::from_iter(is_meant.then_some(Accent::Meant)),
+                term: logs::term_at(status, index),
+                ..Piece::default()
+            }
+        };
+        let remark =
+            |text, accents| Piece { text, accents, look: PieceLook::Muted, ..Piece::default() };
+        // A log that was never compacted begins after one entry for each first member.
+        let is_compacted = status.first.0 > self.state.members.len() as u64 + 2;
+        let compacted = (is_compacted && parts::are_chosen(self.state)).then(|| {
+            remark(format!("in a snapshot: up to {}", status.first.0 - 1), vec![Accent::Plain])
+        });
+        let entries = (window.first..=status.last.0.min(window.last)).map(entry);
+        entries
+            .chain(lag(status, window).map(|text| remark(text, Vec::new())))
+            .chain(compacted)
+            .collect()
+    }
+}
+
+/// Says how far a log, or its committed part, ends before the entries of the picture.
+fn lag(status: &Status, window: Window) -> Option<String> {
+    let (last, commit) = (status.last.0, status.commit.0);
+    if last + 1 < window.first {
+        Some(format!("{} entries behind", window.last - last))
+    } else {
+        (commit + 1 < window.first && last <= window.last)
+            .then(|| format!("{} not committed", last - commit))
+    }
+}
