@@ -178,7 +178,7 @@ impl App {
         html! {
             <div class="column-foot">
                 if is_free && open {
-                    <p class="sub">{"Click a member or a link to break it."}</p>
+                    <p class="sub">{"Click a member or a link, and choose what happens to it."}</p>
                 }
                 <div class="beside">
                     <button type="button" class="button" id="open-controls" aria-controls="controls"

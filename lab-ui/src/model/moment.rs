@@ -1,9 +1,10 @@
 //! A moment of the past that the page shows instead of now.
 
 use lab_protocol::{Event, LinkCondition, Numbered};
-use lab_state::{Applied, LabState, Past};
+use lab_state::{Applied, LabState, MemberState, Past};
+use node_protocol::{TraceEvent, telemetry::EntryBrief};
 
-use super::{Flights, flights::FLIGHT_MICROS};
+use super::{Flights, flights::FLIGHT_MICROS, logs};
 
 /// The lab at one moment.
 #[derive(Debug)]
@@ -21,7 +22,7 @@ impl Moment {
     /// that is. `flights` has the settings for drawing messages.
     pub fn of(past: &Past, at_micros: u64, mut flights: Flights) -> Option<Self> {
         let mut tidied_micros = 0;
-        let (at_micros, state) = past.state_at(at_micros, |state, event| {
+        let (at_micros, mut state) = past.state_at(at_micros, |state, event| {
             apply(state, &mut flights, event);
             // Drop old messages only now and then. After each event, this would take longer than
             // everything else.
@@ -37,7 +38,31 @@ impl Moment {
             }
         }
         flights.drop_invisible(at_micros);
+        name_unsynced_entries(&mut state, past, at_micros);
         Some(Self { at_micros, state, flights })
+    }
+}
+
+/// Adds the descriptions of entries that are only in memory. A member sends them after the fsync.
+fn name_unsynced_entries(state: &mut LabState, past: &Past, at_micros: u64) {
+    let lacks_names = |member: &MemberState| {
+        let named = member.briefs.back().map(|brief| brief.index);
+        member.status.as_ref().is_some_and(|status| named.is_some_and(|named| named < status.last))
+    };
+    if !state.members.values().any(lacks_names) {
+        return;
+    }
+    for numbered in past.events_after(at_micros).0 {
+        if let Event::Trace { member, traced } = numbered.event
+            && let TraceEvent::Appended { entries } = traced.event
+            && let Some(MemberState { status: Some(status), briefs, .. }) =
+                state.members.get_mut(&member)
+        {
+            let is_in_log = |entry: &EntryBrief| {
+                entry.index <= status.last && logs::term_at(status, entry.index.0) == entry.term.0
+            };
+            briefs.extend(entries.into_iter().filter(is_in_log));
+        }
     }
 }
 

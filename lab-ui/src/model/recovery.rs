@@ -205,6 +205,7 @@ fn most_are_wiped(record: &ClusterRecord) -> bool {
     !record.members.is_empty() && left <= record.members.len() / 2
 }
 
-fn is_damaged(file: &SnapshotFile) -> bool {
+/// Returns whether no restore can use a file.
+pub(super) fn is_damaged(file: &SnapshotFile) -> bool {
     matches!(file.integrity, Integrity::Damaged(_))
 }

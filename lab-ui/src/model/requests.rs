@@ -12,6 +12,7 @@ use lab_state::{
 };
 
 use super::parts;
+use super::recovery::is_damaged;
 
 /// Number of requests in the picture.
 const SHOWN: usize = 8;
@@ -44,6 +45,8 @@ enum SingleReply {
     Done(String),
     /// The result of a serializable read, which can be out of date.
     Unconfirmed(String),
+    /// The write was acknowledged, and the cluster no longer has it.
+    Lost,
     /// The condition of the write was false.
     Refused,
     /// The client has stopped waiting.
@@ -66,6 +69,7 @@ pub fn pieces(state: &LabState) -> Vec<Piece> {
                 SingleReply::Waiting => (PieceLook::Muted, "no answer yet"),
                 SingleReply::Done(answer) => (PieceLook::Holds, answer.as_str()),
                 SingleReply::Unconfirmed(answer) => (PieceLook::Unknown, answer.as_str()),
+                SingleReply::Lost => (PieceLook::Fault, "OK, but lost"),
                 SingleReply::Refused => (PieceLook::Fault, "refused"),
                 SingleReply::Timeout => (PieceLook::Unknown, "timed out"),
                 SingleReply::Error => (PieceLook::Unknown, "error"),
@@ -89,7 +93,13 @@ fn newest(state: &LabState) -> Vec<SingleRequest> {
         return all;
     }
     let typed = state.terminal.lines().rev().filter_map(of_line).take(SHOWN);
-    let called = state.tape.single_operations.iter().rev().filter_map(of_operation).take(SHOWN);
+    let called = state
+        .tape
+        .single_operations
+        .iter()
+        .rev()
+        .filter_map(|single| of_operation(state, single))
+        .take(SHOWN);
     for request in typed.chain(called) {
         all.insert(all.partition_point(|it| it.at_micros < request.at_micros), request);
     }
@@ -121,7 +131,20 @@ fn failed(error: &str) -> SingleReply {
     TimeoutKind::parse(error).map_or(SingleReply::Error, |_| SingleReply::Timeout)
 }
 
-fn of_operation(single: &SingleOperation) -> Option<SingleRequest> {
+/// Whether an acknowledged write is in no file of a restore, or on no disk that is left.
+fn is_lost(state: &LabState, single: &SingleOperation) -> bool {
+    let Some((at_micros, outcome)) = &single.returned else { return false };
+    let Some(revision) = single.call.made_revision(outcome) else { return false };
+    match state.replacing_restore().filter(|origin| *at_micros < origin.at_micros) {
+        Some(origin) => revision > origin.revision,
+        None => {
+            state.backups.lost_at_micros.is_some()
+                && state.snapshots.iter().all(|file| file.revision < revision || is_damaged(file))
+        }
+    }
+}
+
+fn of_operation(state: &LabState, single: &SingleOperation) -> Option<SingleRequest> {
     let asked = match &single.call {
         Call::Put { key, value } => format!("writes {}", pair(key, value)),
         Call::Get { key, serializable: true } => format!("reads {key} (serializable)"),
@@ -145,6 +168,7 @@ fn of_operation(single: &SingleOperation) -> Option<SingleRequest> {
             let result = read(key, answer.value.as_ref().map(|(value, _)| value.as_str()));
             if *serializable { SingleReply::Unconfirmed(result) } else { SingleReply::Done(result) }
         }
+        _ if is_lost(state, single) => SingleReply::Lost,
         (Some(Outcome::Txn(answer)), _) if !answer.succeeded => SingleReply::Refused,
         (Some(Outcome::Ok(_) | Outcome::Txn(_)), _) => SingleReply::Done("OK".into()),
         (Some(Outcome::Fail { error } | Outcome::Info { error }), _) => failed(error),

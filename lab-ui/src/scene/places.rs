@@ -9,8 +9,8 @@ use lab_state::puzzle::{Board, PieceLook};
 
 use super::Point;
 
-/// Height of the notes of a member: its keys and two lines.
-const NOTES_HEIGHT: f32 = 3.75;
+/// Height of one line of a member's notes.
+const LINE_HEIGHT: f32 = 1.2;
 
 /// Width of the notes beside a member.
 const NOTES_WIDTH: f32 = 8.0;
@@ -20,6 +20,9 @@ const LABEL_HEIGHT: f32 = 2.25;
 
 /// Largest radius of a ring.
 const MAX_RADIUS: f32 = 13.5;
+
+/// Largest height of the ring of a side.
+const MAX_SIDE_HEIGHT: f32 = 15.0;
 
 /// A ring is stretched to this radius if there is room, so that the words of a message fit on a link.
 const MESSAGE_RADIUS: f32 = 11.0;
@@ -118,7 +121,7 @@ impl Places {
             false => (radius + 1.25).max(NOTES_WIDTH / 2.0),
         };
         let label_height = if has_label { LABEL_HEIGHT } else { 0.0 };
-        let bottom = height - radius - NOTES_HEIGHT - label_height;
+        let bottom = height - radius - notes_height(board) - label_height;
         let corners = [Point::new(margin, radius + 1.5), Point::new(width - margin, bottom)];
         let units = match all.len() {
             2 => vec![Point::new(-1.0, 0.0), Point::new(1.0, 0.0)],
@@ -134,7 +137,8 @@ impl Places {
             self.members[at] = Place { centre, notes };
         }
         if has_label {
-            side.label_at = Point::new(width / 2.0, self.lowest() + radius + NOTES_HEIGHT + 0.25);
+            side.label_at =
+                Point::new(width / 2.0, self.lowest() + radius + notes_height(board) + 0.25);
             self.sides.push(side);
         }
     }
@@ -143,13 +147,18 @@ impl Places {
         let weight = |group: &Vec<u8>| if group.len() > 2 { 1.7 } else { 1.0 };
         let all_weights: f32 = groups.iter().map(weight).sum();
         let radius = self.diameter / 2.0;
-        let (top, bottom) = (radius + NOTES_HEIGHT, height - radius - NOTES_HEIGHT - LABEL_HEIGHT);
+        let (top, bottom) =
+            (radius + notes_height(board), height - radius - notes_height(board) - LABEL_HEIGHT);
+        let spare = (bottom - top - MAX_SIDE_HEIGHT).max(0.0) / 2.0;
+        let (top, bottom) = (top + spare, bottom - spare);
         let mut left = 0.0;
         for (column, group) in groups.iter().enumerate() {
             let right = left + width * weight(group) / all_weights;
             let margin = ((right - left) / 4.0).clamp(radius + 1.25, radius + 3.0);
             let corners = [Point::new(left + margin, top), Point::new(right - margin, bottom)];
             let units = match group.len() {
+                // A slanted link is longer, and has room for the words of a message.
+                2 => vec![Point::new(-0.4, -1.0), Point::new(0.4, 1.0)],
                 // A square needs less room than a diamond.
                 4 => [(-1.0, -1.0), (-1.0, 1.0), (1.0, 1.0), (1.0, -1.0)]
                     .map(|(x, y)| Point::new(0.7 * x, 0.7 * y))
@@ -166,7 +175,7 @@ impl Places {
             self.walls.extend((column > 0).then_some(left));
             left = right;
         }
-        let label_y = self.lowest() + radius + NOTES_HEIGHT + 0.25;
+        let label_y = self.lowest() + radius + notes_height(board) + 0.25;
         self.sides.iter_mut().for_each(|side| side.label_at.y = label_y);
     }
 
@@ -193,6 +202,13 @@ pub fn connected_groups(board: &Board) -> Vec<Vec<u8>> {
     let leaning = |group: &[u8]| group.iter().map(|at| ring[usize::from(*at)].x).sum::<f32>();
     groups.sort_by_key(|group| ((leaning(group) * 100.0).round() as i32, group[0]));
     groups
+}
+
+/// Returns the height of the longest notes. There is always room for three lines, so that the
+/// members seldom move.
+fn notes_height(board: &Board) -> f32 {
+    let lines = board.members.iter().map(|it| it.notes.len() + usize::from(!it.keys.is_empty()));
+    LINE_HEIGHT * (lines.fold(3, usize::max) as f32 + 0.5)
 }
 
 /// Describes a side, without the place of its label.

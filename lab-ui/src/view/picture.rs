@@ -52,7 +52,7 @@ pub(super) fn Picture(props: &PictureProps) -> Html {
     let is_lesson = summary.lesson.is_some() && summary.drill.is_none();
     html! {
         <div class="picture">
-            <div class={classes!("parts", (board.members.len() > 3).then_some("is-crowded"))}>
+            <div class={classes!("parts", format!("of{}", board.members.len()))}>
                 {props.render_ring(board)}
                 <div class="subject">
                     <div class="beside">

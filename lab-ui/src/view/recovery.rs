@@ -6,7 +6,9 @@ use yew::prelude::*;
 use super::Action;
 use super::marks::{Badge, highlighted};
 use super::picture::{PictureProps, render_clients};
-use crate::model::recovery::{ClusterFrame, FileSheet, Keys, MissingWrites, TimeMark, WriteFate};
+use crate::model::recovery::{
+    ClusterFrame, FileSheet, Keys, MissingWrites, RecoverySummary, TimeMark, WriteFate,
+};
 use crate::model::typing;
 
 /// Number of the files that are drawn with their keys. The others have only their names and buttons.
@@ -26,8 +28,6 @@ pub(super) fn Recovery(props: &PictureProps) -> Html {
     }
     let new_title = if recovery.forced.is_some() { "Forced cluster" } else { "New cluster" };
     let old_title = if recovery.new.is_some() { "Old cluster" } else { "The cluster" };
-    let old_id = recovery.old.as_ref().and_then(|old| old.id);
-    let has_old_id = recovery.new.as_ref().is_some_and(|new| new.id == old_id);
     let clients = props.summary.board.as_ref().filter(|_| props.summary.lesson.is_some());
     html! {
         <div class="recovery" id="recovery">
@@ -45,11 +45,7 @@ pub(super) fn Recovery(props: &PictureProps) -> Html {
                     {for sheets}
                 </div>
                 if let Some(new) = &recovery.new {
-                    {render_frame(props, ("new-cluster", new_title), new, html! {
-                        if has_old_id {
-                            <p class="unknown">{"It has the id of the old cluster."}</p>
-                        }
-                    })}
+                    {render_frame(props, ("new-cluster", new_title), new, render_beginning(recovery))}
                 } else {
                     <section class="frame is-empty" id="new-cluster">
                         <h2>{new_title}</h2>
@@ -86,6 +82,23 @@ fn render_frame(
     }
 }
 
+/// Renders the things that the new cluster has from the old one: keys, and perhaps its id.
+fn render_beginning(recovery: &RecoverySummary) -> Html {
+    let used = Vec::from_iter(recovery.files.iter().filter(|file| !file.restored.is_empty()));
+    let [old_id, new_id] = [&recovery.old, &recovery.new].map(|frame| frame.as_ref()?.id);
+    html! {
+        <>
+            if let [file] = used[..] {
+                <p class="sub">{"It begins with the keys of the file:"}</p>
+                {render_keys(&file.keys)}
+            }
+            if old_id == new_id {
+                <p class="unknown">{"It has the id of the old cluster."}</p>
+            }
+        </>
+    }
+}
+
 fn class_of(fate: WriteFate) -> &'static str {
     match fate {
         WriteFate::Saved => "is-saved",
@@ -118,7 +131,7 @@ fn render_keys(Keys { names, has_more }: &Keys) -> Html {
         <ul class="key-list">
             {for names.iter().map(|key| html! { <li translate="no">{key.clone()}</li> })}
             if *has_more {
-                <li class="more">{if names.is_empty() { "the clients' keys" } else { "and other keys" }}</li>
+                <li class="more">{if names.is_empty() { "all keys of the cluster" } else { "and other keys" }}</li>
             }
         </ul>
     }

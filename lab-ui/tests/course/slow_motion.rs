@@ -9,15 +9,17 @@ use lab_protocol::{
     Command, CommandSource, Delivery, EngineKind, Grudge, Link, LinkCondition, MemberNo, Numbered,
     WorkloadSpec,
 };
-use lab_sim::{LabSettings, SimulatedLab};
+use lab_sim::{LabSettings, Player, SimulatedLab};
 use lab_state::{LabState, OpenedRun, RunReader, ServerFrame};
 use lab_ui::model::logs::term_at;
 use lab_ui::model::slow_motion::episodes::EpisodeKind;
 use lab_ui::model::slow_motion::{Happening, Step, Steps};
-use lab_ui::model::{ReplayCause, ReplayControl, Store};
+use lab_ui::model::{ReplayCause, ReplayControl, Store, TourSummary};
 use node_protocol::{FrameKind, Role, Status};
 use rand::{Rng as _, SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;
+
+use crate::{perform, scenarios};
 
 const SECOND: u64 = 1_000_000;
 
@@ -312,6 +314,30 @@ fn the_page_replays_the_users_own_fault_and_then_catches_up() {
         "{shown:?}"
     );
     assert!(page.store.moment.is_none() && page.store.replay_summary().is_none());
+}
+
+#[test]
+fn a_lesson_shows_its_election_slowly_between_two_moments() {
+    let lesson = scenarios("lessons").find(|it| it.title == "The leader dies").expect("the lesson");
+    let (lab, events) = perform(&lesson, Player::Person, 1);
+    let mut store = Store::default();
+    store.receive(ServerFrame::State { state: Box::default() }, 0.0);
+    store.receive(
+        ServerFrame::Events { now_micros: lab.now_micros(), events, unsent_messages: 0 },
+        0.0,
+    );
+    let mut shown = Vec::new();
+    for page_millis in (0..1_000).map(|tick| f64::from(tick) * 100.0) {
+        store.advance(page_millis);
+        store.follow_lesson(page_millis);
+        shown.extend(store.replay_summary().map(|it| it.steps[it.position].0.clone()));
+        if TourSummary::of(&store).held.is_some() {
+            shown.push("moment".to_owned());
+            store.continue_tour(page_millis);
+        }
+    }
+    let wanted = [&["moment", "moment"], &ELECTION[1..], &["moment", "moment"]].concat();
+    assert!(has_in_turn(&shown, &wanted) && TourSummary::of(&store).has_ended, "{shown:?}");
 }
 
 #[test]

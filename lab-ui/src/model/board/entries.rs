@@ -1,8 +1,8 @@
 //! The rows of the logs: the newest entries of each member, and a remark on the others.
 
 use lab_protocol::{PicturePart, Process};
-use lab_state::MemberState;
 use lab_state::puzzle::{Accent, Piece, PieceLook};
+use lab_state::{MemberState, Standing};
 use node_protocol::{EntryContent, Status};
 
 use super::BoardView;
@@ -85,7 +85,11 @@ impl BoardView<'_> {
         });
         let entries = (window.first..=status.last.0.min(window.last)).map(entry);
         entries
-            .chain(lag(status, window).map(|text| remark(text, Vec::new())))
+            .chain(
+                lag(status, window)
+                    .filter(|_| member.standing != Standing::Elsewhere)
+                    .map(|text| remark(text, Vec::new())),
+            )
             .chain(compacted)
             .collect()
     }

@@ -30,7 +30,8 @@ impl Recovery<'_> {
                 true => absent(record.no, "disk destroyed", vec![Accent::NoDisk]),
                 false => absent(record.no, "stopped", Vec::new()),
             });
-            if !record.wiped {
+            // Under the old id, the record goes on with the revisions of the new cluster.
+            if !record.wiped && (self.new.is_some() || self.is_in_old(record)) {
                 member.notes.push(format!("revision {}", record.revision));
             }
             if self.newest_survivor() == Some(record.no) {
@@ -45,7 +46,12 @@ impl Recovery<'_> {
             _ if wiped == all => "All disks are gone.".to_owned(),
             _ => format!("Disks that are gone: {wiped} of {all}."),
         };
-        frame(Some(self.old.cluster.0), &Vec::from_iter(members), board, harm)
+        let mut frame = frame(Some(self.old.cluster.0), &Vec::from_iter(members), board, harm);
+        // A survivor of a lost quorum says so.
+        if frame.runs && self.new.is_none() && self.forced().is_none() {
+            frame.board.voters = board.voters;
+        }
+        frame
     }
 
     pub(super) fn new_frame(&self, board: &Board) -> Option<ClusterFrame> {

@@ -202,9 +202,9 @@ impl Cutter {
 
     /// Whether a member has a leader's first entry on its disk.
     fn has(&self, no: MemberNo, entry: FirstEntry) -> bool {
-        self.view
-            .status(no)
-            .is_some_and(|it| it.persisted.0 > 0 && term_at(it, it.persisted.0) >= entry.term)
+        self.view.status(no).is_some_and(|status| {
+            status.terms.iter().any(|run| run.term.0 >= entry.term && run.first <= status.persisted)
+        })
     }
 
     /// Adds a gap before a status that shows an effect whose cause no report has shown.
@@ -269,7 +269,9 @@ impl Cutter {
             }
             (Happening::Sends(entry), FrameKind::Append) => first == Some(*entry),
             (Happening::Stores(entry, followers), FrameKind::AppendResponse) => {
-                entry.term == message.term.0 && followers.contains(&from) && !message.reject
+                (entry.leader, entry.term) == (to, message.term.0)
+                    && followers.contains(&from)
+                    && !message.reject
             }
             _ => false,
         };
@@ -310,6 +312,7 @@ fn join(last: &mut Happening, next: &Happening) -> bool {
         }
         (Happening::Stores(entry, followers), Happening::Stores(same, more)) if entry == same => {
             followers.extend(more);
+            followers.sort();
         }
         _ => return false,
     }

@@ -137,13 +137,13 @@ fn links(view: &View) -> (String, String) {
     let (working, voters) = quorum::voters(state);
     let reach =
         |leader| working.iter().filter(|no| quorum::are_connected(state, leader, **no)).count();
-    let sentence = match state.leader().filter(|leader| 2 * reach(*leader) <= voters) {
-        Some(leader) => {
-            format!("Links are cut, and the heartbeats of {leader} no longer reach a majority.")
-        }
-        None => "The links change.".to_owned(),
-    };
-    ("links".into(), sentence)
+    match state.leader().filter(|leader| 2 * reach(*leader) <= voters) {
+        Some(leader) => (
+            format!("{leader} cut off"),
+            format!("Links are cut, and the heartbeats of {leader} no longer reach a majority."),
+        ),
+        None => ("links change".into(), "The links change.".into()),
+    }
 }
 
 /// Describes the end of a timer, and its race with the next one.
@@ -163,7 +163,7 @@ fn timer_ends(view: &View, member: MemberNo, at_micros: u64) -> String {
     });
     match rivals.filter_map(|no| Some((timer(no)?.left_micros, no))).min() {
         Some((left @ 1.., rival)) => {
-            format!("{fact} That of {rival} has {} left.", wording::latency(left))
+            format!("{fact} The timer of {rival} has {} left.", wording::latency(left))
         }
         Some((0, _)) | None => fact,
     }

@@ -15,14 +15,10 @@ use lab_state::{LessonPlace, LessonState, Pace, RunHead};
 
 use super::{ReplayCause, Store};
 use crate::model::playback::Playback;
-use crate::model::recovery::typed;
 use crate::model::slow_motion::episodes::{self, Episode};
 
 /// A picture that is less than this behind the lab becomes live again.
 const NEARLY_LIVE_MICROS: u64 = 300_000;
-
-/// Number of a lesson's elections that are shown in slow motion. More would tire the learner.
-const SLOW_ELECTIONS: usize = 1;
 
 /// The user's position in the run of a lesson.
 #[derive(Debug, Default)]
@@ -37,10 +33,8 @@ pub struct Tour {
     class_place: LessonPlace,
     /// The position that is kept for a reload; `None` until the one before the reload was read.
     kept_micros: Option<u64>,
-    /// The elections up to this time are over, microseconds of the run.
-    elected_micros: u64,
-    /// Number of the elections that were shown in slow motion.
-    slow_elections: usize,
+    /// An election was shown in slow motion, or by the moments of the lesson.
+    has_shown_election: bool,
 }
 
 impl Tour {
@@ -214,33 +208,40 @@ impl Store {
     }
 
     /// Begins the slow motion of an election, if the picture has reached one that ends before the
-    /// `next` moment. Returns whether it has begun.
+    /// `next` moment. Returns whether the picture belongs to that election now.
     fn replay_election(&mut self, after_micros: u64, next: Option<u64>, page_millis: f64) -> bool {
-        let is_held = self.moment.is_some() && !self.tour.is_playing();
-        let is_wanted = !self.skips_slow_motion && self.tour.slow_elections < SLOW_ELECTIONS;
-        let Some(live) = self.state.as_ref().filter(|_| is_wanted && !is_held) else {
-            return false;
-        };
-        let shown_micros = self.moment.as_ref().map_or(u64::MAX, |moment| moment.at_micros);
-        let next_micros = next.unwrap_or(u64::MAX);
-        let passed_micros = after_micros.max(self.tour.elected_micros);
-        let found = episodes::elections(live).find(|election| election.at_micros > passed_micros);
-        let is_due = |it: &Episode| it.from_micros <= shown_micros && it.at_micros <= next_micros;
-        let Some(election) = found.filter(is_due) else { return false };
-        self.tour.elected_micros = election.at_micros;
+        let Some(election) = self.due_election(after_micros, next) else { return false };
+        let from_micros = election.from_micros.max(after_micros.saturating_add(1));
+        if next.is_none() && self.lesson().is_some_and(|lesson| lesson.reveal.is_none()) {
+            // A moment before the election can still be reported, so the picture waits.
+            if self.moment.is_none() {
+                self.continue_tour_from(from_micros, page_millis);
+            }
+            return true;
+        }
+        self.tour.has_shown_election = true;
         // The lesson explains an election itself if it has held its picture in the middle of it.
         let is_explained =
-            self.moment.as_ref().is_some_and(|moment| !moment.state.story.ballots.is_empty());
-        if is_explained || typed::has_begun_since(live, 0) {
-            return false;
-        }
-        let episode = Episode {
-            from_micros: election.from_micros.max(after_micros.saturating_add(1)),
-            until_micros: election.until_micros.min(next_micros),
-            ..election
+            self.moment.as_ref().is_some_and(|it| !it.state.story.ballots.is_empty());
+        let until_micros = election.until_micros.min(next.unwrap_or(u64::MAX));
+        let episode = Episode { from_micros, until_micros, ..election };
+        !is_explained && self.begin_replay(episode, ReplayCause::Lesson, page_millis)
+    }
+
+    /// Returns the first election that a fault has caused, if the moving picture has reached it and
+    /// no moment comes first. One election is enough for a lesson.
+    fn due_election(&self, after_micros: u64, next: Option<u64>) -> Option<Episode> {
+        let is_held = self.moment.is_some() && !self.tour.is_playing();
+        let is_wanted = !self.skips_slow_motion && !self.tour.has_shown_election && !is_held;
+        let live = self.state.as_ref().filter(|_| is_wanted)?;
+        let follows_fault = |election: &Episode| {
+            live.tape.faults.iter().any(|fault| fault.from_micros == election.from_micros)
         };
-        self.tour.slow_elections += 1;
-        self.begin_replay(episode, ReplayCause::Lesson, page_millis)
+        let election = episodes::elections(live)
+            .find(|it| it.at_micros > after_micros && follows_fault(it))?;
+        let shown_micros = self.moment.as_ref().map_or(u64::MAX, |moment| moment.at_micros);
+        (election.from_micros <= shown_micros && next.is_none_or(|next| election.at_micros <= next))
+            .then_some(election)
     }
 
     fn hold_at(&mut self, at_micros: u64) {

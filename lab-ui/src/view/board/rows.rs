@@ -41,7 +41,10 @@ fn render_entry(entry: &Piece) -> Html {
     html! {
         <span class={classes!("slot", classes_of(entry))}>
             <span>{entry.text.clone()}</span>
-            <small>{entry.term}</small>
+            // The first entry of a leader can have its term in its name.
+            if !entry.text.ends_with(&format!(" {}", entry.term)) {
+                <small>{entry.term}</small>
+            }
             <span class="seen-by-readers">{entry.detail.clone()}</span>
         </span>
     }
