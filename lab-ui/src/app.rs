@@ -60,6 +60,8 @@ pub struct App {
     summary: Rc<Summary>,
     /// Version of the store that `summary` was built from.
     summary_version: u64,
+    /// A tick has changed the page, and its effects have not run yet.
+    is_rendering: bool,
     pointer_callbacks: PointerCallbacks,
     listeners: Vec<Listener>,
     /// The member that the drawers are about.
@@ -170,6 +172,7 @@ impl Component for App {
             feed: None,
             summary: Rc::new(Summary::default()),
             summary_version: 0,
+            is_rendering: false,
             pointer_callbacks,
             listeners: Vec::new(),
             editing_partition: false,
@@ -196,7 +199,13 @@ impl Component for App {
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         match msg {
-            Msg::Tick => self.tick(),
+            // Yew runs effects only when no rendering waits. On a slow device one would always
+            // wait, and the members would never get their places.
+            Msg::Tick if self.is_rendering => false,
+            Msg::Tick => {
+                self.is_rendering = self.tick();
+                self.is_rendering
+            }
             Msg::Act(action) => self.act(action),
             Msg::Key(event) => self.handle_key(&event),
             Msg::Visible(visible) => {
@@ -235,6 +244,7 @@ impl Component for App {
     }
 
     fn rendered(&mut self, ctx: &Context<Self>, first_render: bool) {
+        self.is_rendering = false;
         if first_render {
             self.begin(ctx);
         }
