@@ -23,6 +23,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use super::class::AskedQuestion;
 use super::served::ServedRun;
 use super::stall::{MIN_STALL, STALL_REFUSAL};
 use super::state::{AppState, MAX_SOCKETS};
@@ -73,8 +74,11 @@ async fn serve_browser(app: Arc<AppState>, socket: WebSocket, _permit: OwnedSema
         last_turn: Instant::now(),
         stalls: 0,
         is_after_stall: false,
+        asked: None,
     };
     let Err(closing) = page.serve(shown).await;
+    // The page can connect and ask again before this socket is closed.
+    page.asked = None;
     page.socket.close(closing).await;
 }
 
@@ -95,6 +99,8 @@ struct OwnerPage {
     stalls: u64,
     /// The browser has not answered this ping yet, so its messages were sent before the stall ended.
     is_after_stall: bool,
+    /// The question of the first track that this page has asked the class.
+    asked: Option<AskedQuestion>,
 }
 
 impl OwnerPage {
@@ -168,22 +174,10 @@ impl OwnerPage {
                 Ok(())
             }
             ClientFrame::Resync => self.send_state().await,
-            ClientFrame::Class(ClassRequest::ShowVotes(are_shown)) => {
-                if let Some(class) = &self.app.site.class {
-                    class.show_votes(&self.served.journal, are_shown);
-                }
+            ClientFrame::Class(request) => {
+                self.handle_class(request);
                 Ok(())
             }
-            ClientFrame::Class(ClassRequest::Lead(place)) => {
-                self.app
-                    .site
-                    .class
-                    .iter()
-                    .for_each(|class| class.lead(&self.served.journal, place));
-                Ok(())
-            }
-            // Only viewers have names and votes.
-            ClientFrame::Class(ClassRequest::Name(_) | ClassRequest::Vote { .. }) => Ok(()),
             // These frames control a simulated time, which neither real processes nor a recording
             // have.
             ClientFrame::Pace(_)
@@ -196,6 +190,28 @@ impl OwnerPage {
                 Ok(()) => Ok(()),
                 Err(refused) => self.socket.send(&ServerFrame::Answer { ticket, refused }).await,
             },
+        }
+    }
+
+    /// Handles a message about the class, if there is one.
+    fn handle_class(&mut self, request: ClassRequest) {
+        let Some(class) = &self.app.site.class else { return };
+        match request {
+            ClassRequest::ShowVotes(are_shown) => match &self.asked {
+                Some(asked) => asked.show_votes(are_shown),
+                None => class.show_votes(&self.served.journal, are_shown),
+            },
+            ClassRequest::Lead(place) => class.lead(&self.served.journal, place),
+            ClassRequest::Ask { question, right } => {
+                // End the old question first, because the new one can have the same name.
+                self.asked = None;
+                self.asked = AskedQuestion::new(class, question, right);
+            }
+            ClassRequest::EndQuestion => self.asked = None,
+            // Only viewers have names and votes.
+            ClassRequest::Name(_)
+            | ClassRequest::Vote { .. }
+            | ClassRequest::VoteInTrack { .. } => {}
         }
     }
 

@@ -20,6 +20,32 @@ pub struct ClassSummary {
     pub are_votes_shown: bool,
     /// The teacher's place in the lesson. The viewers' cards follow it.
     pub place: LessonPlace,
+    /// The question of the first track that the teacher's page shows.
+    pub track: Option<TrackVotes>,
+}
+
+/// A question of the first track. No lab knows it, so the teacher's page sends it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrackQuestion {
+    /// The lesson's name and the step's number, such as `why-copies/6`.
+    pub name: String,
+    /// Title of the lesson.
+    pub title: String,
+    /// The text of the question.
+    pub ask: String,
+    /// The answers to choose from.
+    pub choices: Vec<String>,
+    /// Whether viewers can vote. They cannot after the teacher has made the step's move.
+    pub is_open: bool,
+}
+
+/// A question of the first track with its votes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrackVotes {
+    /// The question.
+    pub question: TrackQuestion,
+    /// Its votes.
+    pub votes: QuestionVotes,
 }
 
 /// A place in a lesson after its questions.
@@ -59,8 +85,25 @@ pub enum ClassRequest {
         /// Position of the choice, from 0.
         choice: u32,
     },
-    /// The teacher shows or hides the votes.
+    /// The teacher shows or hides the votes: those on the question of the first track if this
+    /// connection has asked one, and otherwise those of the run.
     ShowVotes(bool),
     /// The teacher has reached this place.
     Lead(LessonPlace),
+    /// The teacher has reached a question of the first track.
+    Ask {
+        /// The question.
+        question: TrackQuestion,
+        /// Position of the right choice, from 0. It is only for the table of answers.
+        right: u32,
+    },
+    /// The teacher has left the question of the first track. A closed connection does the same.
+    EndQuestion,
+    /// A viewer votes on the question of the first track.
+    VoteInTrack {
+        /// [`TrackQuestion::name`], so that a late vote does not count for the next question.
+        name: String,
+        /// Position of the choice, from 0.
+        choice: u32,
+    },
 }

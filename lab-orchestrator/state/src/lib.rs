@@ -20,7 +20,9 @@ mod socket;
 mod step;
 mod tolerance;
 
-pub use class::{ClassRequest, ClassSummary, LessonPlace, QuestionVotes};
+pub use class::{
+    ClassRequest, ClassSummary, LessonPlace, QuestionVotes, TrackQuestion, TrackVotes,
+};
 pub use lab_state::{
     ActiveFault, Applied, Configuration, LabState, LinkState, MemberState, Standing, backups,
     disk_origin::DiskOrigin,

@@ -59,6 +59,9 @@ pub(super) fn csv(room: &Room) -> String {
 
 /// Returns the choice that the run has shown to be true.
 fn true_choice(run: &LessonRun, question: usize) -> Option<u32> {
+    if run.right_in_track.is_some() {
+        return run.right_in_track;
+    }
     if let Some((_, right)) = run.transfer.filter(|(at, _)| *at == question) {
         return Some(right);
     }

@@ -1,9 +1,11 @@
 //! The viewers of a class, and their votes in each run of a lesson.
 
+mod track;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use lab_protocol::{LessonBrief, LessonResult, Question, QuestionKind, Transfer};
-use lab_state::{ClassSummary, LessonPlace, LessonState, QuestionVotes};
+use lab_state::{ClassSummary, LessonPlace, LessonState, QuestionVotes, TrackQuestion};
 
 /// Maximum number of connections of all viewers.
 const MAX_CONNECTIONS: u32 = 300;
@@ -48,7 +50,7 @@ pub(super) struct SolvedPuzzle {
     pub(super) hints: u8,
 }
 
-/// One run of a lesson.
+/// One run of a lesson, or one question of the first track.
 #[derive(Debug)]
 pub(super) struct LessonRun {
     /// Name of the run.
@@ -59,6 +61,8 @@ pub(super) struct LessonRun {
     pub(super) result: Option<LessonResult>,
     /// The position of the transfer question and of its right choice, after the run.
     pub(super) transfer: Option<(usize, u32)>,
+    /// The position of the right choice, for a question of the first track.
+    pub(super) right_in_track: Option<u32>,
     has_begun: bool,
     are_votes_shown: bool,
     place: LessonPlace,
@@ -70,6 +74,8 @@ pub(super) struct Room {
     pub(super) viewers: BTreeMap<ViewerNo, Viewer>,
     /// Oldest first.
     pub(super) runs: VecDeque<LessonRun>,
+    /// The question of the first track that the teacher's page shows.
+    asked: Option<TrackQuestion>,
     last_number: u32,
     /// A summary may have changed since this was reset.
     pub(super) has_changed: bool,
@@ -175,6 +181,7 @@ impl Room {
             votes: BTreeMap::new(),
             result: None,
             transfer: None,
+            right_in_track: None,
             has_begun: false,
             are_votes_shown: false,
             place: LessonPlace::Start,
@@ -230,6 +237,7 @@ impl Room {
         if let (Some(run), Some(viewer)) = (self.find_mut(run), viewer) {
             run.attend(viewer);
         }
+        let track = self.track_votes(viewer);
         let run = self.find(run);
         let votes_on_questions = |run: &LessonRun| {
             (0..run.brief.questions.len()).map(|question| run.votes_on(question, viewer)).collect()
@@ -243,6 +251,7 @@ impl Room {
             votes: run.map(votes_on_questions).unwrap_or_default(),
             are_votes_shown: run.is_some_and(|run| run.are_votes_shown),
             place: run.map(|run| run.place).unwrap_or_default(),
+            track,
         }
     }
 

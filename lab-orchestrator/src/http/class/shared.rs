@@ -1,10 +1,12 @@
 //! The class as the teacher's pages and the viewers' connections share it.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 use qrcodegen::{QrCode, QrCodeEcc};
 use tokio::sync::watch;
 
-use lab_state::ClassSummary;
+use lab_state::{ClassSummary, TrackQuestion};
 
 use super::answers;
 use super::room::Room;
@@ -99,5 +101,36 @@ impl Class {
     pub(in crate::http) fn answers_csv(&self, journal: &Journal) -> String {
         self.during(journal, |_, _| ());
         answers::csv(&self.room.lock())
+    }
+}
+
+/// A question of the first track that a page of the teacher shows. Viewers see it until this is
+/// dropped, or until another question is asked.
+pub(in crate::http) struct AskedQuestion {
+    class: Arc<Class>,
+    name: String,
+}
+
+impl AskedQuestion {
+    /// Shows a question to the viewers. Returns `None` if the room refuses it.
+    pub(in crate::http) fn new(
+        class: &Arc<Class>,
+        question: TrackQuestion,
+        right: u32,
+    ) -> Option<Self> {
+        let name = question.name.clone();
+        let is_asked = class.room.lock().ask(question, right);
+        is_asked.then(|| Self { class: class.clone(), name })
+    }
+
+    /// Shows or hides the votes on the question.
+    pub(in crate::http) fn show_votes(&self, are_shown: bool) {
+        self.class.room.lock().show_track_votes(&self.name, are_shown);
+    }
+}
+
+impl Drop for AskedQuestion {
+    fn drop(&mut self) {
+        self.class.room.lock().end_question(&self.name);
     }
 }

@@ -156,11 +156,19 @@ impl ViewerPage {
                     room.vote(run, *viewer, question as usize, choice);
                 });
             }
+            ClientFrame::Class(ClassRequest::VoteInTrack { name, choice }) => {
+                class.room.lock().vote_in_track(&name, *viewer, choice);
+            }
             ClientFrame::Command { ticket, command: _ } => {
                 let refused = VIEWER_REFUSAL.to_owned();
                 self.socket.send(&ServerFrame::Answer { ticket, refused }).await?;
             }
-            ClientFrame::Class(ClassRequest::ShowVotes(_) | ClassRequest::Lead(_))
+            ClientFrame::Class(
+                ClassRequest::ShowVotes(_)
+                | ClassRequest::Lead(_)
+                | ClassRequest::Ask { .. }
+                | ClassRequest::EndQuestion,
+            )
             | ClientFrame::Pace(_)
             | ClientFrame::Step
             | ClientFrame::Branch { .. }
@@ -187,7 +195,9 @@ impl ViewerPage {
         if self.summary.replace(summary.clone()).as_ref() == Some(&summary) {
             return Ok(());
         }
-        self.socket.send(&ServerFrame::Class(summary)).await
+        // A question of the first track is text from the teacher's page.
+        let frame = self.relay.encode(&ServerFrame::Class(summary));
+        self.socket.send_message(Message::Binary(frame)).await
     }
 
     async fn send_state(&mut self) -> Result<(), Closing> {

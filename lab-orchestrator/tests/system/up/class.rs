@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use lab_protocol::{Command, MemberNo, Prediction};
-use lab_state::{ClassRequest, ClientFrame, Pace, ServerFrame};
+use lab_state::{ClassRequest, ClientFrame, Pace, ServerFrame, TrackQuestion};
 use serde_json::json;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -167,6 +167,46 @@ fn thirty_viewers_vote_and_watch_a_lesson() {
         None => (0, 0),
     };
     assert_eq!((csv.matches(",\"right\",").count(), csv.matches(",\"wrong\",").count()), expected);
+    lab.end();
+}
+
+#[test]
+fn a_viewer_votes_on_the_teachers_question_of_the_first_track() {
+    let lab = Up::start(&["--members=1", "--no-workload", "--class=127.0.0.1:0"]);
+    let link = ClassLink::of(&lab);
+    let (mut viewer, mut teacher) = (link.page(&link.sign_in("")), lab.page());
+    let send = |page: &mut Page, request| page.send(&ClientFrame::Class(request));
+    let ask = |name: &str| {
+        let question = TrackQuestion {
+            name: name.into(),
+            title: lab.token.clone(),
+            ask: "=Q".into(),
+            choices: vec!["no".into(), "yes".into()],
+            is_open: true,
+        };
+        ClassRequest::Ask { question, right: 1 }
+    };
+    let votes = |page: &Page| page.class.track.clone().map(|track| track.votes);
+    send(&mut teacher, ask("a/1"));
+    viewer.wait("the question", |page| votes(page).is_some());
+    assert!(!format!("{:?}", viewer.class).contains(&lab.token));
+
+    // Only the teacher can ask, end a question, or show the votes.
+    for request in [ask("a/2"), ClassRequest::EndQuestion, ClassRequest::ShowVotes(true)] {
+        send(&mut viewer, request);
+    }
+    send(&mut viewer, ClassRequest::VoteInTrack { name: "a/1".into(), choice: 1 });
+    for page in [&mut viewer, &mut teacher] {
+        page.wait("the vote", |page| votes(page).is_some_and(|votes| votes.voted == 1));
+        assert_eq!(votes(page).map(|votes| votes.by_choice), Some(vec![]));
+    }
+    send(&mut teacher, ClassRequest::ShowVotes(true));
+    viewer.wait("the bars", |page| votes(page).is_some_and(|votes| votes.by_choice == [0, 1]));
+
+    drop(teacher);
+    viewer.wait("the end of the question", |page| votes(page).is_none());
+    let csv = lab.get("/api/class/answers.csv").replace('"', "");
+    assert!(csv.ends_with(",'=Q,yes,yes,right,track/a/1,1\r\n"), "{csv}");
     lab.end();
 }
 
