@@ -10,7 +10,7 @@ use crate::{
     view::{
         Action, ActionGroup, backups, branches,
         break_panel::BreakPanel,
-        class,
+        class, class_track,
         clients::Clients,
         drill::Drill,
         faults::Faults,
@@ -85,6 +85,7 @@ impl App {
                 </div>
                 <aside class="left" aria-label="What to do">
                     {self.class.as_ref().map(|class| class::render(class, act))}
+                    {self.class.as_ref().and_then(|class| class_track::render_question(class, act))}
                     {self.render_task(act)}
                     if self.can_close_file() {
                         {recording::render(self.fragment_to_go_on().is_some(), act)}

@@ -4,6 +4,7 @@ use lab_state::puzzle::{LessonStep, LessonView};
 use yew::prelude::*;
 
 use super::board::{Ring, render_lines, render_logs};
+use super::class_track::{ClassInput, TrackClass};
 use super::course::{CourseProps, render_top};
 use super::elements::{focus, single_click};
 use super::marks::highlighted;
@@ -25,6 +26,7 @@ pub struct LessonPage {
     /// The position of the chosen answer at each step.
     answers: Vec<Option<usize>>,
     film: Film,
+    class: TrackClass,
     /// Whether the next control gets the focus after the next rendering.
     wants_focus: bool,
 }
@@ -43,6 +45,8 @@ pub enum LessonInput {
     GoOn,
     /// Shows the previous step.
     Back,
+    /// An input of the class.
+    Class(ClassInput),
 }
 
 impl Component for LessonPage {
@@ -54,7 +58,8 @@ impl Component for LessonPage {
         let value = |name| fragment::value(&hash, name).unwrap_or_default();
         let mut lessons = context.props().course.entries().filter(|entry| entry.is_by_hand);
         let at = value("step").parse().unwrap_or(1_usize).saturating_sub(1);
-        let mut page = Self { at, ..Self::default() };
+        let class = TrackClass::connect(&context.link().callback(LessonInput::Class));
+        let mut page = Self { at, class, ..Self::default() };
         match lessons.find(|entry| entry.name.eq_ignore_ascii_case(value("lesson"))) {
             Some(entry) => {
                 page.name.clone_from(&entry.name);
@@ -94,8 +99,12 @@ impl Component for LessonPage {
                 self.film.stop();
                 self.go_to(self.at.saturating_sub(1));
             }
+            LessonInput::Class(input) => {
+                self.class.update(input, &context.link().callback(LessonInput::Class));
+            }
             LessonInput::Guess(_) | LessonInput::GoOn => return false,
         }
+        self.class.follow(&self.name, &self.view, self.told(), self.told() >= self.reached);
         true
     }
 
@@ -129,6 +138,7 @@ impl Component for LessonPage {
                             <a class="sub" href={format!("#scenario={}", self.name)}>{run}</a>
                         }
                         <a class="sub" href="#course">{"All lessons, drills and puzzles"}</a>
+                        {self.class.render_link(&send.reform(LessonInput::Class))}
                     </div>
                 </main>
             </div>
@@ -164,6 +174,8 @@ impl LessonPage {
     fn waits_for_answer(&self) -> bool {
         let is_asked = self.view.steps.get(self.at).is_some_and(|step| !step.choices.is_empty());
         is_asked
+            // A teacher need not answer: the class does.
+            && !self.class.is_taught()
             && !self.film.is_playing()
             && self.at >= self.reached
             && self.answers[self.at].is_none()
@@ -195,6 +207,7 @@ impl LessonPage {
                 <button type="button" class="button guess" aria-pressed={is_chosen.to_string()}
                     onclick={single_click(send.reform(move |()| LessonInput::Guess(position)))}>
                     {choice.say.clone()}
+                    {self.class.render_bar(position)}
                 </button>
             }
         });
@@ -207,6 +220,7 @@ impl LessonPage {
                     <div class="guesses">
                         <p class="question" tabindex="-1">{step.ask.clone()}</p>
                         {for choices}
+                        {self.class.render_count(&send.reform(LessonInput::Class))}
                     </div>
                 }
                 <div class="beside acts">

@@ -10,6 +10,7 @@ pub mod branches;
 pub mod break_panel;
 pub mod by_hand;
 pub mod class;
+pub mod class_track;
 pub mod clients;
 pub mod course;
 pub mod drill;
