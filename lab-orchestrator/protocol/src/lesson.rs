@@ -78,7 +78,7 @@ pub enum PicturePart {
     Quorum,
     /// The timeline with faults, terms and writes.
     Timeline,
-    /// The first and the last index of each log.
+    /// The newest entries of each log, and the place where it begins.
     Logs,
     /// Each member's revision and cluster id.
     Revisions,
@@ -88,7 +88,7 @@ pub enum PicturePart {
     Watch,
     /// The size of the database, as a part of the quota.
     Quota,
-    /// The age and the revision of the newest snapshot files.
+    /// The picture of a restore: the snapshot files, and the old and the new cluster.
     Backups,
     /// An outline around each zone.
     Zones,

@@ -4,7 +4,6 @@
 mod entries;
 mod messages;
 mod step;
-pub mod timers;
 
 use lab_protocol::{
     KeyMoment, Link, LinkCondition, MemberNo, PicturePart, Process, TelemetryState,
@@ -15,6 +14,7 @@ use node_protocol::{Role, Status};
 
 use super::clients::{self, Fate};
 use super::slow_motion::{Happening, Step};
+use super::timers;
 use super::{Flights, gauges, logs, observed, parts, requests, wording};
 
 /// In a larger cluster, a healthy follower has no notes.

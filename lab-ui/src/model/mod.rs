@@ -30,6 +30,7 @@ pub mod slow_motion;
 pub mod step;
 pub mod store;
 pub mod summary;
+pub mod timers;
 pub mod twins;
 pub mod typing;
 pub mod wording;

@@ -67,8 +67,9 @@ pub fn offers(state: &LabState) -> Vec<Offer> {
         for (b, _) in state.current_members().filter(|(b, _)| a < *b && verbs.contains(&"cut")) {
             // The wall has the move of the links that it cuts, unless a task needs single links.
             if are_together(a, b) || !verbs.contains(&"move") {
-                let (text, commands) = of_link(state, a, b);
-                offers.push(Offer::new(format!("{a}-{b}"), text, commands));
+                let moves = of_link(state, a, b, verbs.contains(&"move"));
+                let offer = |(text, commands)| Offer::new(format!("{a}-{b}"), text, commands);
+                offers.extend(moves.into_iter().map(offer));
             }
         }
     }
@@ -191,15 +192,26 @@ fn of_held_messages(state: &LabState) -> Vec<Offer> {
     moves.collect()
 }
 
-/// Returns the move that cuts both directions between two members, or that heals them.
-fn of_link(state: &LabState, a: MemberNo, b: MemberNo) -> (String, Vec<Command>) {
+/// Returns the moves that cut the link between two members, or the one that heals it.
+fn of_link(
+    state: &LabState,
+    a: MemberNo,
+    b: MemberNo,
+    has_one_way_cuts: bool,
+) -> Vec<(String, Vec<Command>)> {
     let links = [Link { from: a, to: b }, Link { from: b, to: a }];
-    let works = |link| state.links.get(link).is_none_or(|it| state.is_link_usual(it.condition));
-    let usual =
-        state.usual_delay_millis.map(|millis| LinkCondition::Delayed { millis, jitter_millis: 0 });
-    let (text, condition) = match links.iter().all(works) {
-        true => (format!("Cut the link {a}–{b}"), LinkCondition::Cut),
-        false => (format!("Heal the link {a}–{b}"), usual.unwrap_or(LinkCondition::Open)),
+    let set = |links: &[Link], condition| {
+        Vec::from_iter(links.iter().map(|&link| Command::SetLink { link, condition }))
     };
-    (text, links.map(|link| Command::SetLink { link, condition }).to_vec())
+    let works = |link| state.links.get(link).is_none_or(|it| state.is_link_usual(it.condition));
+    if !links.iter().all(works) {
+        let delayed = |millis| LinkCondition::Delayed { millis, jitter_millis: 0 };
+        let usual = state.usual_delay_millis.map_or(LinkCondition::Open, delayed);
+        return vec![(format!("Heal the link {a}–{b}"), set(&links, usual))];
+    }
+    let mut moves = vec![(format!("Cut the link {a}–{b}"), set(&links, LinkCondition::Cut))];
+    for link @ Link { from, to } in links.into_iter().filter(|_| has_one_way_cuts) {
+        moves.push((format!("Cut it only from {from} to {to}"), set(&[link], LinkCondition::Cut)));
+    }
+    moves
 }

@@ -8,7 +8,7 @@ use super::{Action, MemberAction};
 const TIME_KEYS: [(&str, &str); 8] = [
     ("Space", "pause or go on; in a lab on real processes: hold the picture"),
     (".", "one event, in a simulated lab or a recording"),
-    (", .", "previous, next step of slow motion"),
+    (", .", "previous, next step of slow motion; Space plays it, Escape ends it"),
     ("+ −", "faster, slower, in a simulated lab or a recording"),
     ("J K", "previous, next election, fault or lost write"),
     ("N", "back to now, or to the end of a recording"),

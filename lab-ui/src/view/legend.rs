@@ -23,6 +23,10 @@ const MEMBERS: &[Sign] = &[
     (&[("term0 dashed", OUTER)], "Candidate. It asks for votes."),
     (&[("term0", BOX)], "Learner. It receives the log and has no vote."),
     (&[("faint dashed", OUTER)], "Its process does not run, or is paused."),
+    (
+        &[("full", "M22 20L8 15l9-9z")],
+        "The member that the text is about, or that differs in a twin.",
+    ),
     (&[("term0 ground", BAR)], "An outline joins the members of a majority, or of a side."),
 ];
 

@@ -18,14 +18,11 @@ use lab_state::{LabState, MemberState};
 
 use super::goals::{counts_lost_writes, describe_reason, reasons};
 use super::turn::Turn;
-use super::wording::{duration, listed};
+use super::wording::{Sentence, duration, listed};
 use crate::convergence::has_current_status;
 
 /// Longest time without a write that is not called an outage.
 const SHORT_PAUSE_MICROS: u64 = 1_000_000;
-
-/// A sentence, and the moment that shows it in microseconds of the run.
-pub(super) type Sentence = (String, Option<u64>);
 
 /// Collects the facts of a debrief.
 #[derive(Clone, Debug, Default)]

@@ -9,8 +9,7 @@ use lab_protocol::{
 use lab_state::LabState;
 
 use super::action::{Action, MemberVerb, without_chain};
-use super::debrief::Sentence;
-use super::wording::{duration, listed, shortened};
+use super::wording::{Sentence, duration, listed, shortened};
 
 /// Maximum number of sentences about actions that succeeded.
 const MAX_SENTENCES: usize = 8;

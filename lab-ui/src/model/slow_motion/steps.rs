@@ -12,9 +12,9 @@ use node_protocol::{FrameKind, PreVoteCause, Role, Status, TraceEvent};
 
 use super::{FirstEntry, Happening, Round, Step, View, words};
 use crate::model::{
-    board::timers,
     logs::{term_at, voters_of},
     recovery::typed,
+    timers,
 };
 
 /// Returns the steps of events that follow a view.

@@ -5,7 +5,7 @@ use lab_state::{quorum, story::join_names};
 use node_protocol::Role;
 
 use super::{FirstEntry, Happening, Round, View};
-use crate::model::{board::timers, wording};
+use crate::model::{timers, wording};
 
 /// Describes a step by its view.
 pub(super) fn describe(happening: &Happening, view: &View, at_micros: u64) -> (String, String) {
