@@ -345,6 +345,7 @@ impl App {
         self.feed.iter().for_each(Feed::notice_silence);
         self.store.borrow_mut().advance(page_millis());
         self.follow_playback();
+        self.follow_replay();
         self.follow_tour();
         let store = self.store.borrow();
         let page_millis = page_millis();

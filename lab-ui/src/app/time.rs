@@ -84,6 +84,22 @@ impl App {
         store.show_tape(until);
     }
 
+    /// Stops the tape before the step of slow motion leaves it.
+    pub(super) fn follow_replay(&self) {
+        let (mut store, mut tape_choices) =
+            (self.store.borrow_mut(), self.tape_choices.borrow_mut());
+        let Some(moment) = store.moment.as_ref().filter(|_| self.summary.replay.is_some()) else {
+            return;
+        };
+        let now = store.clock.now(page_millis());
+        let until = tape_choices.tape_until.unwrap_or(now);
+        let end = tape::end_that_shows(moment.at_micros, until, now, tape_choices.tape_span_micros);
+        if end != until {
+            tape_choices.tape_until = Some(end);
+            store.show_tape(end);
+        }
+    }
+
     /// Holds a lesson at its next decisive moment, and ends the tape at the shown moment.
     pub(super) fn follow_tour(&self) {
         let mut store = self.store.borrow_mut();

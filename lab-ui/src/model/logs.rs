@@ -3,8 +3,11 @@
 //! A member describes each entry that it appends, such as `put x=1`. It does not report its keys.
 //! They are the result of the puts up to its applied index, as far as all these entries are known.
 
+use std::collections::VecDeque;
+
 use lab_state::{LabState, MemberState, subjects::WORKLOAD_PREFIX};
-use node_protocol::{EntryContent, Index, Status};
+use node_protocol::telemetry::{EntryBrief, TermRun};
+use node_protocol::{EntryContent, Index, Status, Term};
 
 /// Returns the text in an entry's box.
 pub fn label(content: EntryContent<'_>) -> &str {
@@ -22,6 +25,26 @@ pub fn label(content: EntryContent<'_>) -> &str {
 /// Returns the last status of a member that still has its log.
 pub fn status(member: &MemberState) -> Option<&Status> {
     member.status.as_ref().filter(|_| !member.has_lost_disk)
+}
+
+/// Adds the entries that a member has reported since its status.
+pub fn add_newer_entries(status: &mut Status, briefs: &VecDeque<EntryBrief>) {
+    let last = status.persisted;
+    briefs.iter().filter(|brief| brief.index > last).for_each(|brief| append(status, brief));
+}
+
+/// Adds an entry that is on the member's disk.
+pub fn append(status: &mut Status, entry: &EntryBrief) {
+    begin_term(status, entry.index, entry.term);
+    status.last = status.last.max(entry.index);
+    status.persisted = status.persisted.max(entry.index);
+}
+
+/// Records the first entry of a term, unless the log has that term already.
+pub fn begin_term(status: &mut Status, first: Index, term: Term) {
+    if status.terms.last().is_none_or(|run| run.term < term) {
+        status.terms.push(TermRun { first, term });
+    }
 }
 
 /// Returns the number of voters, as a member has reported it or else as the lab knows it.
@@ -43,7 +66,9 @@ pub fn content<'a>(
     member: &MemberState,
     index: u64,
 ) -> Option<EntryContent<'a>> {
-    let term = term_at(status(member)?, index);
+    let status = status(member)?;
+    let own = member.briefs.iter().find(|brief| brief.index.0 == index && index > status.last.0);
+    let term = own.map_or_else(|| term_at(status, index), |brief| brief.term.0);
     let cluster = |member: &MemberState| member.id.map(|(_, cluster)| cluster);
     let peers = state.members.values().filter(|other| cluster(other) == cluster(member));
     let mut briefs = peers.flat_map(|peer| &peer.briefs);
@@ -93,7 +118,6 @@ pub fn keys<'a>(state: &'a LabState, member: &MemberState) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use lab_protocol::MemberNo;
-    use node_protocol::{Term, telemetry::EntryBrief};
 
     use super::*;
     use crate::model::fixtures::planned;

@@ -21,7 +21,10 @@ const SHOWN: usize = 8;
 const SHOWN_OF_CLIENT: usize = 3;
 
 /// While a workload runs, a request is shown for this time after its answer.
-const BESIDE_WORKLOAD_MICROS: u64 = 1_000_000;
+const BESIDE_WORKLOAD_MICROS: u64 = 30_000_000;
+
+/// The same time in a lesson, where a request takes the place of the workload.
+const FOR_WORKLOAD_MICROS: u64 = 1_000_000;
 
 /// A `put` or a `get`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,9 +107,10 @@ fn newest(state: &LabState) -> Vec<SingleRequest> {
         all.insert(all.partition_point(|it| it.at_micros < request.at_micros), request);
     }
     all.drain(..all.len().saturating_sub(SHOWN));
+    let shown_micros =
+        if parts::are_chosen(state) { FOR_WORKLOAD_MICROS } else { BESIDE_WORKLOAD_MICROS };
     let is_recent = |it: &SingleRequest| {
-        it.reply == SingleReply::Waiting
-            || it.answered_micros + BESIDE_WORKLOAD_MICROS > state.at_micros
+        it.reply == SingleReply::Waiting || it.answered_micros + shown_micros > state.at_micros
     };
     if state.workload.as_ref().is_some_and(|spec| !spec.is_idle()) && !all.iter().any(is_recent) {
         all.clear();

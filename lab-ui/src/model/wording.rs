@@ -166,6 +166,7 @@ fn pid_text(pid: u32) -> String {
 /// Returns a short text for a process that does not run.
 pub fn down_word(ended: &Ended, wiped: bool) -> &'static str {
     match (wiped, ended) {
+        (true, Ended::Exit { code: 1.. }) => "exited: its disk is empty",
         (true, _) => "disk destroyed",
         (false, Ended::Signal { number: 9 }) => "crashed",
         (false, Ended::Signal { number: 15 } | Ended::Exit { code: 0 }) => "stopped",

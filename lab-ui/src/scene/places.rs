@@ -158,7 +158,9 @@ impl Places {
             let corners = [Point::new(left + margin, top), Point::new(right - margin, bottom)];
             let units = match group.len() {
                 // A slanted link is longer, and has room for the words of a message.
-                2 => vec![Point::new(-0.4, -1.0), Point::new(0.4, 1.0)],
+                2 if right - left > 2.0 * NOTES_WIDTH => {
+                    vec![Point::new(-0.4, -1.0), Point::new(0.4, 1.0)]
+                }
                 // A square needs less room than a diamond.
                 4 => [(-1.0, -1.0), (-1.0, 1.0), (1.0, 1.0), (1.0, -1.0)]
                     .map(|(x, y)| Point::new(0.7 * x, 0.7 * y))

@@ -60,7 +60,8 @@ pub(crate) fn Ring(props: &RingProps) -> Html {
     let size = use_size(&arena);
     let places = Places::of(board, size.unwrap_or(ASSUMED_SIZE));
     use_effect_with((arena.clone(), places.clone(), size), |(arena, places, size)| {
-        if let Some((arena, size)) = arena.cast().zip(*size) {
+        if let Some((arena, size)) = arena.cast().zip(*size).filter(|_| !places.members.is_empty())
+        {
             publish(&arena, places, size);
         }
     });

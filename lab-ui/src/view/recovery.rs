@@ -131,7 +131,7 @@ fn render_keys(Keys { names, has_more }: &Keys) -> Html {
         <ul class="key-list">
             {for names.iter().map(|key| html! { <li translate="no">{key.clone()}</li> })}
             if *has_more {
-                <li class="more">{if names.is_empty() { "all keys of the cluster" } else { "and other keys" }}</li>
+                <li class="more">{if names.is_empty() { "all keys at the time of the snapshot" } else { "and other keys" }}</li>
             }
         </ul>
     }
@@ -202,7 +202,7 @@ fn render_mark(mark: &TimeMark) -> Html {
         },
         TimeMark::More(count, fate) => html! {
             <li class={classes!("write", "is-many", class_of(*fate))}>
-                <span>{format!("and {count} more")}</span><small>{fate_in_words(*fate)}</small>
+                <span>{if *count == 1 { "1 other write".to_owned() } else { format!("{count} other writes") }}</span><small>{fate_in_words(*fate)}</small>
             </li>
         },
         TimeMark::File(name) => html! { <li class="event" translate="no">{name.clone()}</li> },

@@ -56,9 +56,9 @@ pub fn render_card(replay: &ReplaySummary, on_action: &Callback<Action>) -> Html
             </p>
             <p class="say" id="slow-sentence" role="status">{explained(&replay.sentence)}</p>
             <div class="beside">
+                {button("slow-next", "Next", next)}
                 {button("slow-back", "Back", position.checked_sub(1).map(ReplayControl::Show))}
                 {button("slow-play", if is_playing { "Pause" } else { "Play" }, Some(ReplayControl::Play(!is_playing)))}
-                {button("slow-next", "Next", next)}
                 <select class="field" aria-label="Speed of slow motion" {onchange}>{for speeds}</select>
                 {button("slow-end", end, Some(ReplayControl::End))}
             </div>

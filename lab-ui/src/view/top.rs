@@ -102,7 +102,7 @@ pub fn Top(props: &TopProps) -> Html {
     };
     html! {
         <header class="top">
-            <Logo />
+            <a class="home" href="#start"><Logo /></a>
             <h1 class="crumb">{area}
                 if !title.is_empty() {
                     {" / "}<b>{title}</b>

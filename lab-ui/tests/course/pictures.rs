@@ -256,7 +256,11 @@ fn each_thing_in_the_words_is_in_the_picture() {
             let has_caught_up =
                 text.contains("caught up") || text.contains("entries that it missed");
             let faults = faults.chain(
-                (has_caught_up && drawn.contains("entries behind")).then(|| "behind".into()),
+                (has_caught_up
+                    && ["entries behind", "entries earlier"]
+                        .iter()
+                        .any(|words| drawn.contains(words)))
+                .then(|| "behind".into()),
             );
             wrong.extend(faults.map(|fault| format!("`{fault}` in `{}`: {drawn}", moment.text)));
         }

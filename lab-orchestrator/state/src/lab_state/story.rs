@@ -661,7 +661,7 @@ impl Story {
                         let ask = if merge.members.len() == 1 { "asks" } else { "ask" };
                         let times = match merge.count {
                             1 => String::new(),
-                            more => format!(", {more} times by now"),
+                            more => format!(", {more} times in a row"),
                         };
                         format!("{names} {ask} again{times}: no majority has answered yes.")
                     });

@@ -502,8 +502,11 @@ impl Tape {
             self.end_leadership(member, at_micros);
             return;
         }
-        let is_current = |span: &&LeaderSpan| span.member == member && span.until_micros.is_none();
-        if self.leaders.iter().find(is_current).is_some_and(|span| span.term == term) {
+        // The last report of a killed leader can arrive after its end.
+        let is_current = |span: &&LeaderSpan| {
+            span.member == member && (span.until_micros.is_none() || state.is_down(member))
+        };
+        if self.leaders.iter().rfind(is_current).is_some_and(|span| span.term == term) {
             return;
         }
         self.end_leadership(member, at_micros);
@@ -708,6 +711,26 @@ mod tests {
         assert_eq!(state.tape.writes, Outcomes { ok: 3, fail: 0, info: 0 });
         let waiting: Vec<u32> = state.tape.buckets.iter().map(|b| b.waiting_writes).collect();
         assert_eq!(waiting, [0, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 0]);
+    }
+
+    #[test]
+    fn a_late_report_of_a_killed_leader_begins_no_leadership() {
+        let member = MemberNo(1);
+        let status = node_protocol::Status {
+            role: Role::Leader,
+            term: Term(2),
+            ..node_protocol::Status::default_at(0)
+        };
+        let leads = Event::Status { member, status: Box::new(status) };
+        let process =
+            Process::Down { ended: Ended::Signal { number: 9 }, wiped: false, asked: true };
+        let state = state_after(vec![
+            (1, leads.clone()),
+            (2, Event::Process { member, process }),
+            (3, leads),
+        ]);
+        let ends = Vec::from_iter(state.tape.leaders.iter().map(|span| span.until_micros));
+        assert_eq!(ends, [Some(2_000)]);
     }
 
     #[test]

@@ -51,9 +51,13 @@ impl BoardView<'_> {
     pub(super) fn log(&self, member: &MemberState, window: Window) -> Vec<Piece> {
         let has_logs =
             [PicturePart::Entries, PicturePart::Logs].map(|part| parts::shows(self.state, part));
-        let Some(status) = logs::status(member).filter(|_| has_logs.contains(&true)) else {
+        let Some(mut status) = logs::status(member).filter(|_| has_logs.contains(&true)).cloned()
+        else {
             return Vec::new();
         };
+        // Without these entries, a majority could seem to lack what the leader has committed.
+        logs::add_newer_entries(&mut status, &member.briefs);
+        let status = &status;
         let mut words =
             self.text().split(|it: char| !it.is_alphanumeric() && !['=', '/'].contains(&it));
         let meant = words.find(|word| word.contains(['=', '/'])).map(EntryContent::Put);
@@ -81,7 +85,8 @@ impl BoardView<'_> {
         // A log that was never compacted begins after one entry for each first member.
         let is_compacted = status.first.0 > self.state.members.len() as u64 + 2;
         let compacted = (is_compacted && parts::are_chosen(self.state)).then(|| {
-            remark(format!("in a snapshot: up to {}", status.first.0 - 1), vec![Accent::Plain])
+            let number = (status.first.0 + window.hidden).saturating_sub(window.first);
+            remark(format!("in a snapshot: up to {number}"), vec![Accent::Plain])
         });
         let entries = (window.first..=status.last.0.min(window.last)).map(entry);
         entries
@@ -99,9 +104,9 @@ impl BoardView<'_> {
 fn lag(status: &Status, window: Window) -> Option<String> {
     let (last, commit) = (status.last.0, status.commit.0);
     if last + 1 < window.first {
-        Some(format!("{} entries behind", window.last - last))
+        Some(format!("ends {} entries earlier", window.last - last))
     } else {
-        (commit + 1 < window.first && last <= window.last)
+        (commit + 1 < window.first && (window.first..=window.last).contains(&last))
             .then(|| format!("{} not committed", last - commit))
     }
 }

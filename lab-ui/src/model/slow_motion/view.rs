@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use lab_protocol::{Event, MemberNo, Numbered};
 use lab_state::LabState;
-use node_protocol::telemetry::{EntryBrief, TermRun};
+use node_protocol::telemetry::EntryBrief;
 use node_protocol::{Index, MemberId, Role, Status, Term, TraceEvent};
 
 use crate::model::{Flights, logs, moment};
@@ -29,9 +29,7 @@ impl View {
     pub(super) fn new(mut state: LabState) -> Self {
         for member in state.members.values_mut() {
             if let Some(status) = &mut member.status {
-                let last = status.persisted;
-                let newer = member.briefs.iter().filter(|brief| brief.index > last);
-                newer.for_each(|brief| append(status, brief));
+                logs::add_newer_entries(status, &member.briefs);
             }
         }
         let mut flights = Flights::default();
@@ -108,7 +106,7 @@ impl View {
         let known = logs.find(|runs| runs.iter().any(|run| run.term == last.term)).cloned();
         if let Some(status) = self.state.members.get_mut(&no).and_then(|it| it.status.as_mut()) {
             for run in known.iter().flatten().filter(|run| run.first <= last.index) {
-                begin_term(status, run.first, run.term);
+                logs::begin_term(status, run.first, run.term);
             }
         }
     }
@@ -127,7 +125,7 @@ impl View {
             return;
         };
         if let Some(last) = last.filter(|last| *last > status.last) {
-            begin_term(status, Index(status.last.0 + 1), term);
+            logs::begin_term(status, Index(status.last.0 + 1), term);
             status.last = last;
         }
         // A leader commits only entries that it has synced itself.
@@ -158,7 +156,7 @@ fn apply_to_status(status: &mut Status, own_id: MemberId, event: &TraceEvent) ->
                 Role::Candidate => (status.vote, status.leader) = (Some(own_id), None),
                 Role::Leader => {
                     status.leader = Some(own_id);
-                    begin_term(status, Index(status.last.0 + 1), term);
+                    logs::begin_term(status, Index(status.last.0 + 1), term);
                 }
                 Role::Follower | Role::Learner => {}
             }
@@ -177,7 +175,7 @@ fn apply_to_status(status: &mut Status, own_id: MemberId, event: &TraceEvent) ->
             return TimerEffect::Reset;
         }
         TraceEvent::Appended { ref entries } => {
-            entries.iter().for_each(|entry| append(status, entry));
+            entries.iter().for_each(|entry| logs::append(status, entry));
         }
         TraceEvent::Truncated { from, .. } => {
             status.last = status.last.min(Index(from.0.saturating_sub(1)));
@@ -193,18 +191,5 @@ fn apply_to_status(status: &mut Status, own_id: MemberId, event: &TraceEvent) ->
 fn enter(status: &mut Status, term: Term) {
     if term > status.term {
         (status.term, status.vote, status.leader) = (term, None, None);
-    }
-}
-
-/// Adds an entry that is on the member's disk.
-fn append(status: &mut Status, entry: &EntryBrief) {
-    begin_term(status, entry.index, entry.term);
-    status.last = status.last.max(entry.index);
-    status.persisted = status.persisted.max(entry.index);
-}
-
-fn begin_term(status: &mut Status, first: Index, term: Term) {
-    if status.terms.last().is_none_or(|run| run.term < term) {
-        status.terms.push(TermRun { first, term });
     }
 }
