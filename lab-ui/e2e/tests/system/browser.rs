@@ -59,20 +59,40 @@ const DUE_TIMERS: &str = "{
     };
 }";
 
+/// Chooses slow motion only on request, so that the picture shows the present after a fault. An empty
+/// page has no storage.
+const NO_SLOW_MOTION: &str = "try { localStorage['raftlab.slow-motion'] ??= 'asked'; } catch {}";
+
+/// Takes [`NO_SLOW_MOTION`] back.
+const SLOW_MOTION: &str = "try { localStorage.removeItem('raftlab.slow-motion'); } catch {}";
+
 /// Waits until the page has rendered all that it has begun.
 const RENDERED: &str = "(async () => {
     while (window.dueTimers?.size) await new Promise(done => setTimeout(done, 1));
 })()";
 
-/// Scrolls to an element and waits until it has not moved for two frames, but not longer than 30
-/// frames. Returns its middle, and sets `clickArrived` to `false`. A click on the element sets it
-/// to `true`.
+/// Waits until the page has measured its parts and rendered the result, and then for the end of all
+/// motions that have one.
+const SETTLED: &str = "(async () => {
+    for (const _ of [1, 2]) {
+        await new Promise(requestAnimationFrame);
+        do await new Promise(done => setTimeout(done, 1)); while (window.dueTimers?.size);
+    }
+    const ending = document.getAnimations().filter(it => it.effect.getTiming().iterations === 1);
+    await Promise.allSettled(ending.map(it => it.finished));
+})()";
+
+/// Scrolls to an element that is cut off or covered, and waits until it has not moved for two frames,
+/// but not longer than 30 frames. Returns its middle, and sets `clickArrived` to `false`. A click on
+/// the element sets it to `true`.
 const PREPARE_CLICK: &str = "async element => {
     const seen = await new Promise(done => new IntersectionObserver(([entry], observer) => {
         observer.disconnect();
         done(entry.intersectionRatio);
     }).observe(element));
-    if (seen < 1) element.scrollIntoView({ block: 'center', inline: 'center', behavior: 'instant' });
+    const { x, y, width, height } = element.getBoundingClientRect();
+    const isCovered = !element.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+    if (seen < 1 || isCovered) element.scrollIntoView({ block: 'center', inline: 'center', behavior: 'instant' });
     const place = () => JSON.stringify(element.getBoundingClientRect());
     const frame = () => new Promise(window.requestBrowserFrame ?? requestAnimationFrame);
     for (let frames = 0, before = ''; frames < 30 && before !== place(); frames += 2) {
@@ -133,11 +153,12 @@ impl Chromium {
         for events in ["Page.enable", "Runtime.enable", "Log.enable"] {
             devtools.call(events, json!({})).await?;
         }
+        let tab = Tab { devtools, console_errors };
         if std::env::var_os("RAFTLAB_LONG").is_none() {
-            let script = json!({ "source": format!("{FEW_FRAMES}{DUE_TIMERS}") });
-            devtools.call("Page.addScriptToEvaluateOnNewDocument", script).await?;
+            tab.run_in_each_page(&format!("{FEW_FRAMES}{DUE_TIMERS}")).await?;
         }
-        Ok(Tab { devtools, console_errors })
+        tab.run_in_each_page(NO_SLOW_MOTION).await?;
+        Ok(tab)
     }
 
     /// Closes the browser and waits until it has ended.
@@ -197,6 +218,17 @@ impl Tab {
     /// Sends a command of the DevTools protocol, and returns its result.
     pub(crate) async fn call(&self, method: &str, parameters: Value) -> Result<Value> {
         self.devtools.call(method, parameters).await
+    }
+
+    /// Runs a script in each page that is loaded from now on, before the page's own scripts.
+    pub(crate) async fn run_in_each_page(&self, source: &str) -> Result<()> {
+        let script = json!({ "source": source });
+        self.call("Page.addScriptToEvaluateOnNewDocument", script).await.map(drop)
+    }
+
+    /// Lets the pages that are loaded from now on play slow motion by themselves, as for a new user.
+    pub(crate) async fn allow_slow_motion(&self) -> Result<()> {
+        self.run_in_each_page(SLOW_MOTION).await
     }
 
     /// Opens an address and waits until the page is loaded.
@@ -327,7 +359,7 @@ impl Tab {
         self.click_element(&element).await.with_context(|| format!("click `{selector}`"))
     }
 
-    /// Clicks the button with this text.
+    /// Clicks the first visible button with this text.
     pub(crate) async fn click_named(&self, name: &str) -> Result<()> {
         self.click_path(&format!("//button[normalize-space()='{name}']")).await
     }
@@ -339,7 +371,9 @@ impl Tab {
 
     async fn click_path(&self, path: &str) -> Result<()> {
         let element = format!(
-            "document.evaluate({}, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue",
+            "(all => Array.from({{ length: all.snapshotLength }}, (_, at) => all.snapshotItem(at)))\
+             (document.evaluate({}, document, null, XPathResult.ORDERED_NODE_SNAPSHOT_TYPE))\
+             .find(element => element.checkVisibility())",
             json!(path)
         );
         self.click_element(&element).await.with_context(|| format!("click `{path}`"))
@@ -378,6 +412,11 @@ impl Tab {
             { "name": "prefers-reduced-motion", "value": motion },
         ]);
         self.call("Emulation.setEmulatedMedia", json!({ "features": features })).await.map(drop)
+    }
+
+    /// Waits until the members stand at their places, such as after a change of the window.
+    pub(crate) async fn wait_until_still(&self) -> Result<()> {
+        self.value(SETTLED).await.map(drop)
     }
 
     /// Saves a screenshot of the window.
@@ -421,6 +460,12 @@ impl Appearance {
     /// A desktop window in light colours.
     pub(crate) const DESKTOP: Self =
         Self { width: 1440, height: 900, mobile: false, dark: false, reduced_motion: false };
+
+    /// The page inside the browser's window on a screen of 1440x900.
+    pub(crate) const LAPTOP: Self = Self { height: 789, ..Self::DESKTOP };
+
+    /// A phone in light colours.
+    pub(crate) const PHONE: Self = Self { width: 390, height: 844, mobile: true, ..Self::DESKTOP };
 }
 
 fn shortened(expression: &str) -> String {

@@ -3,14 +3,16 @@
 //! | element | selector | state |
 //! |---|---|---|
 //! | a member | `#members tr[data-member="m1"]` | `data-role`, and its process in words |
-//! | a member's button | `#ring-box button[data-member="m1"]` | |
-//! | an action | `button[data-action="Crash"]` | `aria-disabled` |
+//! | a member in the picture | `.server[data-place="m1"] > .face` | classes such as `is-leader` |
+//! | a move in its menu | `.possible [data-move="Crash m1"]` | |
+//! | the selected member | `.chip[data-member="m1"]`, among the controls | `aria-checked` |
+//! | an action | `button[data-action="Crash"]`, among the controls | `aria-disabled` |
 //! | a tab of the action panel | `button[data-action-group="Members"]` | `aria-pressed` |
 //! | the last refusal | `#refused` | the reason |
 //! | the quorum | `#quorum` | `data-voters`, `data-needed`, `data-learners` |
-//! | a link's button | `button[data-link="m1>m2"]`, in the table of links | open, cut, slow |
+//! | a link's button | `button[data-link="m1>m2"]`, among the details | open, cut, slow |
 //! | the workload switch | `#workload` | checked |
-//! | message counters | `#ring` | `data-drawn`, `-counted`, `-unsent`, `-lost`, `-sent` |
+//! | message counters | `#tape` | `data-drawn`, `-counted`, `-unsent`, `-lost`, `-sent` |
 //! | the last pause without an acknowledged write | `#tape` | `data-gap-millis` |
 //!
 //! Error texts complete the sentence "failed to …".
@@ -22,6 +24,7 @@ pub(crate) use testkit::TIMEOUT;
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab::Lab;
+use crate::learner::{Input, Learner};
 
 /// The members in the page's table: name, role, process (up, paused, down, planned).
 const MEMBERS: &str = "[...document.querySelectorAll('#members tr[data-member]')].map(row => ({ \
@@ -54,17 +57,27 @@ impl LabPage {
 
     /// Starts a lab, opens its page, and waits until the page is ready.
     pub(crate) async fn open_page(environment: &Environment, arguments: &[&str]) -> Result<Self> {
+        let lab_page = Self::start(environment, arguments).await?;
+        // Without `lab`, a lab that performs no scenario shows the start page.
+        let has_scenario = arguments.iter().any(|word| ["--lesson", "--drill"].contains(word));
+        lab_page.load(if has_scenario { "" } else { "&lab" }).await?;
+        Ok(lab_page)
+    }
+
+    /// Starts a lab and a browser with an empty tab.
+    pub(crate) async fn start(environment: &Environment, arguments: &[&str]) -> Result<Self> {
         // The browser starts first, because a lab skips its questions if no page connects in time.
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
         tab.set_appearance(Appearance::DESKTOP).await?;
         let lab = Lab::start(&environment.program, arguments).await?;
-        // Without `lab`, a lab that performs no scenario shows the start page.
-        let has_scenario = arguments.iter().any(|word| ["--lesson", "--drill"].contains(word));
-        tab.open(&format!("{}{}", lab.url, if has_scenario { "" } else { "&lab" })).await?;
-        let lab_page = Self { lab, chromium, tab };
-        lab_page.wait_for_page().await?;
-        Ok(lab_page)
+        Ok(Self { lab, chromium, tab })
+    }
+
+    /// Opens the lab's address with this ending, and waits until the page is ready.
+    pub(crate) async fn load(&self, ending: &str) -> Result<()> {
+        self.tab.open(&format!("{}{ending}", self.lab.url)).await?;
+        self.wait_for_page().await
     }
 
     /// Waits until the page is ready and shows one leader and two followers.
@@ -111,9 +124,9 @@ impl LabPage {
         format!("{MEMBERS}.find(member => member.name === '{member}').role")
     }
 
-    /// Waits until a member's button is visible on the ring. Returns its selector.
+    /// Waits until a member's button is visible in the picture. Returns its selector.
     pub(crate) async fn visible_button(&self, member: &str) -> Result<String> {
-        let button = format!("#ring-box button[data-member='{member}']");
+        let button = face(member);
         let visibility =
             format!("getComputedStyle(document.querySelector(\"{button}\")).visibility");
         let is_visible = format!("{visibility} === 'visible'");
@@ -123,16 +136,17 @@ impl LabPage {
         Ok(button)
     }
 
-    /// Selects a member on the ring, and checks that only this one is selected.
+    /// Selects a member among the controls, and checks that only this one is selected.
     pub(crate) async fn select_member(&self, member: &str) -> Result<()> {
-        let button = self.visible_button(member).await?;
-        self.tab.click(&button).await?;
+        open_controls(&self.tab).await?;
+        let chip = format!(".chip[data-member='{member}']");
+        Learner { tab: &self.tab, input: Input::Pointer }.activate(&chip).await?;
         self.wait_until_selected(member).await
     }
 
     /// Waits until only this member is selected.
     pub(crate) async fn wait_until_selected(&self, member: &str) -> Result<()> {
-        let pressed = "[...document.querySelectorAll(\"#ring-box button[aria-pressed='true']\")]\
+        let pressed = "[...document.querySelectorAll(\".chip[aria-checked='true']\")]\
                        .map(button => button.dataset.member).join()";
         let condition = format!("{pressed} === '{member}'");
         self.tab.wait(&format!("only {member} is selected"), &condition, pressed, TIMEOUT).await?;
@@ -166,6 +180,7 @@ impl LabPage {
 
     /// Opens the panel with the membership actions.
     pub(crate) async fn show_membership_actions(&self) -> Result<()> {
+        open_controls(&self.tab).await?;
         self.tab.click("button[data-action-group='Members']").await?;
         let shown = "document.querySelector(\"button[data-action='Promote']\") !== null";
         self.tab.wait("the panel shows the membership actions", shown, "''", TIMEOUT).await?;
@@ -203,6 +218,7 @@ impl LabPage {
 
     /// Opens the table of links.
     pub(crate) async fn show_links(&self) -> Result<()> {
+        open_details(&self.tab).await?;
         if self.tab.value("document.querySelector('details.links').open").await?
             != Value::Bool(true)
         {
@@ -242,6 +258,7 @@ impl LabPage {
     pub(crate) async fn start_workload(&self) -> Result<()> {
         let on = "document.querySelector('#workload').checked";
         if self.tab.value(on).await? != Value::Bool(true) {
+            open_controls(&self.tab).await?;
             self.tab.click("#workload").await?;
         }
         self.tab.wait("the workload runs", on, on, TIMEOUT).await?;
@@ -271,6 +288,47 @@ impl LabPage {
         self.chromium.close().await?;
         self.lab.end().await
     }
+}
+
+/// The selector of the button of a member, a link or a message in the picture.
+pub(crate) fn face(place: &str) -> String {
+    format!(".spot[data-place='{place}'] > button.face")
+}
+
+/// The selector of a move in the open menu of the picture.
+pub(crate) fn move_button(text: &str) -> String {
+    format!(".possible [data-move='{text}']")
+}
+
+/// Opens the drawer with all controls, unless it is open.
+pub(crate) async fn open_controls(tab: &Tab) -> Result<()> {
+    set_drawer(tab, "#open-controls", true).await
+}
+
+/// Opens the drawer with the inspector, the links and the counters, unless it is open.
+pub(crate) async fn open_details(tab: &Tab) -> Result<()> {
+    set_drawer(tab, ".drawer-button", true).await
+}
+
+/// Closes the drawer of [`open_details`], unless it is closed.
+pub(crate) async fn close_details(tab: &Tab) -> Result<()> {
+    set_drawer(tab, ".drawer-button", false).await
+}
+
+/// Closes both drawers.
+pub(crate) async fn close_drawers(tab: &Tab) -> Result<()> {
+    close_details(tab).await?;
+    set_drawer(tab, "#open-controls", false).await
+}
+
+async fn set_drawer(tab: &Tab, button: &str, open: bool) -> Result<()> {
+    let state = format!("document.querySelector('{button}')?.ariaExpanded");
+    tab.wait(&format!("`{button}` is shown"), &format!("!!{state}"), &state, TIMEOUT).await?;
+    if tab.text(&state).await? != open.to_string() {
+        tab.click(button).await?;
+    }
+    let is_set = format!("{state} === '{open}'");
+    tab.wait(&format!("`{button}` has moved its drawer"), &is_set, &state, TIMEOUT).await.map(drop)
 }
 
 /// An expression for the name of the first leader that is not `old`; empty if there is none.

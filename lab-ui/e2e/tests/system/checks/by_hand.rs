@@ -9,10 +9,11 @@ use super::simulated::Site;
 use super::site_drills::wait_for;
 use crate::browser::{Appearance, Tab};
 use crate::environment::Environment;
+use crate::lab_page::face;
 use crate::learner::{Input, Learner};
 
 /// The button that makes the move of a step, while it can be pressed.
-const MOVE: &str = ".acts [data-do='move:'][aria-disabled=false]";
+const MOVE: &str = "#go-on[aria-disabled=false]";
 
 /// Longest time from a click to the first picture of its move, in milliseconds.
 const MAX_DELAY_MILLIS: f64 = 100.0;
@@ -68,22 +69,22 @@ async fn take_steps(
 }
 
 pub(super) async fn one_lesson(environment: &Environment) -> Result<()> {
-    let site = Site::open_address(environment, "lesson=one-election&step=3").await?;
+    let site = Site::open_address(environment, "lesson=one-election&step=5").await?;
     let tab = &site.tab;
     let pointer = Learner { tab, input: Input::Pointer };
-    pointer.activate("button[data-do='open:m2']").await?;
+    pointer.activate(&face("m2")).await?;
     wait_for(tab, ".possible pre").await?;
     let fields = tab.text("document.querySelector('.possible pre').innerText").await?;
     ensure!(fields.contains("currentTerm = 3\nvotedFor = m2"), "see the fields in: {fields}");
     tab.press_key("Escape").await?;
-    pointer.activate(".letter button[data-do='move:deliver-m2-m3']").await?;
-    wait_for_step(tab, 4).await?;
+    pointer.activate(&face("m2>m3")).await?;
+    wait_for_step(tab, 6).await?;
     ensure!(!has(tab, MOVE).await?, "wait for the prediction");
 
     tab.set_appearance(CALM).await?;
     tab.value("window.isOld = true").await?;
     let keyboard = Learner { tab, input: Input::Keyboard };
-    take_steps(&keyboard, 4, async |_| keyboard.activate(MOVE).await).await?;
+    take_steps(&keyboard, 6, async |_| keyboard.activate(MOVE).await).await?;
     look(environment, tab, "by-hand").await?;
     keyboard.activate("#next").await?;
     wait_for_step(tab, 1).await?;

@@ -8,7 +8,7 @@ use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium};
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT};
+use crate::lab_page::{LabPage, TIMEOUT, face};
 use crate::learner::{CARD, Input, Learner};
 
 /// The viewer follows the teacher into a lesson and votes. The votes are hidden until the teacher
@@ -27,10 +27,12 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
     tab.enter("#class-name", "Viewer 1").await?;
     let has_buttons = tab.value("document.querySelector('[data-action]') !== null").await?;
     ensure!(has_buttons == false, "show a viewer no buttons that change the lab");
+    let viewer = Learner { tab: &tab, input: Input::Pointer };
+    viewer.activate(&face("m1")).await?;
+    wait_for(&tab, ".possible:not(:has(button)) p").await?;
 
     teacher.activate(".course-button").await?;
     teacher.activate("[data-way=first]").await?;
-    let viewer = Learner { tab: &tab, input: Input::Pointer };
     viewer.activate("[data-answer='About 1 to 3 seconds']").await?;
     let has_voted = format!("({CARD}).includes('1 of 1 have voted')");
     teacher.tab.wait("the teacher sees that a vote has arrived", &has_voted, CARD, TIMEOUT).await?;
@@ -45,7 +47,7 @@ pub(super) async fn class(environment: &Environment) -> Result<()> {
     }
 
     teacher.activate("[data-lesson=predict]").await?;
-    for words in ["do not know it yet", "It asks for votes"] {
+    for words in ["Each follower has a timer", "do not know it yet"] {
         let is_held = format!("({CARD}).includes('{words}')");
         for tab in [teacher.tab, &tab] {
             tab.wait("both cards have the same moment", &is_held, CARD, TIMEOUT).await?;

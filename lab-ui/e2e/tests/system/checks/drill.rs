@@ -62,7 +62,7 @@ pub(super) async fn drill(environment: &Environment) -> Result<()> {
     lab_page.tab.wait("it is won", won, CARD, TIMEOUT).await?;
     // After the drill, the page shows everything.
     let story = "document.querySelectorAll('#story li').length > 0";
-    let visible = "getComputedStyle(document.querySelector('#ring')).visibility === 'visible'";
+    let visible = "getComputedStyle(document.querySelector('.arena')).visibility === 'visible'";
     lab_page
         .tab
         .wait(
@@ -96,6 +96,8 @@ async fn ensure_hidden(lab_page: &LabPage) -> Result<()> {
         !roles.is_empty() && roles.split(',').all(|role| role == "n/a n/a"),
         "hide roles and terms: the table shows {roles}"
     );
+    let drawn = lab_page.tab.number("document.querySelectorAll('.server, .slot').length").await?;
+    ensure!(drawn == 0.0, "draw no member and no entry");
     let text = lab_page
         .tab
         .text("document.body.innerText + document.querySelector('#speech').textContent")

@@ -3,10 +3,10 @@
 //! Error texts complete the sentence "failed to …".
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 
 use crate::environment::Environment;
 use crate::lab_page::{LabPage, TIMEOUT};
+use crate::learner::{Input, Learner};
 
 /// The page shows one leader and two followers. [`LabPage::open`] waits for them.
 pub(super) async fn leader(environment: &Environment) -> Result<()> {
@@ -22,13 +22,14 @@ pub(super) async fn leader(environment: &Environment) -> Result<()> {
 pub(super) async fn buttons_apart(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     let watch = "window.observations = 0; window.stacked = 0; new MutationObserver(() => { \
-                 const buttons = [...document.querySelectorAll('.ring-member')].filter(button => \
+                 const buttons = [...document.querySelectorAll('.server > .face')].filter(button => \
                  getComputedStyle(button).visibility === 'visible'); \
-                 const positions = buttons.map(({ style }) => `${style.left} ${style.top}`); \
+                 const positions = buttons.map(button => button.getBoundingClientRect())\
+                 .map(({ x, y }) => `${x} ${y}`); \
                  window.observations += positions.length > 0; \
                  window.stacked += new Set(positions).size < positions.length; \
                  }).observe(document, { childList: true, subtree: true, attributes: true });";
-    lab_page.tab.call("Page.addScriptToEvaluateOnNewDocument", json!({ "source": watch })).await?;
+    lab_page.tab.run_in_each_page(watch).await?;
     lab_page.tab.reload().await?;
     lab_page.wait_until_ready().await?;
     let observations = "window.observations";
@@ -45,12 +46,14 @@ pub(super) async fn buttons_apart(environment: &Environment) -> Result<()> {
     lab_page.end().await
 }
 
-/// Crashes the leader by a click. The page shows another leader. After a restart, the old leader is
+/// Crashes the leader in the picture. The page shows another leader. After a restart, the old leader is
 /// a follower.
 pub(super) async fn crash(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     let old = lab_page.leader().await?;
-    lab_page.act_on_member(&old, "Crash").await?;
+    let user = Learner { tab: &lab_page.tab, input: Input::Pointer };
+    user.make_move(&old, &format!("Crash {old}")).await?;
+    lab_page.wait_until_selected(&old).await?;
     lab_page.wait_for_process(&old, "down").await?;
     lab_page.wait_for_other_leader(&old).await?;
     let (question, tab) = ("document.querySelector('.sure')?.textContent", &lab_page.tab);
@@ -63,14 +66,18 @@ pub(super) async fn crash(environment: &Environment) -> Result<()> {
     lab_page.end().await
 }
 
-/// Pauses and resumes a follower with the keyboard alone.
+/// Pauses and resumes a follower with the keyboard alone: in the picture, and then among the controls.
 pub(super) async fn keyboard(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     let leader = lab_page.leader().await?;
     let follower = if leader == "m1" { "m2" } else { "m1" };
-    lab_page.tab.press(&lab_page.visible_button(follower).await?, "Enter").await?;
-    // *Pause* is also enabled while the leader is still selected.
+    let user = Learner { tab: &lab_page.tab, input: Input::Keyboard };
+    for (verb, process) in [("Pause", "paused"), ("Resume", "up")] {
+        user.make_move(follower, &format!("{verb} {follower}")).await?;
+        lab_page.wait_for_process(follower, process).await?;
+    }
     lab_page.wait_until_selected(follower).await?;
+    lab_page.tab.press("#open-controls", "Enter").await?;
     lab_page.wait_enabled("Pause").await?;
     lab_page.tab.press("button[data-action='Pause']", "Enter").await?;
     lab_page.wait_for_process(follower, "paused").await?;
@@ -89,7 +96,7 @@ pub(super) async fn cut(environment: &Environment) -> Result<()> {
     let follower = if leader == "m1" { "m2" } else { "m1" };
     let link = format!("{leader}>{follower}");
     // The canvas has this attribute only after its first frame.
-    let lost = "Number(document.querySelector('#ring').dataset.lost ?? 0)";
+    let lost = "Number(document.querySelector('#tape').dataset.lost ?? 0)";
     let lost_before = lab_page.tab.number(lost).await?;
     lab_page.toggle_link(&link).await?;
     lab_page.wait_for_link(&link, "cut").await?;

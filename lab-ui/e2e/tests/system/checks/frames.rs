@@ -1,4 +1,4 @@
-//! Checks that the page draws smoothly under load.
+//! Checks that the page draws smoothly under load, and that slow motion begins at once.
 //!
 //! Error texts complete the sentence "failed to …".
 
@@ -10,11 +10,15 @@ use lab_protocol::{Command, WorkloadSpec};
 use lab_sim::{Launch, TimedCommand};
 use serde_json::{Value, json};
 
+use super::recovery::{WRITES, wait_for_writes};
 use super::simulated::Site;
+use super::site_drills::wait_for;
 use super::time::SHOWN_SECONDS;
+use super::workload::{events, last_event};
 use crate::browser::Tab;
 use crate::environment::Environment;
-use crate::lab_page::LabPage;
+use crate::lab_page::{LabPage, face, move_button};
+use crate::learner::{Input, Learner};
 
 /// The duration of one measurement.
 const MEASURED_TIME: Duration = Duration::from_secs(30);
@@ -43,6 +47,26 @@ const COLLECT: &str = "(() => { const seen = []; let last; let on = true; \
 /// machine delays frames only for a while, but a slow page delays them in every measurement.
 const MAX_MEASUREMENTS: usize = 3;
 
+/// The writes a second of the largest cluster.
+const MANY_WRITES: u32 = 1_000;
+
+/// The longest allowed time until slow motion shows its first step.
+const SLOW_MOTION_MILLIS: f64 = 100.0;
+
+/// Number of the crashes after which that time is measured.
+const CRASHES: usize = 5;
+
+/// Clicks a button. Returns the milliseconds until the first frame with a step of slow motion.
+const TIME_TO_FIRST_STEP: &str = "selector => new Promise(done => {
+    const began = performance.now();
+    new MutationObserver((_, observer) => {
+        if (!document.querySelector('#slow-sentence')) return;
+        observer.disconnect();
+        requestAnimationFrame(() => setTimeout(() => done(performance.now() - began)));
+    }).observe(document.body, { childList: true, subtree: true });
+    document.querySelector(selector).click();
+})";
+
 /// Checks the frame budget with the default workload and software rendering.
 pub(super) async fn frames(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
@@ -67,6 +91,86 @@ pub(super) async fn frames_simulated(environment: &Environment) -> Result<()> {
     println!("        simulated time: {speed:.3} times real time");
     ensure!(speed >= 0.98, "keep up with real time");
     site.end().await
+}
+
+/// Checks the frame budget with nine real members and 1,000 writes a second.
+pub(super) async fn frames_of_nine(environment: &Environment) -> Result<()> {
+    let lab_page = open_nine_under_load(environment).await?;
+    let (began, writes_before) = (Instant::now(), lab_page.tab.number(WRITES).await?);
+    let measured = measure(&lab_page.tab, environment).await;
+    let writes = lab_page.tab.number(WRITES).await? - writes_before;
+    let rate = writes / began.elapsed().as_secs_f64();
+    println!("        {rate:.0} acknowledged writes a second");
+    measured?;
+    ensure!(rate >= 0.95 * f64::from(MANY_WRITES), "keep up {MANY_WRITES} writes a second");
+    lab_page.end().await
+}
+
+/// Measures in the same cluster the time until slow motion shows its first step: from the event of a
+/// leader's crash, and from a click on the mark of the election.
+pub(super) async fn slow_motion(environment: &Environment) -> Result<()> {
+    let lab_page = open_nine_under_load(environment).await?;
+    let tab = &lab_page.tab;
+    let user = Learner { tab, input: Input::Pointer };
+    let time_of = async |button: &str| {
+        wait_for(tab, button).await?;
+        let millis = tab.number(&format!("({TIME_TO_FIRST_STEP})({button:?})")).await?;
+        user.activate("#slow-end").await?;
+        wait_for(tab, ".lab:not(.replaying)").await?;
+        anyhow::Ok(millis)
+    };
+    let (mut after_crash, mut after_mark) = (Vec::new(), Vec::new());
+    for _ in 0..CRASHES {
+        tokio::time::sleep(WARM_UP).await;
+        let (old, before) = (lab_page.leader().await?, last_event(&lab_page).await?);
+        user.activate(&face(&old)).await?;
+        let since_click = time_of(&move_button(&format!("Crash {old}"))).await?;
+        // The rest still has both ways through the socket, so it is an upper limit.
+        after_crash.push(since_click - millis_to_crash(&events(&lab_page, before).await?)?);
+        lab_page.wait_for_other_leader(&old).await?;
+        after_mark.push(time_of(".episode.is-election:last-child").await?);
+        user.make_move(&old, &format!("Restart {old}")).await?;
+        lab_page.wait_for_roles(1, 8).await?;
+    }
+    println!(
+        "        first step: {after_crash:.0?} ms after a crash, {after_mark:.0?} ms after a mark"
+    );
+    let longest = after_crash.into_iter().chain(after_mark).fold(0.0, f64::max);
+    ensure!(
+        longest <= SLOW_MOTION_MILLIS,
+        "begin slow motion within {SLOW_MOTION_MILLIS} ms: it took {longest:.0} ms"
+    );
+    lab_page.end().await
+}
+
+/// Returns the lab's time from the first command in these events to the end of a process.
+fn millis_to_crash(events: &[Value]) -> Result<f64> {
+    let micros_of = |kind: &str| {
+        let first = events.iter().find(|event| event["event"].get(kind).is_some());
+        first.and_then(|event| event["at_micros"].as_f64()).with_context(|| format!("find {kind}"))
+    };
+    Ok((micros_of("Process")? - micros_of("Asked")?) / 1_000.0)
+}
+
+/// Opens a lab of nine members with slow motion, and starts [`MANY_WRITES`].
+async fn open_nine_under_load(environment: &Environment) -> Result<LabPage> {
+    let lab_page = LabPage::start(environment, &["--members", "9"]).await?;
+    lab_page.tab.allow_slow_motion().await?;
+    lab_page.load("&lab").await?;
+    lab_page.wait_for_roles(1, 8).await?;
+    let spec = WorkloadSpec { puts_per_second: MANY_WRITES, ..WorkloadSpec::default() };
+    let request = json!({
+        "method": "POST",
+        "headers": { "content-type": "application/json" },
+        "body": serde_json::to_string(&Command::SetWorkload { spec })?,
+    });
+    let status = lab_page
+        .tab
+        .number(&format!("fetch('/api/command', {request}).then(it => it.status)"))
+        .await?;
+    ensure!(status < 300.0, "start the workload: the status is {status}");
+    wait_for_writes(&lab_page, f64::from(MANY_WRITES)).await?;
+    Ok(lab_page)
 }
 
 /// Measures until the frames are within the budget, at most [`MAX_MEASUREMENTS`] times.

@@ -83,7 +83,16 @@ pub(super) async fn injected(environment: &Environment) -> Result<()> {
         let acts = "document.querySelectorAll('.active-faults li').length === 1";
         lab_page.tab.wait(&format!("{name} acts"), acts, ACTIVE_FAULTS, TIMEOUT).await?;
         let drawn = format!("/{member}: [^.]*, {word}\\./.test({RING})");
-        lab_page.tab.wait(&format!("{name} is drawn at {member}"), &drawn, RING, TIMEOUT).await?;
+        lab_page
+            .tab
+            .wait(&format!("{name} is read out at {member}"), &drawn, RING, TIMEOUT)
+            .await?;
+        let notes = format!("document.querySelector('[data-place={member}] .facts').innerText");
+        let is_noted = format!("{notes}.includes('{word}')");
+        lab_page
+            .tab
+            .wait(&format!("{name} stands at {member}"), &is_noted, &notes, TIMEOUT)
+            .await?;
         if ends {
             lab_page.wait_for_process(member, "down").await?;
         }
@@ -151,7 +160,7 @@ async fn check_typed_amount(lab_page: &LabPage, member: &str, other: &str) -> Re
 }
 
 /// The ring's description as text.
-const RING: &str = "document.querySelector('#ring').getAttribute('aria-label')";
+const RING: &str = "document.querySelector('#ring').textContent";
 
 /// Waits until the story contains this text.
 async fn wait_for_story(lab_page: &LabPage, words: &str) -> Result<()> {

@@ -15,7 +15,7 @@ use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab::Lab;
-use crate::lab_page::TIMEOUT;
+use crate::lab_page::{TIMEOUT, open_controls};
 use crate::learner::{CARD, Input, Learner};
 
 /// The windows in which headline, task and picture must be in sight.
@@ -37,7 +37,7 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
     ensure_accessible(&tab, &axe, "on the start page").await?;
     let learner = Learner { tab: &tab, input: Input::Pointer };
     learner.activate("[data-way=first]").await?;
-    let mut seen = Vec::new();
+    let (mut seen, mut has_rare_moment) = (Vec::new(), false);
     let look = async |page: &'static str| {
         if !seen.contains(&page) {
             let task = if page == "end" { "#next" } else { ".lesson-acts button" };
@@ -65,13 +65,17 @@ pub(super) async fn lesson(environment: &Environment) -> Result<()> {
         }
         // The learner has said that a new leader takes over at once.
         let card = tab.text(CARD).await?;
+        has_rare_moment |= page == "moment" && card.contains("has won the election");
         let is_corrected = card.contains("was not right") && card.contains("No member is told");
         ensure!(page != "answer" || is_corrected, "read the reason of a wrong answer in: {card}");
         Ok(())
     };
     learner.take_lesson(look).await?;
     let moments = seen.iter().filter(|page| **page == "moment").count();
-    ensure!(moments == 3, "hold the picture three times: {seen:?}");
+    // The waiting write can time out. The moment of its success is then left out.
+    let expected = 3 + usize::from(has_rare_moment);
+    ensure!(moments == expected, "hold the picture {expected} times: {seen:?}");
+    open_controls(&tab).await?;
     wait_for(&tab, "[data-action][aria-disabled=false]").await?;
     let next = tab.text("window.isOld = true; document.querySelector('#next').hash").await?;
     learner.activate("#next").await?;
@@ -97,16 +101,18 @@ pub(super) async fn first_lesson(environment: &Environment) -> Result<()> {
     let progress = tempfile::tempdir().context("make a folder")?;
     let began = Instant::now();
     let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    tab.allow_slow_motion().await?;
+    tab.reload().await?;
+    wait_for(&tab, "[data-entry]").await?;
     let mut all_words = 0;
     let mut read = async |text: String| {
         let words = text.split_whitespace().count();
         all_words += words;
         tokio::time::sleep(Duration::from_secs_f64(words as f64 * 60.0 / WORDS_PER_MINUTE)).await;
     };
-    let top =
-        "[...document.querySelectorAll('h1, .lead, .ways')].map(part => part.innerText).join(' ')";
+    let top = "[...document.querySelectorAll('h1, .lead, .paths :is(h2, .sub)')].map(part => part.innerText).join(' ')";
     read(tab.text(top).await?).await;
-    tab.click_text("See it fail").await?;
+    tab.click_text("The leader dies").await?;
     let mut explained = None;
     let look = async |page: &'static str| {
         if explained.is_none() {
@@ -245,7 +251,8 @@ pub(super) async fn first_track(environment: &Environment) -> Result<()> {
 async fn take_track(tab: &Tab, input: Input, lab: &str) -> Result<()> {
     let (learner, began, mut lines) = (Learner { tab, input }, Instant::now(), BTreeSet::new());
     wait_for(tab, "[data-entry]").await?;
-    let count = tab.value("document.querySelector('.tracks ol').children.length").await?;
+    let count = "document.querySelectorAll('.paths > :first-child [data-entry]').length";
+    let count = tab.value(count).await?;
     learner.activate("[data-entry]").await?;
     learner.activate(".others [href*=scenario]").await?;
     for _ in 0..length(2, count.as_u64().context("count the lessons")?) {
@@ -253,9 +260,7 @@ async fn take_track(tab: &Tab, input: Input, lab: &str) -> Result<()> {
         let read = async |page| {
             lines.extend(tab.text(CARD).await?.lines().map(str::to_owned));
             if page == "task" {
-                learner.activate("#task[data-solved=false] summary").await?;
-                learner.activate("[data-lesson=solution][aria-disabled=false]").await?;
-                wait_for(tab, "#task[data-solved=true]").await?;
+                solve_task(&learner).await?;
             }
             Ok(())
         };
@@ -268,6 +273,85 @@ async fn take_track(tab: &Tab, input: Input, lab: &str) -> Result<()> {
     tab.ensure_no_console_errors()
 }
 
+/// Takes the lessons of the paths *How it fails* and *How it is recovered* on real processes, with
+/// slow motion. Each task is solved with *Show me*.
+pub(super) async fn paths(environment: &Environment) -> Result<()> {
+    let axe = axe_source(&environment.screenshots).await?;
+    let progress = tempfile::tempdir().context("make a folder")?;
+    let (lab, chromium, tab) = open_start_page(environment, progress.path()).await?;
+    tab.allow_slow_motion().await?;
+    tab.set_appearance(Appearance::LAPTOP).await?;
+    let (learner, course) =
+        (Learner { tab: &tab, input: Input::Pointer }, format!("{}/#course", lab.origin));
+    let (mut failed, mut slow_steps) = (Vec::new(), 0);
+    for title in ["How it fails", "How it is recovered"] {
+        let names = format!(
+            "[...[...document.querySelectorAll('.paths > *')].find(path => \
+             path.querySelector('h2').textContent === '{title}')\
+             .querySelectorAll('[data-entry]:not(:has(.entry-kind))')]\
+             .map(link => link.dataset.entry).join()"
+        );
+        wait_for(&tab, "[data-entry]").await?;
+        for name in tab.text(&names).await?.split(',').take(length(2, usize::MAX)) {
+            tab.open("about:blank").await?;
+            tab.open(&course).await?;
+            match take_on_real_processes(&learner, environment, &axe, name).await {
+                Ok(count) => {
+                    println!("        {name}: {count} steps of slow motion");
+                    slow_steps += count;
+                }
+                Err(error) => {
+                    println!("        {name}: failed to {error:#}");
+                    failed.push(name.to_owned());
+                }
+            }
+        }
+        tab.open(&course).await?;
+    }
+    ensure!(failed.is_empty(), "take the lessons {}", failed.join(", "));
+    ensure!(slow_steps > 0, "see an election in slow motion");
+    tab.ensure_no_console_errors()?;
+    chromium.close().await?;
+    lab.end().await
+}
+
+/// Begins and ends on the list of the course. Returns the number of steps of slow motion.
+async fn take_on_real_processes(
+    learner: &Learner<'_>,
+    environment: &Environment,
+    axe: &str,
+    name: &str,
+) -> Result<usize> {
+    let (tab, mut seen) = (learner.tab, Vec::new());
+    learner.choose_entry(&format!("[data-entry='{name}']")).await?;
+    let look = async |page: &'static str| {
+        if page == "moment" || page == "slow" && !seen.contains(&page) {
+            let picture = format!("path-{name}-{:02}-{page}", seen.len());
+            tab.screenshot(&environment.screenshots.join(format!("{picture}.png"))).await?;
+            ensure_accessible(tab, axe, &picture).await?;
+        }
+        seen.push(page);
+        if page == "task" {
+            solve_task(learner).await?;
+        }
+        let is_unanswered = "document.querySelector('[data-grade=\"not measured\"]') !== null";
+        ensure!(tab.value(is_unanswered).await? == false, "answer: {}", tab.text(CARD).await?);
+        Ok(())
+    };
+    learner.take_lesson(look).await?;
+    ensure!(seen.contains(&"moment"), "hold the picture: {seen:?}");
+    learner.activate(".course-button").await?;
+    wait_for(tab, &format!(".done [data-entry='{name}']")).await?;
+    Ok(seen.into_iter().filter(|page| *page == "slow").count())
+}
+
+/// Lets the lab solve the open task.
+async fn solve_task(learner: &Learner<'_>) -> Result<()> {
+    learner.activate("#task[data-solved=false] summary").await?;
+    learner.activate("[data-lesson=solution][aria-disabled=false]").await?;
+    wait_for(learner.tab, ".lab:not(.replaying) #task[data-solved=true]").await
+}
+
 /// Begins and ends on the start page.
 async fn take_repeat_and_leave(
     learner: &Learner<'_>,
@@ -275,7 +359,7 @@ async fn take_repeat_and_leave(
     look: impl AsyncFnMut(&'static str) -> Result<()>,
 ) -> Result<()> {
     let tab = learner.tab;
-    learner.activate(&format!("[data-entry='{name}']")).await?;
+    learner.choose_entry(&format!("[data-entry='{name}']")).await?;
     learner.take_lesson(look).await?;
     let untranslated = tab.text("[...window.raftlabMissing ?? []].join(' | ')").await?;
     learner.activate("#again").await?;

@@ -16,10 +16,10 @@ const REFUSED: &str = "document.querySelector('#refused').textContent";
 /// The text of the focused element.
 const FOCUS: &str = "document.activeElement.textContent.trim()";
 
-/// The smallest gap between two members' round buttons on the ring, in pixels.
+/// The smallest gap between two members' round buttons in the picture, in pixels.
 const MIN_GAP: &str = "(all => Math.min(...all.flatMap((a, n) => all.slice(n + 1).map(b => \
      Math.hypot(a.x - b.x, a.y - b.y) - a.width))))\
-     ([...document.querySelectorAll('.ring-member')].map(button => \
+     ([...document.querySelectorAll('.server > .face')].map(button => \
      button.getBoundingClientRect()))";
 
 /// Adds a learner, promotes it, transfers leadership to it and removes another member. The quorum
@@ -174,6 +174,7 @@ async fn check_appearance(
                           requestAnimationFrame(() => requestAnimationFrame(() => \
                           setTimeout(() => done(true), 300))))";
         lab_page.tab.value(two_frames).await?;
+        lab_page.tab.wait_until_still().await?;
         let picture = environment.screenshots.join(format!("members-{name}-{colours}.png"));
         lab_page.tab.screenshot(&picture).await?;
         let gap = lab_page.tab.number(MIN_GAP).await?;

@@ -2,6 +2,7 @@
 
 mod branches;
 mod by_hand;
+mod by_mouse;
 mod class;
 mod drill;
 mod faults;
@@ -53,6 +54,14 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("same_runs", |it| Box::pin(same_runs::same_runs(it, 10))),
     // A click kills the leader, another leader is shown, restart brings it back.
     ("crash", |it| Box::pin(faults::crash(it))),
+    // By mouse alone: a real election is seen step by step, and again from its mark.
+    ("by_mouse::election", |it| Box::pin(by_mouse::election(it))),
+    // By mouse alone: five members are split, and lose their quorum.
+    ("by_mouse::quorum", |it| Box::pin(by_mouse::quorum(it))),
+    // By mouse alone: a restore draws as lost exactly the keys that the check finds lost.
+    ("by_mouse::restore", |it| Box::pin(by_mouse::restore(it))),
+    // The first click on the start page kills a real process, and the page says so.
+    ("by_mouse::first_click", |it| Box::pin(by_mouse::first_click(it))),
     // German is complete, a browser's translation breaks nothing, words explain themselves.
     ("language", |it| Box::pin(language::language(it))),
     // A follower is paused and resumed with the keyboard alone.
@@ -141,6 +150,8 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("long::first_lesson", |it| Box::pin(lesson::first_lesson(it))),
     // The runs of the first track with their tasks, on both labs, by pointer and by keyboard.
     ("long::first_track", |it| Box::pin(lesson::first_track(it))),
+    // On real processes and with slow motion, the lessons of the second and third path are taken.
+    ("long::paths", |it| Box::pin(lesson::paths(it))),
     // Without a server, every lesson is taken, repeated and left by pointer.
     ("long::every_lesson::pointer", |it| Box::pin(lesson::every_lesson(it))),
     // The same in German with the keyboard alone.
@@ -151,6 +162,10 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("long::frames::real", |it| Box::pin(frames::frames(it))),
     // The same with five simulated members and 200 writes a second.
     ("long::frames::simulated", |it| Box::pin(frames::frames_simulated(it))),
+    // The same with nine real members and 1,000 writes a second.
+    ("long::frames::nine_members", |it| Box::pin(frames::frames_of_nine(it))),
+    // In that cluster, slow motion begins within 100 ms of a crash, and of a click on a mark.
+    ("long::frames::slow_motion", |it| Box::pin(frames::slow_motion(it))),
     // Files and addresses of a split vote, a partition and truncated entries open.
     ("long::shared", |it| Box::pin(shared::shared(it))),
     // A recording of real processes shows 20 moments as they were live.

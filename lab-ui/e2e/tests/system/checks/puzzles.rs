@@ -11,7 +11,7 @@ use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab::Lab;
-use crate::lab_page::TIMEOUT;
+use crate::lab_page::{TIMEOUT, face};
 use crate::learner::{Input, Learner};
 use crate::static_server::StaticServer;
 
@@ -33,11 +33,8 @@ const TIME_OF_CLICK: &str = "selector => new Promise(done => {
 
 /// Returns the selectors of the buttons that make a move, such as `cut m1-m3`.
 fn buttons(one: &str) -> Vec<String> {
-    let place = one.split_once(' ').map(|(_, place)| format!("button[data-do='open:{place}']"));
-    place
-        .into_iter()
-        .chain([format!("[data-do='move:{}']", one.replace([' ', '>'], "-"))])
-        .collect()
+    let place = one.split_once(' ').map(|(_, place)| face(place));
+    place.into_iter().chain([format!("[data-move='{}']", one.replace([' ', '>'], "-"))]).collect()
 }
 
 async fn wait_for_moves(tab: &Tab, count: usize) -> Result<()> {
@@ -45,6 +42,7 @@ async fn wait_for_moves(tab: &Tab, count: usize) -> Result<()> {
 }
 
 async fn play(player: &Learner<'_>, moves: &str) -> Result<()> {
+    wait_for_moves(player.tab, 0).await?;
     for (count, one) in (1..).zip(moves.split(", ")) {
         for button in buttons(one) {
             player.activate(&button).await?;
@@ -83,7 +81,7 @@ pub(super) async fn by_pointer(environment: &Environment) -> Result<()> {
     crash_the_leader(tab).await?;
     look(environment, tab, "home").await?;
     let player = Learner { tab, input: Input::Pointer };
-    player.activate(".doors [href*=P-01]").await?;
+    player.activate(".more [href='#puzzles']").await?;
     play(&player, "heal m2-m3").await?;
     tab.reload().await?;
     wait_for_moves(tab, 1).await?;
@@ -94,7 +92,8 @@ pub(super) async fn by_pointer(environment: &Environment) -> Result<()> {
     win(&player, "timeout m2, timeout m3").await?;
     look(environment, tab, "puzzle-won").await?;
     player.activate(".home").await?;
-    wait_for(tab, ".doors [href*=P-02]").await?;
+    player.activate(".more [href='#puzzles']").await?;
+    wait_for(tab, "[aria-current=true][href*=P-02]").await?;
     tab.ensure_no_console_errors()?;
     chromium.close().await?;
     lab.end().await
@@ -202,11 +201,11 @@ pub(super) async fn all_in_german(environment: &Environment) -> Result<()> {
         tab.open(&format!("{}?lang=de&{name}#puzzle={name}", site.url)).await?;
         let player = Learner { tab, input: Input::Pointer };
         for _ in 0..3 {
-            player.activate("[data-do='hint:']").await?;
+            player.activate("#hint").await?;
         }
         look(environment, tab, &name).await?;
         win(&player, &moves.join(", ")).await?;
-        player.activate("[data-do='why:']").await?;
+        player.activate("#explain").await?;
         look(environment, tab, &format!("{name}-won")).await?;
         missing += &tab.text(untranslated).await?;
     }
@@ -232,9 +231,9 @@ pub(super) async fn speed(environment: &Environment) -> Result<()> {
     for (name, moves) in solutions()? {
         tab.open(&format!("{}?{name}#puzzle={name}", site.url)).await?;
         wait_for_moves(tab, 0).await?;
-        for (count, one) in moves.iter().enumerate() {
+        for one in &moves {
             times[0].push(time_of(&buttons(one)).await?);
-            times[1].push(time_of(&[format!("[data-do='back:{count}']")]).await?);
+            times[1].push(time_of(&["#undo".to_owned()]).await?);
             times[0].push(time_of(&buttons(one)).await?);
         }
     }

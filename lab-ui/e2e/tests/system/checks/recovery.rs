@@ -3,12 +3,14 @@
 //!
 //! Error texts complete the sentence "failed to …".
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, ensure};
 
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::Appearance;
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT};
+use crate::lab_page::{LabPage, TIMEOUT, close_details, open_details};
 
 /// The commands of etcd's recovery guide that restore and start a member. They use the lab's
 /// variables. `N` stands for the member's number.
@@ -22,11 +24,14 @@ const START: &str = "raft-node --name mN --data-dir mN-new.etcd --listen-client-
 const TYPED: &str = "[...document.querySelectorAll('.typed')].map(line => line.dataset.state + ' ' + line.innerText)";
 
 /// The number of acknowledged writes that the page shows.
-const WRITES: &str = "Number([...document.querySelectorAll('.counters .row')].find(row => \
+pub(super) const WRITES: &str = "Number([...document.querySelectorAll('.counters .row')].find(row => \
      row.textContent.startsWith('Writes ack'))?.lastChild.textContent ?? 0)";
 
-/// The text below the three cards, about the lost writes.
+/// The text in the frame of the old cluster about the writes that are in no file.
 const LOST: &str = "(document.querySelector('#lost')?.innerText ?? '')";
+
+/// The text of the picture of a restore.
+const PICTURE: &str = "document.querySelector('#recovery')?.innerText";
 
 /// Takes a snapshot with its button, destroys two disks, and restores three members with typed
 /// commands. The restored members have new ids. The page lists the writes that were acknowledged
@@ -37,44 +42,56 @@ pub(super) async fn recovery(environment: &Environment) -> Result<()> {
     lab_page.start_workload().await?;
     wait_for_writes(&lab_page, 60.0).await?;
 
+    let mut ids = member_ids(&lab_page).await?;
     lab_page.select_member("m3").await?;
     lab_page.tab.click("#save-snapshot").await?;
-    // The ring stays until the user asks for the recovery view.
+    close_details(&lab_page.tab).await?;
+    // The cluster stays until the user asks for the picture of a restore.
     let has_switch = "document.querySelector('#stage:not(.recovering) [data-view]') !== null";
     lab_page.tab.wait("the recovery view is offered", has_switch, LOST, TIMEOUT).await?;
-    lab_page.tab.click("[data-view='Recovery']").await?;
-    let verified = "document.querySelector('#integrity')?.textContent === 'verified'";
+    lab_page.tab.click("[data-view='Restore']").await?;
+    let verified = "document.querySelector('.integrity')?.textContent === 'hash verified'";
     lab_page.tab.wait("the snapshot is verified", verified, LOST, TIMEOUT).await?;
     let more = lab_page.tab.number(WRITES).await? + 60.0;
     wait_for_writes(&lab_page, more).await?;
-    let any = "document.querySelector('#lost')?.dataset.any === 'true'";
+    let any = "document.querySelector('#lost.is-unsaved .key-list li') !== null";
     lab_page.tab.wait("newer writes are listed", any, LOST, TIMEOUT).await?;
 
     // Stop writes before the disks are destroyed, so that the surviving member has all writes.
     lab_page.tab.click("#workload").await?;
-    let holds = format!("{LOST}.includes('still holds them')");
-    lab_page.tab.wait("every running member holds all newer writes", &holds, LOST, TIMEOUT).await?;
+    let logs = "[...document.querySelectorAll('#members tr[data-member]')]\
+                .map(row => row.cells[5].textContent)";
+    let holds = format!("new Set({logs}).size === 1 && {LOST}.includes('still has newer data')");
+    lab_page.tab.wait("every running member holds all newer writes", &holds, logs, TIMEOUT).await?;
     lab_page.tab.click("[data-view='Cluster']").await?;
     for member in ["m1", "m2"] {
         lab_page.act_on_member(member, "Crash").await?;
         lab_page.wait_for_process(member, "down").await?;
         lab_page.act_on_member(member, "Wipe disk").await?;
         lab_page.tab.click_named("Wipe it").await?;
-        lab_page.tab.click("[data-view='Recovery']").await?;
-        wait_for_member(&lab_page, "old-cluster", member, "disk destroyed").await?;
+        lab_page.tab.click("[data-view='Restore']").await?;
+        wait_for_member(&lab_page, "old-cluster", member, ".is-no-disk").await?;
         lab_page.tab.click("[data-view='Cluster']").await?;
     }
-    lab_page.tab.click("[data-view='Recovery']").await?;
-    let holds = format!("{LOST}.includes('m3 still holds them')");
+    lab_page.tab.click("[data-view='Restore']").await?;
+    let holds = format!("{LOST}.includes('m3 still has newer data than any file')");
     lab_page.tab.wait("the survivor is named", &holds, LOST, TIMEOUT).await?;
-    let drawn = "document.querySelectorAll('#survivors li, #restored-moment').length === 2";
-    lab_page.tab.wait("its log and the file's moment are drawn", drawn, LOST, TIMEOUT).await?;
+    let events =
+        "[...document.querySelectorAll('.time-line .event')].map(it => it.textContent).join()";
+    let drawn = format!(
+        "/revision \\d+/.test(document.querySelector('#old-cluster [data-place=m3]').innerText) && \
+         {events} === 'snapshot.db,disks lost'"
+    );
+    lab_page
+        .tab
+        .wait("its revision and the file's moment are drawn", &drawn, PICTURE, TIMEOUT)
+        .await?;
     check_appearance(&lab_page, environment, &axe, "recovery-survivor").await?;
 
     lab_page.tab.click("[data-view='Cluster']").await?;
     lab_page.act_on_member("m3", "Crash").await?;
     lab_page.wait_for_process("m3", "down").await?;
-    lab_page.tab.click("[data-view='Recovery']").await?;
+    lab_page.tab.click("[data-view='Restore']").await?;
     run_in_terminal(&lab_page, "raft-ctl snapshot status snapshot.db -w table", "done").await?;
     for number in ["1", "2", "3"] {
         let typed =
@@ -86,16 +103,17 @@ pub(super) async fn recovery(environment: &Environment) -> Result<()> {
         run_in_terminal(&lab_page, &typed, "done").await?;
     }
     for member in ["m1", "m2", "m3"] {
-        wait_for_member(&lab_page, "new-cluster", member, "").await?;
+        wait_for_member(&lab_page, "new-cluster", member, ":is(.is-leader, .is-follower)").await?;
     }
-    let lost = format!("{LOST}.includes('and lost')");
+    let lost = format!("{LOST}.includes('acknowledged writes are lost')");
     lab_page.tab.wait("the lost writes are listed", &lost, LOST, TIMEOUT).await?;
-    // The page shows the ids of two clusters and of three members in each.
-    let badges = "[...document.querySelectorAll('#recovery .badge')].map(badge => badge.title)";
-    let different = format!("new Set({badges}).size === 8");
-    let all = format!("{badges}.join(' ')");
-    lab_page.tab.wait("both clusters and all members differ", &different, &all, TIMEOUT).await?;
     lab_page.wait_for_roles(1, 2).await?;
+    // The picture has the ids of two clusters, and the inspector those of three members in each.
+    let badges = "[...document.querySelectorAll('#recovery .badge')].map(badge => badge.title)";
+    ids.extend(serde_json::from_value::<Vec<String>>(lab_page.tab.value(badges).await?)?);
+    ids.extend(member_ids(&lab_page).await?);
+    close_details(&lab_page.tab).await?;
+    ensure!(ids.len() == 8, "see that both clusters and all members differ: {ids:?}");
     lab_page.start_workload().await?;
     let more = lab_page.tab.number(WRITES).await? + 20.0;
     wait_for_writes(&lab_page, more).await?;
@@ -104,13 +122,26 @@ pub(super) async fn recovery(environment: &Environment) -> Result<()> {
     lab_page.end().await
 }
 
+/// Opens the inspector, and reads the ids of the three members in it.
+async fn member_ids(lab_page: &LabPage) -> Result<BTreeSet<String>> {
+    open_details(&lab_page.tab).await?;
+    let mut ids = BTreeSet::new();
+    for member in ["m1", "m2", "m3"] {
+        lab_page.select_member(member).await?;
+        let badge = format!("document.querySelector('#inspector[aria-label^={member}] .badge')");
+        let is_shown = format!("{badge} !== null");
+        lab_page.tab.wait(&format!("{member} has an id"), &is_shown, "''", TIMEOUT).await?;
+        ids.insert(lab_page.tab.text(&format!("{badge}.title")).await?);
+    }
+    Ok(ids)
+}
+
 /// Damages the snapshot. The page shows the damage, and the snapshot cannot be restored.
 async fn check_damaged_snapshot(lab_page: &LabPage) -> Result<()> {
     run_in_terminal(lab_page, "bash -c ls", "refused").await?;
     lab_page.tab.click_named("Damage").await?;
-    let damaged = "document.querySelector('#integrity')?.textContent === 'damaged'";
-    let seen = "document.querySelector('#snapshot-file')?.innerText";
-    lab_page.tab.wait("the damage is seen", damaged, seen, TIMEOUT).await?;
+    let damaged = "document.querySelector('.integrity')?.textContent === 'damaged'";
+    lab_page.tab.wait("the damage is seen", damaged, PICTURE, TIMEOUT).await?;
     let typed = "raft-ctl snapshot restore snapshot.db --name m9 --data-dir aside.etcd \
                  --initial-cluster m9=$M9_PEER --initial-advertise-peer-urls $M9_PEER";
     run_in_terminal(lab_page, typed, "failed").await
@@ -143,7 +174,7 @@ pub(super) async fn paste(environment: &Environment) -> Result<()> {
 }
 
 /// Waits until the page shows at least this number of acknowledged writes.
-async fn wait_for_writes(lab_page: &LabPage, wanted: f64) -> Result<()> {
+pub(super) async fn wait_for_writes(lab_page: &LabPage, wanted: f64) -> Result<()> {
     let condition = format!("{WRITES} >= {wanted}");
     let what = format!("{wanted} writes are acknowledged");
     lab_page.tab.wait(&what, &condition, WRITES, TIMEOUT).await?;
@@ -166,22 +197,20 @@ pub(super) async fn run_in_terminal(lab_page: &LabPage, line: &str, end: &str) -
     Ok(())
 }
 
-/// Waits until a member of one of the two clusters is shown in this state. An empty text means that
-/// the member runs.
+/// Waits until the frame of a cluster has a member once, and with the classes in the selector `wanted`.
 async fn wait_for_member(
     lab_page: &LabPage,
     cluster: &str,
     member: &str,
     wanted: &str,
 ) -> Result<()> {
-    let what =
-        format!("document.querySelector(\"#{cluster} [data-member='{member}']\")?.dataset.what");
-    let condition = match wanted {
-        "" => format!("['restored', 'leads'].includes({what})"),
-        wanted => format!("{what} === '{wanted}'"),
-    };
-    let name = format!("{member} of the {cluster} is shown: {wanted}");
-    lab_page.tab.wait(&name, &condition, &what, TIMEOUT).await?;
+    let condition = format!(
+        "[...document.querySelectorAll('#{cluster} .server')].filter(server => \
+         server.querySelector('.face').textContent === '{member}')\
+         .map(server => server.matches('{wanted}')).join() === 'true'"
+    );
+    let name = format!("{member} of the {cluster} is shown as `{wanted}`");
+    lab_page.tab.wait(&name, &condition, PICTURE, TIMEOUT).await?;
     Ok(())
 }
 

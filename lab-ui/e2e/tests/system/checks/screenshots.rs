@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::Appearance;
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT};
+use crate::lab_page::{LabPage, TIMEOUT, close_drawers, open_controls};
 
 /// The name of each screenshot, and the window's settings.
 const SCREENSHOTS: [(&str, Appearance); 5] = [
@@ -29,28 +29,35 @@ const SCREENSHOTS: [(&str, Appearance); 5] = [
 /// The duration of the workload before and after the fault.
 const LOAD_DURATION: Duration = Duration::from_secs(4);
 
-/// For each window of [`SCREENSHOTS`]: takes a screenshot, runs the accessibility checker, and
-/// checks that the page is not wider than the window. Then crashes a member and takes more
-/// screenshots.
+/// For each window of [`SCREENSHOTS`], with closed and with open drawers: takes a screenshot, runs the
+/// accessibility checker, and checks that the page is not wider than the window. Then crashes a member
+/// and takes more screenshots.
 pub(super) async fn screenshots(environment: &Environment) -> Result<()> {
     let axe = axe_source(&environment.screenshots).await?;
     let lab_page = LabPage::open(environment, &[]).await?;
     let mut found = Vec::new();
-    for (name, appearance) in SCREENSHOTS {
-        lab_page.tab.set_appearance(appearance).await?;
-        wait_for_frames(&lab_page).await?;
-        lab_page.tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
-        found.extend(ensure_fits_window(&lab_page, name).await.err());
-        let when = format!("in screenshot `{name}`");
-        found.extend(ensure_accessible(&lab_page.tab, &axe, &when).await.err());
+    for ending in ["", "-drawers"] {
+        if !ending.is_empty() {
+            open_controls(&lab_page.tab).await?;
+            lab_page.show_links().await?;
+        }
+        for (name, appearance) in SCREENSHOTS {
+            let name = format!("{name}{ending}");
+            lab_page.tab.set_appearance(appearance).await?;
+            wait_for_frames(&lab_page).await?;
+            lab_page.tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
+            found.extend(ensure_fits_window(&lab_page, &name).await.err());
+            let when = format!("in screenshot `{name}`");
+            found.extend(ensure_accessible(&lab_page.tab, &axe, &when).await.err());
+        }
+        lab_page.tab.set_appearance(Appearance::DESKTOP).await?;
     }
-    lab_page.tab.set_appearance(Appearance::DESKTOP).await?;
     lab_page.start_workload().await?;
     tokio::time::sleep(LOAD_DURATION).await;
     let old = lab_page.leader().await?;
     lab_page.act_on_member(&old, "Crash").await?;
     lab_page.wait_for_other_leader(&old).await?;
-    lab_page.select_member(&old).await?;
+    close_drawers(&lab_page.tab).await?;
     tokio::time::sleep(LOAD_DURATION).await;
     for (name, appearance) in [
         ("broken-light", Appearance::DESKTOP),
@@ -74,7 +81,7 @@ async fn wait_for_frames(lab_page: &LabPage) -> Result<()> {
     let two_frames = "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => \
                  setTimeout(() => done(true), 300))))";
     lab_page.tab.value(two_frames).await.context("wait for two frames")?;
-    Ok(())
+    lab_page.tab.wait_until_still().await
 }
 
 /// Fails if the page is wider than its window, and names the elements that stick out.

@@ -15,7 +15,7 @@ use super::time::{drag, press_key, take_pictures};
 use crate::accessible::axe_source;
 use crate::browser::Tab;
 use crate::environment::Environment;
-use crate::lab_page::TIMEOUT;
+use crate::lab_page::{TIMEOUT, open_controls};
 
 /// A moment that was shared.
 struct Shared {
@@ -159,7 +159,8 @@ pub(super) fn picture() -> String {
     format!(
         "[document.querySelector('#stage').dataset.eventMicros, {PAGE_STATE}, \
          document.querySelector('.counters').textContent, \
-         ...[...document.querySelectorAll('canvas')].map(canvas => canvas.ariaLabel)].join('\\n')"
+         ...['#ring', '.slots'].map(part => document.querySelector(part)?.textContent), \
+         document.querySelector('#tape').ariaLabel].join('\\n')"
     )
 }
 
@@ -187,6 +188,7 @@ pub(super) async fn run_until(tab: &Tab, what: &str, condition: &str) -> Result<
 
 /// Selects a member, and clicks an action.
 pub(super) async fn act_on(tab: &Tab, member: &str, action: &str) -> Result<()> {
+    open_controls(tab).await?;
     tab.click(&format!(".chips [data-member='{member}']")).await?;
     tab.click(&format!("button[data-action='{action}']")).await
 }

@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab_page::TIMEOUT;
+use crate::learner::{Input, Learner};
 use crate::static_server::StaticServer;
 
 /// The leader in the page's table, or an empty text.
@@ -62,11 +63,11 @@ pub(super) async fn simulated(environment: &Environment) -> Result<()> {
     let kind = tab.text("document.querySelector('#kind').textContent").await?;
     anyhow::ensure!(kind == "simulated", "see that the lab is simulated, not `{kind}`");
     let old = tab.text(LEADER).await?;
-    tab.click(&format!("#ring-box button[data-member=\"{old}\"]")).await?;
-    tab.click("button[data-action=\"Crash\"]").await?;
+    let user = Learner { tab, input: Input::Pointer };
+    user.make_move(&old, &format!("Crash {old}")).await?;
     let other = format!("!['', '{old}'].includes({LEADER})");
     tab.wait("another member leads", &other, TEXT, TIMEOUT).await?;
-    tab.click("button[data-action=\"Restart\"]").await?;
+    user.make_move(&old, &format!("Restart {old}")).await?;
     let all_up = "[...document.querySelectorAll('#members tr[data-member]')]\
          .every(row => row.cells[3].textContent.startsWith('up'))";
     tab.wait("all members run again", all_up, TEXT, TIMEOUT).await?;

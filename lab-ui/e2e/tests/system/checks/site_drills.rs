@@ -13,7 +13,8 @@ use super::time::{press_key, take_pictures};
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::Tab;
 use crate::environment::Environment;
-use crate::lab_page::TIMEOUT;
+use crate::lab_page::{TIMEOUT, open_controls};
+use crate::learner::{Input, Learner};
 
 /// The runs that need real processes.
 const NOT_SIMULATED: &str = include_str!("../../../../../scenarios/not-simulated.txt");
@@ -88,7 +89,8 @@ pub(super) async fn scenarios(environment: &Environment) -> Result<()> {
 
 /// Chooses a scenario from the list, and returns its file.
 async fn choose(tab: &Tab, name: &str) -> Result<Value> {
-    click_when_shown(tab, &format!("a[href$='#scenario={name}']")).await?;
+    let link = format!("a[href$='#scenario={name}']");
+    Learner { tab, input: Input::Pointer }.choose_entry(&link).await?;
     wait_for(tab, "#again, .lesson").await?;
     let file = format!("fetch('scenarios/{name}.json').then(answer => answer.json())");
     Ok(tab.value(&file).await?["scenario"].take())
@@ -144,8 +146,11 @@ async fn finish(tab: &Tab, expected: &str) -> Result<String> {
 
 /// Does an action of a scenario file.
 async fn perform(tab: &Tab, action: &str) -> Result<()> {
+    if let Some(line) = action.strip_prefix("type ") {
+        return type_line(tab, line).await;
+    }
+    open_controls(tab).await?;
     let (button, target) = match action.split_once(' ') {
-        Some(("type", line)) => return type_line(tab, line).await,
         Some(("undo", "faults")) => return tab.click_named("Undo all faults").await,
         Some(("backups", "every 1s keep 10")) => return tab.click_named("1 s").await,
         Some(("stop", target)) => ("Crash", target),

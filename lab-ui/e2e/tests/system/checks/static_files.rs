@@ -11,7 +11,7 @@ use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
-use crate::lab_page::TIMEOUT;
+use crate::lab_page::{TIMEOUT, face, move_button};
 use crate::static_server::StaticServer;
 
 /// A chapter with a lab.
@@ -29,8 +29,11 @@ pub(super) async fn chapter(environment: &Environment) -> Result<()> {
     let site = Site::open(environment).await?;
     let tab = &site.tab;
     let old = start_chapter_lab(tab, &site.url).await?;
-    for button in [format!(".chip[data-member={old}]"), "[data-action=Crash]".to_owned()] {
-        tab.value(&in_frame(&format!("document.querySelector('{button}').click()"))).await?;
+    for selector in [face(&old), move_button(&format!("Crash {old}"))] {
+        let button = in_frame(&format!("document.querySelector({selector:?})"));
+        let is_shown = format!("{button}?.checkVisibility() === true");
+        tab.wait(&format!("`{selector}` is shown"), &is_shown, &in_frame(TEXT), TIMEOUT).await?;
+        tab.value(&format!("{button}.click()")).await?;
     }
     let other = in_frame(&format!("!['', '{old}'].includes({LEADER})"));
     tab.wait("another member leads", &other, &in_frame(TEXT), TIMEOUT).await?;

@@ -8,10 +8,12 @@ use anyhow::{Result, ensure};
 
 use super::replayed::PAGE_STATE;
 use super::simulated::{LEADER, Site, TEXT};
+use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Tab};
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT};
+use crate::lab_page::{LabPage, TIMEOUT, close_drawers, face, open_controls};
+use crate::learner::{Input, Learner};
 
 /// The shown time in seconds.
 pub(super) const SHOWN_SECONDS: &str = "(parts => parts.length > 1 ? parts[0] * 60 + parts[1] : parts[0])\
@@ -120,14 +122,16 @@ async fn go_back(tab: &Tab, environment: &Environment, name: &str) -> Result<()>
     let axe = axe_source(&environment.screenshots).await?;
     let on = "document.querySelector('#workload').checked";
     if tab.value(on).await? == serde_json::Value::Bool(true) {
+        open_controls(tab).await?;
         tab.click("#workload").await?;
+        close_drawers(tab).await?;
     }
     let before = unchanged_state(tab).await?;
     let at_seconds = tab.number(SHOWN_SECONDS).await?;
     let old = tab.text(LEADER).await?;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    tab.click(&format!("#ring-box button[data-member=\"{old}\"]")).await?;
-    tab.click("button[data-action=\"Crash\"]").await?;
+    let user = Learner { tab, input: Input::Pointer };
+    user.make_move(&old, &format!("Crash {old}")).await?;
     let other = format!("!['', '{old}'].includes({LEADER})");
     tab.wait("another member leads", &other, TEXT, TIMEOUT).await?;
     let new = tab.text(LEADER).await?;
@@ -144,6 +148,9 @@ async fn go_back(tab: &Tab, environment: &Environment, name: &str) -> Result<()>
     tab.wait(&what, &as_before, PAGE_STATE, TIMEOUT).await?;
     let disabled = "document.querySelector('[data-action=Crash]').ariaDisabled === 'true'";
     ensure!(tab.value(disabled).await? == true, "see that the past cannot be changed");
+    user.activate(&face(&old)).await?;
+    wait_for(tab, ".possible:not(:has(button)) p").await?;
+    tab.press_key("Escape").await?;
     take_pictures(tab, environment, &axe, &format!("past-{name}")).await?;
     ensure!(tab.text(PAGE_STATE).await? == before, "see that the past stays as it is");
 

@@ -9,7 +9,7 @@ use super::simulated::{LEADER, Site};
 use super::time::{drag, take_pictures};
 use crate::accessible::axe_source;
 use crate::environment::Environment;
-use crate::lab_page::TIMEOUT;
+use crate::lab_page::{TIMEOUT, open_controls};
 
 /// Adds a twin without check-quorum, and isolates the leader. It steps down only in the first
 /// cluster. An earlier moment, and a branch from it, show no difference.
@@ -17,6 +17,7 @@ pub(super) async fn twins(environment: &Environment) -> Result<()> {
     let site = Site::open_address(environment, "seed=7&at=2000000").await?;
     let tab = &site.tab;
     wait_for_text(tab, "#pause", "Go on").await?;
+    open_controls(tab).await?;
     tab.click("#twin-choices summary").await?;
     tab.click("[data-twin='check-quorum:off']").await?;
     wait_for_text(tab, ".twin-name.second", "check-quorum: off").await?;

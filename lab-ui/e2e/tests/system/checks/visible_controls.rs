@@ -7,15 +7,39 @@ use anyhow::{Result, ensure};
 use crate::browser::Appearance;
 use crate::checks::injected::inject;
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT};
+use crate::lab_page::{LabPage, TIMEOUT, close_drawers, face, open_controls, open_details};
 
 /// Sizes of the page inside the browser's window: on a screen of 1440x900, and on one of 1366x768
 /// with the page zoomed out.
 const SIZES: [(i64, i64); 2] = [(1440, 789), (1280, 720)];
 
+/// A function that returns why an element is not completely visible, or else an empty text.
+///
+/// It checks the middle and the corners: the topmost element there must be this element or a part of
+/// it. The labels in the picture let the pointer through, so they take it during the check.
+pub(super) const REASON_HIDDEN: &str = "element => {
+    if (!element) return 'is not on the page';
+    const { left, right, top, bottom, width, height } = element.getBoundingClientRect();
+    if (!width || !height) return 'has no size';
+    if (left < 0 || top < 0 || right > innerWidth || bottom > innerHeight)
+        return `is outside the window: ${[left, top, right, bottom].map(Math.round)}`;
+    const inset = getComputedStyle(element).borderRadius === '50%' ? width / 5 : 6;
+    const corners = [left + inset, right - inset].flatMap(x => [[x, top + inset], [x, bottom - inset]]);
+    const labels = new CSSStyleSheet();
+    labels.replaceSync('.arena :is(.caption, .facts > *) { pointer-events: auto !important; }');
+    document.adoptedStyleSheets.push(labels);
+    const found = [[(left + right) / 2, (top + bottom) / 2], ...corners]
+        .map(([x, y]) => [x, y, document.elementFromPoint(x, y)]);
+    document.adoptedStyleSheets.pop();
+    const [x, y, there] = found.find(([, , there]) => !element.contains(there)) ?? [];
+    return x === undefined ? '' : `is covered at ${Math.round(x)},${Math.round(y)} \
+by ${there?.tagName}.${there?.className}: ${there?.textContent.slice(0, 40)}`;
+}";
+
 /// Checks that some controls are inside the window and not covered: the card that says what to do
-/// next, the counters, the buttons that break a member, and after *Partition* the button *Split*. The lab has
-/// five members. The window has each of the sizes, in light and in dark colours.
+/// next, each member with its moves, and the ways to the drawers. In the drawers: the counters, the
+/// buttons that break a member, and after *Partition* the button *Split*. The lab has five members.
+/// The window has each of the sizes, in light and in dark colours.
 pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open_page(environment, &["--members", "5"]).await?;
     lab_page.wait_for_roles(1, 4).await?;
@@ -29,18 +53,29 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
                 .set_appearance(Appearance { width, height, dark, ..Appearance::DESKTOP })
                 .await?;
             let mut check = async |when: &str, selector: &str| {
+                lab_page.tab.wait_until_still().await?;
                 let problem = lab_page.tab.text(&reason_hidden(selector)).await?;
                 if !problem.is_empty() {
                     hidden.push(format!("{name}, {when}: `{selector}` {problem}"));
                 }
                 anyhow::Ok(())
             };
-            check("at first", ".now").await?;
-            check("at first", "[data-action='Crash']").await?;
-            check("at first", "[data-action='Partition']").await?;
-            check("at first", "[data-action='Stop in order']").await?;
-            check("at first", ".counters").await?;
+            for selector in [".now", "#open-controls", "#undo-faults", ".drawer-button"] {
+                check("at first", selector).await?;
+            }
             lab_page.tab.screenshot(&environment.screenshots.join(format!("{name}.png"))).await?;
+            for member in ["m1", "m2", "m3", "m4", "m5"] {
+                check("at first", &face(member)).await?;
+                lab_page.tab.click(&face(member)).await?;
+                check("in a member's menu", ".possible").await?;
+                lab_page.tab.press_key("Escape").await?;
+            }
+            open_controls(&lab_page.tab).await?;
+            open_details(&lab_page.tab).await?;
+            for action in ["Crash", "Partition", "Stop in order"] {
+                check("in the drawers", &format!("[data-action='{action}']")).await?;
+            }
+            check("in the drawers", ".counters").await?;
             lab_page.tab.click("[data-action='Partition']").await?;
             let open = "document.querySelector('#split') !== null";
             lab_page.tab.wait("the editor of partitions is open", open, "''", TIMEOUT).await?;
@@ -51,12 +86,14 @@ pub(super) async fn visible_controls(environment: &Environment) -> Result<()> {
             lab_page.tab.click_named("Cancel").await?;
             let closed = "document.querySelector('#split') === null";
             lab_page.tab.wait("the editor of partitions is closed", closed, "''", TIMEOUT).await?;
+            close_drawers(&lab_page.tab).await?;
         }
     }
     lab_page
         .tab
         .set_appearance(Appearance { width: 1440, height: 900, ..Appearance::DESKTOP })
         .await?;
+    open_controls(&lab_page.tab).await?;
     lab_page.tab.click_named("Write").await?;
     let answered = "document.querySelector('.result') !== null";
     lab_page.tab.wait("the write is listed", answered, "''", TIMEOUT).await?;
@@ -93,21 +130,6 @@ pub(super) async fn headline(environment: &Environment) -> Result<()> {
 
 /// Returns an expression for the reason why an element is not completely visible. The reason is an
 /// empty text if the element is completely visible.
-///
-/// The expression checks the middle and the corners: the topmost element there must be this element
-/// or a part of it.
 pub(super) fn reason_hidden(selector: &str) -> String {
-    format!(
-        "(element => {{ if (!element) return 'is not on the page'; \
-         const {{ left, right, top, bottom, width, height }} = element.getBoundingClientRect(); \
-         if (!width || !height) return 'has no size'; \
-         if (left < 0 || top < 0 || right > innerWidth || bottom > innerHeight) \
-         return `is outside the window: ${{[left, top, right, bottom].map(Math.round)}}`; \
-         const points = [[(left + right) / 2, (top + bottom) / 2], [left + 6, top + 6], \
-         [right - 6, top + 6], [left + 6, bottom - 6], [right - 6, bottom - 6]]; \
-         for (const [x, y] of points) {{ const there = document.elementFromPoint(x, y); \
-         if (!element.contains(there)) return `is covered at ${{Math.round(x)}},${{Math.round(y)}} \
-         by ${{there?.tagName}}.${{there?.className}}`; }} return ''; }})\
-         (document.querySelector(\"{selector}\"))"
-    )
+    format!("({REASON_HIDDEN})(document.querySelector({selector:?}))")
 }

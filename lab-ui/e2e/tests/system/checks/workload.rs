@@ -97,15 +97,15 @@ fn pauses_millis(events: &[Value]) -> Result<Vec<f64>> {
 pub(super) async fn accounting(environment: &Environment) -> Result<()> {
     let lab_page = LabPage::open(environment, &[]).await?;
     lab_page.start_workload().await?;
-    let ring = "document.querySelector('#ring').dataset";
-    let enough = format!("{ring}.sent > 100 && {ring}.drawn > 0");
-    lab_page.tab.wait("messages are drawn", &enough, &format!("{ring}.sent"), TIMEOUT).await?;
+    let tape = "document.querySelector('#tape').dataset";
+    let enough = format!("{tape}.sent > 100 && {tape}.drawn > 0");
+    lab_page.tab.wait("messages are drawn", &enough, &format!("{tape}.sent"), TIMEOUT).await?;
     // Read all five numbers in one evaluation, so that they belong to the same moment.
     let counts = lab_page
         .tab
         .value(
             "(canvas => ['drawn', 'counted', 'unsent', 'lost', 'sent'].map(name => \
-             Number(canvas.dataset[name])))(document.querySelector('#ring'))",
+             Number(canvas.dataset[name])))(document.querySelector('#tape'))",
         )
         .await?;
     let counts: Vec<u64> =
