@@ -34,8 +34,13 @@ const UNUSED_FEATURES: &str = "--disable-features=InitialWebUI,PreloadTopChromeW
     WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess";
 
 /// Gives the page about 15 frames a second, as on a slow device: without a GPU, 60 need a whole
-/// core. The long checks, which measure times, get all frames.
+/// core. The dots and timers of the picture would ask for each frame, so they do not glide. The long
+/// checks, which measure times, get all frames.
 const FEW_FRAMES: &str = "{
+    const still = new CSSStyleSheet();
+    still.replaceSync(`.letter.is-passing { animation-play-state: paused !important; }
+        .timer circle { transition: none !important; }`);
+    document.adoptedStyleSheets.push(still);
     const [request, cancelled] = [requestAnimationFrame.bind(window), new Set()];
     window.requestBrowserFrame = request;
     window.cancelAnimationFrame = id => cancelled.add(id);

@@ -115,8 +115,9 @@ pub(super) async fn quorum(environment: &Environment) -> Result<()> {
     let old = lab_page.leader().await?;
     user.write_order(1, &old).await?;
     user.make_move(&old, &format!("Cut all links of {old}")).await?;
-    user.read(".caption.of-side", "1 of 5: no majority").await?;
     user.end_slow_motion().await?;
+    user.tab().wait_until_still().await?;
+    user.read(".caption.of-side", "1 of 5: no majority").await?;
     let new = lab_page.wait_for_other_leader(&old).await?;
     let others = ["m1", "m2", "m3", "m4", "m5"].into_iter();
     let others = Vec::from_iter(others.filter(|member| *member != old && *member != new));
