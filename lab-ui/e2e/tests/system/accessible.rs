@@ -51,6 +51,8 @@ async fn download(file: &Path) -> Result<()> {
 /// Runs axe-core in a page. Fails if there is any violation.
 pub(crate) async fn ensure_accessible(tab: &Tab, axe: &str, when: &str) -> Result<()> {
     tab.value(&format!("(() => {{ {axe}; return true; }})()")).await.context("load axe-core")?;
+    // A thing that fades in has too little contrast on its way.
+    tab.wait_until_still().await?;
     let found = tab
         .text(
             "axe.run(document, { resultTypes: ['violations'] }).then(result => \

@@ -132,6 +132,7 @@ pub(super) async fn shared(environment: &Environment) -> Result<()> {
 /// Touches the middle of an element.
 async fn touch(tab: &Tab, selector: &str) -> Result<()> {
     wait_for(tab, selector).await?;
+    tab.wait_until_still().await?;
     let middle = "it => { it.scrollIntoView({ block: 'center' }); const box = it.getBoundingClientRect(); \
         return { x: box.x + box.width / 2, y: box.y + box.height / 2 }; }";
     let point = tab.value(&format!("({middle})(document.querySelector({selector:?}))")).await?;
