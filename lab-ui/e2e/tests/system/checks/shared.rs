@@ -159,7 +159,7 @@ pub(super) fn picture() -> String {
     format!(
         "[document.querySelector('#stage').dataset.eventMicros, {PAGE_STATE}, \
          document.querySelector('.counters').textContent, \
-         ...['#ring', '.slots'].map(part => document.querySelector(part)?.textContent), \
+         document.querySelector('#ring').textContent, \
          document.querySelector('#tape').ariaLabel].join('\\n')"
     )
 }
