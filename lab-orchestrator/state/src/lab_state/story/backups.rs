@@ -4,7 +4,7 @@ use super::wording::format_duration;
 use super::{Kind, Story, Tone};
 use crate::LabState;
 use crate::lab_state::backups::LossWindow;
-use lab_protocol::{Backup, BackupVerdict, MemberNo, Process};
+use lab_protocol::{Backup, BackupVerdict, Integrity, MemberNo, Process, SnapshotFile};
 
 impl Story {
     /// Adds the line for a backup that was taken or failed.
@@ -58,10 +58,9 @@ pub(super) fn is_last_disk(state: &LabState, member: MemberNo) -> bool {
 
 /// Returns the line for the loss of the last disk with data. It names the last good backup, and the
 /// number of changes that the backup does not have.
-pub(super) fn loss_text(window: &LossWindow<'_>) -> String {
+pub(super) fn loss_text(window: &LossWindow<'_>, snapshots: &[SnapshotFile]) -> String {
     let LossWindow { last_good: Some(last), micros: Some(micros), changes } = window else {
-        return "Everything is lost: no member's disk has data, and there is no good backup."
-            .to_owned();
+        return text_without_backups(snapshots);
     };
     let changes = match changes {
         None | Some(0) => "no acknowledged change came after it".to_owned(),
@@ -77,4 +76,42 @@ pub(super) fn loss_text(window: &LossWindow<'_>) -> String {
         last.revision,
         format_duration(*micros)
     )
+}
+
+/// Returns that line if the lab takes no backups itself. It names the newest usable snapshot.
+fn text_without_backups(snapshots: &[SnapshotFile]) -> String {
+    let usable = snapshots.iter().filter(|file| !matches!(file.integrity, Integrity::Damaged(_)));
+    match usable.max_by_key(|file| file.revision) {
+        Some(SnapshotFile { name, revision, .. }) => {
+            format!(
+                "No member's disk has data. The newest snapshot is {name}, up to revision {revision}."
+            )
+        }
+        None => {
+            "Everything is lost: no member's disk has data, and there is no good backup.".into()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_that_was_taken_by_hand_counts_unless_it_is_damaged() {
+        let file = |name: &str, revision, integrity| SnapshotFile {
+            name: name.into(),
+            bytes: 1,
+            integrity,
+            hash: 1,
+            revision,
+            keys: 1,
+        };
+        let files = [
+            file("b.db", 9, Integrity::Damaged(String::new())),
+            file("a.db", 4, Integrity::Verified),
+        ];
+        assert!(text_without_backups(&files[..1]).starts_with("Everything is lost"));
+        assert!(text_without_backups(&files).ends_with("is a.db, up to revision 4."));
+    }
 }

@@ -91,7 +91,11 @@ impl Story {
                     self.add_line(at_micros, Tone::Fault, text);
                     if backups::is_last_disk(state, member) {
                         let window = state.backups.loss_window(at_micros);
-                        self.add_line(at_micros, Tone::Fault, backups::loss_text(&window));
+                        self.add_line(
+                            at_micros,
+                            Tone::Fault,
+                            backups::loss_text(&window, &state.snapshots),
+                        );
                     }
                     return;
                 }
