@@ -24,7 +24,7 @@ pub(crate) use testkit::TIMEOUT;
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab::Lab;
-use crate::learner::{Input, Learner};
+use crate::learner::{Input, Learner, face};
 
 /// The members in the page's table: name, role, process (up, paused, down, planned).
 const MEMBERS: &str = "[...document.querySelectorAll('#members tr[data-member]')].map(row => ({ \
@@ -290,14 +290,17 @@ impl LabPage {
     }
 }
 
-/// The selector of the button of a member, a link or a message in the picture.
-pub(crate) fn face(place: &str) -> String {
-    format!(".spot[data-place='{place}'] > button.face")
-}
-
-/// The selector of a move in the open menu of the picture.
-pub(crate) fn move_button(text: &str) -> String {
-    format!(".possible [data-move='{text}']")
+/// Waits until the page has an element.
+pub(crate) async fn wait_for(tab: &Tab, selector: &str) -> Result<()> {
+    let exists = format!("document.querySelector({selector:?}) !== null");
+    tab.wait(
+        &format!("`{selector}` is shown"),
+        &exists,
+        "document.body?.innerText.slice(0, 500)",
+        TIMEOUT * 2,
+    )
+    .await
+    .map(drop)
 }
 
 /// Opens the drawer with all controls, unless it is open.

@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 
 use crate::browser::Tab;
-use crate::lab_page::{face, move_button};
 
 /// The text of the lesson's card, or that of slow motion while it takes the card's place.
 pub(crate) const CARD: &str = "document.querySelector('#slow-motion, .lesson')?.innerText ?? ''";
@@ -162,4 +161,14 @@ impl Learner<'_> {
             self.tab.wait("the card changes", &has_changed, CARD, PAGE_TIMEOUT).await?;
         }
     }
+}
+
+/// The selector of the button of a member, a link or a message in the picture.
+pub(crate) fn face(place: &str) -> String {
+    format!(".spot[data-place='{place}'] > button.face")
+}
+
+/// The selector of a move in the open menu of the picture.
+pub(crate) fn move_button(text: &str) -> String {
+    format!(".possible [data-move='{text}']")
 }

@@ -6,11 +6,10 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::puzzles::{CALM, look};
 use super::simulated::Site;
-use super::site_drills::wait_for;
 use crate::browser::{Appearance, Tab};
 use crate::environment::Environment;
-use crate::lab_page::face;
-use crate::learner::{Input, Learner};
+use crate::lab_page::wait_for;
+use crate::learner::{Input, Learner, face};
 
 /// The button that makes the move of a step, while it can be pressed.
 const MOVE: &str = "#go-on[aria-disabled=false]";

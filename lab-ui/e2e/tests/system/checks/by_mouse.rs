@@ -11,13 +11,12 @@ use rustix::process::{Pid, test_kill_process};
 use super::puzzles::look;
 use super::recovery::wait_for_writes;
 use super::simulated::TEXT;
-use super::site_drills::wait_for;
 use super::visible_controls::REASON_HIDDEN;
 use super::workload::events;
 use crate::browser::{Appearance, Tab};
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT, face, move_button};
-use crate::learner::{Input, Learner, SLOW_POSITION};
+use crate::lab_page::{LabPage, TIMEOUT, wait_for};
+use crate::learner::{Input, Learner, SLOW_POSITION, face, move_button};
 
 /// A step of an election in slow motion.
 struct Stage {

@@ -4,12 +4,11 @@
 
 use anyhow::{Result, ensure};
 
-use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium};
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT, face};
-use crate::learner::{CARD, Input, Learner};
+use crate::lab_page::{LabPage, TIMEOUT, wait_for};
+use crate::learner::{CARD, Input, Learner, face};
 
 /// The viewer follows the teacher into a lesson and votes. The votes are hidden until the teacher
 /// shows them. The viewer's card follows the teacher's, and has the reason of its own choice.

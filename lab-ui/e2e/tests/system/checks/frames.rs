@@ -12,13 +12,12 @@ use serde_json::{Value, json};
 
 use super::recovery::{WRITES, wait_for_writes};
 use super::simulated::Site;
-use super::site_drills::wait_for;
 use super::time::SHOWN_SECONDS;
 use super::workload::{events, last_event};
 use crate::browser::Tab;
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, face, move_button};
-use crate::learner::{Input, Learner};
+use crate::lab_page::{LabPage, wait_for};
+use crate::learner::{Input, Learner, face, move_button};
 
 /// The duration of one measurement.
 const MEASURED_TIME: Duration = Duration::from_secs(30);

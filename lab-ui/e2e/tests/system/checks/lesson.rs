@@ -9,13 +9,12 @@ use anyhow::{Context as _, Result, ensure};
 use testkit::long::length;
 
 use super::simulated::{Site, TEXT};
-use super::site_drills::wait_for;
 use super::visible_controls::reason_hidden;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab::Lab;
-use crate::lab_page::{TIMEOUT, open_controls};
+use crate::lab_page::{TIMEOUT, open_controls, wait_for};
 use crate::learner::{CARD, Input, Learner};
 
 /// The windows in which headline, task and picture must be in sight.

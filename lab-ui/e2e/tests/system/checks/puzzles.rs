@@ -6,13 +6,12 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 
 use super::simulated::{Site, TEXT};
-use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
 use crate::lab::Lab;
-use crate::lab_page::{TIMEOUT, face};
-use crate::learner::{Input, Learner};
+use crate::lab_page::{TIMEOUT, wait_for};
+use crate::learner::{Input, Learner, face};
 use crate::static_server::StaticServer;
 
 /// Whether the browser has a copy of the puzzles' worker.

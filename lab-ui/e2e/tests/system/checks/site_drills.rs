@@ -13,7 +13,7 @@ use super::time::{press_key, take_pictures};
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::Tab;
 use crate::environment::Environment;
-use crate::lab_page::{TIMEOUT, open_controls};
+use crate::lab_page::{TIMEOUT, open_controls, wait_for};
 use crate::learner::{Input, Learner};
 
 /// The runs that need real processes.
@@ -183,12 +183,6 @@ async fn type_line(tab: &Tab, line: &str) -> Result<()> {
     let states = if failing.is_some() { "['failed', 'refused']" } else { "['done']" };
     let ended = format!("{states}.includes({typed}?.dataset.state)");
     tab.wait("the line ends", &ended, &format!("{typed}?.innerText"), TIMEOUT).await.map(drop)
-}
-
-/// Waits until the page has an element.
-pub(super) async fn wait_for(tab: &Tab, selector: &str) -> Result<()> {
-    let exists = format!("document.querySelector({selector:?}) !== null");
-    tab.wait(&format!("`{selector}` is shown"), &exists, TEXT, TIMEOUT * 2).await.map(drop)
 }
 
 async fn click_when_shown(tab: &Tab, selector: &str) -> Result<()> {

@@ -7,11 +7,11 @@ use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
 
 use super::simulated::{LEADER, Site, TEXT};
-use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Chromium, Tab};
 use crate::environment::Environment;
-use crate::lab_page::{TIMEOUT, face, move_button};
+use crate::lab_page::{TIMEOUT, wait_for};
+use crate::learner::{face, move_button};
 use crate::static_server::StaticServer;
 
 /// A chapter with a lab.

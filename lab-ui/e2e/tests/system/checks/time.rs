@@ -8,12 +8,11 @@ use anyhow::{Result, ensure};
 
 use super::replayed::PAGE_STATE;
 use super::simulated::{LEADER, Site, TEXT};
-use super::site_drills::wait_for;
 use crate::accessible::{axe_source, ensure_accessible};
 use crate::browser::{Appearance, Tab};
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT, close_drawers, face, open_controls};
-use crate::learner::{Input, Learner};
+use crate::lab_page::{LabPage, TIMEOUT, close_drawers, open_controls, wait_for};
+use crate::learner::{Input, Learner, face};
 
 /// The shown time in seconds.
 pub(super) const SHOWN_SECONDS: &str = "(parts => parts.length > 1 ? parts[0] * 60 + parts[1] : parts[0])\

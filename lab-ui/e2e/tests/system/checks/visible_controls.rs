@@ -7,7 +7,8 @@ use anyhow::{Result, ensure};
 use crate::browser::Appearance;
 use crate::checks::injected::inject;
 use crate::environment::Environment;
-use crate::lab_page::{LabPage, TIMEOUT, close_drawers, face, open_controls, open_details};
+use crate::lab_page::{LabPage, TIMEOUT, close_drawers, open_controls, open_details};
+use crate::learner::face;
 
 /// Sizes of the page inside the browser's window: on a screen of 1440x900, and on one of 1366x768
 /// with the page zoomed out.
