@@ -53,6 +53,8 @@ struct Inner {
     ticket: u64,
     /// Called if the server shows a recording.
     on_replay: Rc<dyn Fn()>,
+    /// Called if slow motion can begin.
+    on_fault: Rc<dyn Fn()>,
     /// The page's time at the last frame.
     received_millis: f64,
     /// The page's time at the last call of [`Feed::notice_silence`].
@@ -87,8 +89,13 @@ pub fn page_millis() -> f64 {
 }
 
 impl Feed {
-    /// Connects. If the server shows a recording, the feed stops and calls `on_replay`.
-    pub fn start(store: Rc<RefCell<Store>>, on_replay: Rc<dyn Fn()>) -> Self {
+    /// Connects. If the server shows a recording, the feed stops and calls `on_replay`. It calls
+    /// `on_fault` as soon as the user's own fault has stopped the leader.
+    pub fn start(
+        store: Rc<RefCell<Store>>,
+        on_replay: Rc<dyn Fn()>,
+        on_fault: Rc<dyn Fn()>,
+    ) -> Self {
         let (socket, simulated) = (None, None);
         let pause_millis = FIRST_PAUSE_MILLIS;
         let inner = Inner {
@@ -98,6 +105,7 @@ impl Feed {
             pause_millis,
             ticket: 0,
             on_replay,
+            on_fault,
             received_millis: 0.0,
             checked_millis: 0.0,
             stopped: false,
@@ -221,6 +229,9 @@ impl Feed {
             // Most likely the lab has another version.
             Err(_) => Reaction::Reload,
         };
+        if inner.store.borrow().has_fault_to_replay() {
+            (inner.on_fault)();
+        }
         match reaction {
             Reaction::Nothing => {}
             Reaction::Acknowledge(seq) => {

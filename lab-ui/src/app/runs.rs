@@ -56,8 +56,10 @@ impl App {
             name: "the recording".to_owned(),
             link: Some(hash),
         };
+        let tick = link.callback(|()| Msg::Tick);
+        let on_fault = Rc::new(move || tick.emit(()));
         let on_replay = move || link.send_message(Msg::Open(source.clone()));
-        self.feed = Some(Feed::start(Rc::clone(&self.store), Rc::new(on_replay)));
+        self.feed = Some(Feed::start(Rc::clone(&self.store), Rc::new(on_replay), on_fault));
     }
 
     /// Begins to read a run. The page shows its present run until the new one is complete.

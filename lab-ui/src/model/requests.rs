@@ -18,7 +18,7 @@ use super::recovery::is_damaged;
 const SHOWN: usize = 8;
 
 /// Number of those that one client's card has.
-const SHOWN_OF_CLIENT: usize = 3;
+const SHOWN_OF_CLIENT: usize = 4;
 
 /// While a workload runs, a request is shown for this time after its answer.
 const BESIDE_WORKLOAD_MICROS: u64 = 30_000_000;

@@ -3,7 +3,7 @@
 use lab_protocol::{PicturePart, Process};
 use lab_state::puzzle::{Accent, Piece, PieceLook};
 use lab_state::{MemberState, Standing};
-use node_protocol::{EntryContent, Status};
+use node_protocol::{EntryContent, Role, Status};
 
 use super::BoardView;
 use crate::model::{logs, parts};
@@ -34,6 +34,9 @@ impl BoardView<'_> {
             let (first_put, first) = logs::first_indexes(state, SHOWN_ENTRIES);
             return Window { first, last: newest, hidden: first - first_put };
         }
+        // A leader that is cut off can have a longer log, but the new one's log counts.
+        let leader = state.leader().and_then(|no| logs::status(state.members.get(&no)?));
+        let newest = leader.map_or(newest, |status| status.last.0);
         // The members report at different times. So the rows end at an entry that all of them have,
         // unless one is really behind.
         let is_flowing = !self.is_still && state.tape.open_gap(state.at_micros).is_none();
@@ -57,6 +60,15 @@ impl BoardView<'_> {
         };
         // Without these entries, a majority could seem to lack what the leader has committed.
         logs::add_newer_entries(&mut status, &member.briefs);
+        if status.role == Role::Leader {
+            // A follower has each commit from its leader, but can report it sooner.
+            let others = self.state.members.values().filter_map(logs::status);
+            let followers =
+                others.filter(|it| (it.term, it.leader) == (status.term, status.leader));
+            let commit = followers.map(|it| it.commit).fold(status.commit, Ord::max);
+            status.commit = commit.min(status.last);
+            status.persisted = status.persisted.max(status.commit);
+        }
         let status = &status;
         let mut words =
             self.text().split(|it: char| !it.is_alphanumeric() && !['=', '/'].contains(&it));

@@ -282,6 +282,16 @@ impl Store {
         }
     }
 
+    /// Returns whether the user's newest action has stopped the leader, and is not replayed yet.
+    pub fn has_fault_to_replay(&self) -> bool {
+        let Some((live, at_micros)) = self.state.as_ref().zip(self.own_action_micros) else {
+            return false;
+        };
+        let has_new_leader =
+            live.tape.leaders.back().is_some_and(|span| span.from_micros > at_micros);
+        has_new_leader || has_lost_leader(live, at_micros)
+    }
+
     fn replay_own_fault(&mut self, page_millis: f64) {
         let Some((live, at_micros)) = self.state.as_ref().zip(self.own_action_micros) else {
             return;
@@ -298,9 +308,7 @@ impl Store {
             self.own_action_micros = None;
             return;
         }
-        let has_new_leader =
-            live.tape.leaders.back().is_some_and(|span| span.from_micros > at_micros);
-        if has_new_leader || has_lost_leader(live, at_micros) {
+        if self.has_fault_to_replay() {
             let episode = episodes::after_fault(live, at_micros);
             if self.begin_replay(episode, ReplayCause::OwnFault, page_millis) {
                 self.own_action_micros = None;

@@ -205,7 +205,7 @@ fn render_answer(props: &LessonProps, reveal: &LessonResult, index: usize) -> Ht
             {entries}
             <p class="measured">
                 if answer.because.contains(|letter: char| letter.is_ascii_digit()) || answer.was.is_none() {
-                    <b>{"Measured in this run"}</b><span>{explained(&answer.because)}</span>
+                    <b>{"Measured for this question"}</b><span>{explained(&answer.because)}</span>
                 }
                 {show.map(|show| button("show", "Show the moment", false, Some(show)))}
             </p>
