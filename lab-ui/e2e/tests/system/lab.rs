@@ -41,6 +41,17 @@ impl Lab {
         Self::run(&mut command).await
     }
 
+    /// Starts a lab whose processes share one core. So a busy cluster cannot starve the browser.
+    pub(crate) async fn start_on_one_core(program: &Path, arguments: &[&str]) -> Result<Self> {
+        let progress = tempfile::tempdir().context("make a folder")?;
+        let mut command = Command::new("taskset");
+        command.args(["--cpu-list", "0"]).arg(program).args(["up", "--no-workload"]);
+        let mut lab =
+            Self::run(command.args(arguments).env("XDG_STATE_HOME", progress.path())).await;
+        lab.own_progress = Some(progress);
+        Ok(lab)
+    }
+
     /// Replays a recorded run, without opening a browser.
     pub(crate) async fn replay(program: &Path, run: &str) -> Self {
         Self::run(Command::new(program).args(["replay", run])).await

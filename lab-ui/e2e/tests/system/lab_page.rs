@@ -66,12 +66,19 @@ impl LabPage {
 
     /// Starts a lab and a browser with an empty tab.
     pub(crate) async fn start(environment: &Environment, arguments: &[&str]) -> Result<Self> {
+        Self::start_with(environment, Lab::start(&environment.program, arguments)).await
+    }
+
+    /// Starts a browser with an empty tab, and then this lab.
+    pub(crate) async fn start_with(
+        environment: &Environment,
+        lab: impl Future<Output = Result<Lab>>,
+    ) -> Result<Self> {
         // The browser starts first, because a lab skips its questions if no page connects in time.
         let mut chromium = Chromium::start(&environment.chromium).await?;
         let tab = chromium.tab().await?;
         tab.set_appearance(Appearance::DESKTOP).await?;
-        let lab = Lab::start(&environment.program, arguments).await?;
-        Ok(Self { lab, chromium, tab })
+        Ok(Self { lab: lab.await?, chromium, tab })
     }
 
     /// Opens the lab's address with this ending, and waits until the page is ready.
