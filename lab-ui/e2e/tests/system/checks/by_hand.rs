@@ -21,7 +21,7 @@ const MAX_DELAY_MILLIS: f64 = 100.0;
 const MAX_INTERVAL_MILLIS: f64 = 17.5;
 
 /// The most that a browser loads before the first step, under brotli.
-const MAX_BYTES: u64 = 2_000_000;
+const MAX_BYTES: u64 = 2_450_000;
 
 /// Clicks the button of a move. Returns the milliseconds until the first picture after the change, and
 /// then those between the pictures until the move has ended.

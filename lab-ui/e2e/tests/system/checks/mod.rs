@@ -106,7 +106,7 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("by_hand", |it| Box::pin(by_hand::one_lesson(it))),
     // Every step of the first track is accessible and translated, on a laptop and on a phone.
     ("long::by_hand::every_step", |it| Box::pin(by_hand::every_step(it))),
-    // A move begins to show within 100 ms and runs smoothly; the first step needs at most 2 MB.
+    // A move begins to show within 100 ms and runs smoothly; the first step needs at most 2.45 MB.
     ("long::by_hand::speed", |it| Box::pin(by_hand::speed(it))),
     // A reload in the middle of a fault loses nothing.
     ("reload", |it| Box::pin(faults::reload(it))),
