@@ -415,7 +415,7 @@ impl Apply {
         if !self.revision_events.is_empty() {
             self.written_at_micros = now_micros;
         }
-        let (rows_end, compacting) = {
+        let (rows_end, compacting, raise) = {
             let mut store = self.shared.store.write();
             changes.append(&mut store.take_changes());
             let step = match store.is_removing_rows() {
@@ -429,12 +429,17 @@ impl Apply {
             let compacting = store.compact_some(limit);
             self.shared.status.copy_from_store(&store);
             changes.append(&mut store.take_changes());
-            (store.rows_end(), compacting)
+            (store.rows_end(), compacting, store.take_raise())
         };
         let item = FlushItem::Applied { changes, rows_end, applied, applied_term, conf_state };
         self.flush_queue.send(item).map_err(|_| ApplyError::FlushEnded)?;
         self.shared.status.set_compacting(compacting);
         self.shared.status.set_applied(applied);
+        if let Some(revision) = raise {
+            tracing::info!(%revision, "raised the revision: all earlier ones are compacted");
+            self.revision_events.retain(|written| written.revision > revision);
+            self.shared.hub.store_replaced(revision);
+        }
         for revision_events in self.revision_events.drain(..) {
             self.shared.hub.publish(&revision_events);
         }

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_api::etcdserverpb::TxnRequest;
 use node_protocol::MemberId;
 use parking_lot::RwLockReadGuard;
 use tokio::sync::oneshot;
@@ -86,10 +87,16 @@ impl Handle {
         let (sender, answer) = oneshot::channel();
         self.send(Input::Read { answer: sender })?;
         match timeout(&*self.shared.clock, self.request_timeout, answer).await {
-            Ok(Ok(result)) => result.inspect(|()| self.status().set_caught_up()),
-            Ok(Err(_)) => Err(Refusal::Stopped),
-            Err(_) => Err(Refusal::TimedOut),
+            Ok(Ok(result)) => result?,
+            Ok(Err(_)) => return Err(Refusal::Stopped),
+            Err(_) => return Err(Refusal::TimedOut),
         }
+        if !self.status().has_caught_up() && self.store().is_raise_due() {
+            // A restored cluster gets its revision from its first command. No client may read before.
+            Box::pin(self.replicate(Op::Txn(TxnRequest::default()))).await?;
+        }
+        self.status().set_caught_up();
+        Ok(())
     }
 
     /// Sends a lease request to the leader and returns its response.

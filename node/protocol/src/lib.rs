@@ -11,6 +11,7 @@
 //! The package must keep few dependencies, and build for WebAssembly.
 
 pub mod frame;
+mod fresh;
 mod ids;
 pub mod telemetry;
 mod texts;

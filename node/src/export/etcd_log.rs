@@ -78,7 +78,7 @@ fn request_of(op: &Op) -> Vec<u8> {
             encode(100, &caller, &mut data);
             data.extend(request_of(op));
         }
-        Op::Publish { .. } | Op::ChangeMembers(_) | Op::Auth(_) => {}
+        Op::RaiseRevision { .. } | Op::Publish { .. } | Op::ChangeMembers(_) | Op::Auth(_) => {}
     }
     data
 }

@@ -28,6 +28,7 @@ pub fn check_op(op: &Op, max_txn_ops: usize) -> Result<(), KvError> {
         Op::Txn(request) => check_txn(request, max_txn_ops),
         Op::LeaseGrant { ttl_seconds, .. } => check_lease_ttl(*ttl_seconds),
         Op::Compact(_)
+        | Op::RaiseRevision { .. }
         | Op::LeaseRevoke { .. }
         | Op::Publish { .. }
         | Op::ChangeMembers(_)
@@ -115,6 +116,7 @@ pub fn op_cost(op: &Op) -> u64 {
         Op::LeaseGrant { .. } => LEASE_COST,
         Op::DeleteRange(_)
         | Op::Compact(_)
+        | Op::RaiseRevision { .. }
         | Op::LeaseRevoke { .. }
         | Op::Publish { .. }
         | Op::ChangeMembers(_)

@@ -17,7 +17,7 @@ use etcd_api::etcdserverpb::{
     AlarmRequest, CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest,
     Member, PutRequest, TxnRequest,
 };
-use node_protocol::MemberId;
+use node_protocol::{MemberId, Revision};
 use prost::Message;
 
 use super::auth::{Actor, AuthChange, User};
@@ -70,6 +70,15 @@ pub enum Op {
     Txn(TxnRequest),
     /// Compact: remove the versions that were superseded up to a revision.
     Compact(CompactionRequest),
+    /// Skip revisions and mark them all as compacted, because another history may have used them.
+    /// It needs no user, and no alarm refuses it.
+    ///
+    /// Members before 0.4.0 stop at this command. So it is only for the log of a member that
+    /// continues alone: members that join later begin with a snapshot.
+    RaiseRevision {
+        /// The new revision, from [`Revision::fresh`]. The revision rises by at least one.
+        at_least: Revision,
+    },
     /// Create a lease. The proposer has chosen the id and raised the time to live to the minimum.
     LeaseGrant {
         /// Lease id, not 0.
@@ -145,6 +154,7 @@ mod tag {
     pub(super) const ALARM: u8 = 9;
     pub(super) const AUTH: u8 = 10;
     pub(super) const AS: u8 = 11;
+    pub(super) const RAISE_REVISION: u8 = 12;
     /// A change of members whose first byte, its version, is above 1. Under `CHANGE_MEMBERS` a
     /// released member would skip it, and then have other members than its peers. At this tag it
     /// stops instead.
@@ -241,6 +251,10 @@ fn encode_op(start: &[u8], op: &Op) -> Bytes {
         Op::DeleteRange(request) => encode_request(start, tag::DELETE_RANGE, request),
         Op::Txn(request) => encode_request(start, tag::TXN, request),
         Op::Compact(request) => encode_request(start, tag::COMPACT, request),
+        Op::RaiseRevision { at_least } => {
+            let request = CompactionRequest { revision: at_least.0, physical: false };
+            encode_request(start, tag::RAISE_REVISION, &request)
+        }
         Op::LeaseGrant { id, ttl_seconds } => {
             let request = LeaseGrantRequest { ttl: *ttl_seconds, id: *id };
             encode_request(start, tag::LEASE_GRANT, &request)
@@ -291,6 +305,10 @@ fn decode_op(tag: u8, body: Bytes) -> Result<Op, CommandError> {
         tag::DELETE_RANGE => Op::DeleteRange(read(body)?),
         tag::TXN => Op::Txn(read(body)?),
         tag::COMPACT => Op::Compact(read(body)?),
+        tag::RAISE_REVISION => {
+            let CompactionRequest { revision, physical: _ } = read(body)?;
+            Op::RaiseRevision { at_least: Revision(revision) }
+        }
         tag::LEASE_GRANT => {
             let LeaseGrantRequest { ttl, id } = read(body)?;
             Op::LeaseGrant { id, ttl_seconds: ttl }
@@ -351,6 +369,7 @@ fn describe(op: &Op) -> String {
             None => "txn".to_owned(),
         },
         Op::Compact(CompactionRequest { revision, .. }) => format!("compact {revision}"),
+        Op::RaiseRevision { at_least } => format!("raise revision to {at_least}"),
         Op::LeaseGrant { id, .. } => format!("lease grant {id:x}"),
         Op::LeaseRevoke { id } => format!("lease revoke {id:x}"),
         Op::Publish { name, .. } => format!("publish {name}"),
@@ -431,6 +450,7 @@ mod tests {
             (Op::Txn(TxnRequest { success: vec![success], ..Default::default() }), "txn put a"),
             (Op::Txn(TxnRequest::default()), "txn"),
             (Op::Compact(CompactionRequest { revision: 7, physical: true }), "compact 7"),
+            (Op::RaiseRevision { at_least: Revision(900) }, "raise revision to 900"),
             (Op::LeaseGrant { id: 5, ttl_seconds: 60 }, "lease grant 5"),
             (Op::LeaseRevoke { id: 0x1f }, "lease revoke 1f"),
             (

@@ -65,4 +65,5 @@ pub use store::{
     Access, ApplyResult, EventFilter, EventLimits, EventPage, Executed, HashKv, Hashing,
     KEY_OVERHEAD_BYTES, Lease, LeaseChange, Loader, Measuring, MemoryRows, Reading, Reads,
     Response, Right, Rows, STEP_BYTES, Store, TxnCost, changes_after_import, origin_row,
+    raise_due_row,
 };

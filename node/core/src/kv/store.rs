@@ -10,6 +10,7 @@ mod events;
 mod hash;
 mod lease;
 mod load;
+mod raise;
 mod range;
 mod reading;
 mod rows;
@@ -47,6 +48,7 @@ pub use events::{EventFilter, EventLimits, EventPage};
 pub use hash::{HashKv, Hashing};
 pub use lease::Lease;
 pub use load::Loader;
+pub use raise::raise_due_row;
 pub use range::{KEY_OVERHEAD_BYTES, STEP_BYTES};
 pub use reading::{Reading, Reads};
 pub use rows::{MemoryRows, Rows};
@@ -179,6 +181,10 @@ pub struct Store {
     origin_hash: Option<u64>,
     /// The mark of the first command, or the age of a state that a released version began.
     first_command: Option<BootstrapMark>,
+    /// Whether the next command raises the revision first: see the module `raise`.
+    is_raise_due: bool,
+    /// Revision of a raise that [`take_raise`](Self::take_raise) has not returned yet.
+    unreported_raise: Option<Revision>,
     pub(super) history: History,
     /// Hash of all changes ever applied.
     hash: u64,
@@ -283,6 +289,8 @@ impl Store {
             restored: None,
             origin_hash: None,
             first_command: None,
+            is_raise_due: false,
+            unreported_raise: None,
             history: History::default(),
             hash: 0,
             meta_changed: false,
@@ -301,6 +309,9 @@ impl Store {
             self.first_command = Some(mark);
             let row = mark.encode().to_le_bytes().to_vec();
             self.changes.push(Change::set(Table::Meta, Bytes::from_static(BOOTSTRAP_KEY), row));
+        }
+        if self.is_raise_due {
+            self.raise_after_restore(id);
         }
         self.sessions.admit(id, oldest_pending)
     }
@@ -362,6 +373,10 @@ impl Store {
             Op::Compact(request) => self
                 .compact(request.revision)
                 .map(|()| Response::Compact(CompactionResponse { header: header(self.revision) })),
+            Op::RaiseRevision { at_least } => {
+                self.raise_revision(*at_least);
+                Ok(Response::Compact(CompactionResponse { header: header(self.revision) }))
+            }
             Op::LeaseGrant { id, ttl_seconds } => self.grant(*id, *ttl_seconds).map(|granted| {
                 lease = Some(LeaseChange::Granted { id: *id, ttl_seconds: *ttl_seconds });
                 Response::LeaseGrant(granted)

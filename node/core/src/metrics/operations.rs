@@ -151,7 +151,7 @@ fn label(op: &Op) -> &'static str {
         Op::Put(_) => "Put",
         Op::DeleteRange(_) => "DeleteRange",
         Op::Txn(_) => "Txn",
-        Op::Compact(_) => "Compaction",
+        Op::Compact(_) | Op::RaiseRevision { .. } => "Compaction",
         Op::LeaseGrant { .. } => "LeaseGrant",
         Op::LeaseRevoke { .. } => "LeaseRevoke",
         Op::Alarm(_) => "Alarm",

@@ -203,6 +203,7 @@ fn probable_response(op: &Op, revision: Revision) -> Option<Response> {
         }
         Op::Txn(_)
         | Op::Compact(_)
+        | Op::RaiseRevision { .. }
         | Op::LeaseGrant { .. }
         | Op::LeaseRevoke { .. }
         | Op::Publish { .. }

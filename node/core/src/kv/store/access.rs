@@ -172,6 +172,8 @@ impl Access<'_> {
             // For a login, the member has checked the password.
             Op::Auth(AuthChange::LogIn { .. }) | Op::Publish { .. } => Ok(()),
             Op::Compact(_) | Op::Alarm(_) | Op::Auth(_) | Op::ChangeMembers(_) => self.root(),
+            // No call of a client becomes this command.
+            Op::RaiseRevision { .. } => Ok(()),
             Op::As(..) => Err(AuthError::Denied),
         }
     }

@@ -46,8 +46,14 @@ impl Alarms {
             return None;
         }
         // The operator must be able to log in, to disarm the alarm.
-        let is_always_allowed =
-            matches!(op, Op::Alarm(_) | Op::Auth(_) | Op::Publish { .. } | Op::ChangeMembers(_));
+        let is_always_allowed = matches!(
+            op,
+            Op::Alarm(_)
+                | Op::Auth(_)
+                | Op::Publish { .. }
+                | Op::ChangeMembers(_)
+                | Op::RaiseRevision { .. }
+        );
         if self.is_active(AlarmType::Corrupt) && !is_always_allowed {
             return Some(KvError::Corrupt);
         }

@@ -7,6 +7,7 @@ use node_protocol::Revision;
 use node_protocol::telemetry::Restored;
 
 use super::alarm::ALARM_PREFIX;
+use super::raise::RAISE_DUE_KEY;
 use super::rows::{RowStore, Rows};
 use super::{BOOTSTRAP_KEY, META_KEY, META_VERSION, ORIGIN_KEY, RESTORED_KEY, Store};
 use crate::kv::bootstrap_mark::BootstrapMark;
@@ -79,6 +80,10 @@ impl Loader {
         if key == BOOTSTRAP_KEY {
             let mark = value.try_into().map_err(|_| "its length is impossible")?;
             self.store.first_command = Some(BootstrapMark::decode(u64::from_le_bytes(mark)));
+            return Ok(());
+        }
+        if key == RAISE_DUE_KEY {
+            self.store.is_raise_due = true;
             return Ok(());
         }
         if key != META_KEY {

@@ -6,6 +6,7 @@ mod bounds;
 mod checks;
 mod hashes;
 mod model;
+mod raises;
 mod rules;
 mod steps;
 
