@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError};
 
-use node_service::config::{Config, ConfigError};
+use node_service::config::{Config, ConfigError, IgnoredSettings};
 
 /// Maximum depth of nested lists and sections. A configuration of etcd needs 3.
 const MAX_DEPTH: usize = 32;
@@ -50,8 +50,8 @@ enum Node {
     Section(Vec<Rc<Node>>),
 }
 
-/// Reads a configuration file. `warnings` are added to those of the configuration.
-pub fn read(path: &Path, warnings: Vec<String>) -> Result<Config, ConfigFileError> {
+/// Reads a configuration file. `ignored` are the settings beside it.
+pub fn read(path: &Path, ignored: IgnoredSettings) -> Result<Config, ConfigFileError> {
     let bytes = std::fs::read(if path == "-" { Path::new("/dev/stdin") } else { path })?;
     // A comment in another encoding must not prevent the start.
     let text = String::from_utf8_lossy(&bytes);
@@ -62,7 +62,7 @@ pub fn read(path: &Path, warnings: Vec<String>) -> Result<Config, ConfigFileErro
         Some(Node::Scalar(text)) if text.is_empty() => {}
         Some(Node::Scalar(_) | Node::List(_)) => return Err(ConfigFileError::NoKeys),
     }
-    Ok(Config::from_file(entries, warnings)?)
+    Ok(Config::from_file(entries, ignored)?)
 }
 
 /// Returns the first document; `None` if there is none.

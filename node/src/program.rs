@@ -67,7 +67,7 @@ pub fn run(
     }
     let config = match Config::read(arguments, std::env::vars_os()) {
         Ok(Invocation::Run(config)) => *config,
-        Ok(Invocation::ReadFile { path, warnings }) => match config_file::read(&path, warnings) {
+        Ok(Invocation::ReadFile { path, ignored }) => match config_file::read(&path, ignored) {
             Ok(config) => config,
             Err(error) => return refuse(&format!("--config-file {}: {error}", path.display())),
         },

@@ -168,7 +168,7 @@ async fn a_full_log_file_is_renamed_and_compressed_and_only_surplus_files_are_de
 fn read_file(text: impl AsRef<[u8]>) -> Result<Config, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, text).unwrap();
-    config_file::read(file.path(), Vec::new()).map_err(|error| error.to_string())
+    config_file::read(file.path(), Default::default()).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn a_configuration_file_has_the_values_of_gos_yaml() {
           log-outputs: [stdout, a.log]\r\nself-signed-cert-validity: 0\r\n\
           client-transport-security: &tls\r\n  auto-tls: yes\r\n\
           peer-transport-security:\r\n  <<: *tls\r\n\
-          client-cert-auth: true\r\nnonsense: 1\r\n",
+          cert-file: m1.crt\r\nnonsense: 1\r\n",
     )
     .unwrap();
     assert_eq!((&*config.name, &*config.data_dir), ("1.10", Path::new("1.10.etcd")));
@@ -192,7 +192,7 @@ fn a_configuration_file_has_the_values_of_gos_yaml() {
     assert_eq!(config.log.outputs, [LogOutput::Stdout, LogOutput::File("a.log".into())]);
     assert!(config.initial_corrupt_check && !config.pre_vote);
     assert!(config.tls.clients.certificate.is_some() && config.tls.peers.certificate.is_some());
-    for key in ["client-cert-auth", "nonsense"] {
+    for key in ["cert-file", "nonsense"] {
         let start = format!("{key} in the configuration file is ignored");
         assert!(config.warnings.iter().any(|w| w.starts_with(&start)), "{:?}", config.warnings);
     }
@@ -227,7 +227,7 @@ fn the_file_can_name_the_allowed_common_names_of_clients() {
         "client-transport-security:\n  trusted-ca-file: ca.crt\n  allowed-cn: [app, m1]\n",
     )
     .unwrap();
-    let config = config_file::read(&file, Vec::new()).unwrap();
+    let config = config_file::read(&file, Default::default()).unwrap();
     assert_eq!(config.tls.clients.allowed_common_names, ["app", "m1"]);
 }
 

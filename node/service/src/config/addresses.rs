@@ -64,12 +64,9 @@ impl Addresses {
         })
     }
 
-    /// Returns the URLs on which the member listens for clients and for metrics.
+    /// Returns the URLs on which the member listens for clients.
     pub(super) fn for_clients(&self) -> Vec<&Url> {
-        [&self.listen_client_urls, &self.listen_client_http_urls, &self.listen_metrics_urls]
-            .into_iter()
-            .flatten()
-            .collect()
+        self.listen_client_urls.iter().chain(&self.listen_client_http_urls).collect()
     }
 }
 
@@ -140,7 +137,7 @@ fn telemetry_urls(given: Option<&str>) -> Result<Vec<Url>, ConfigError> {
         return Ok(urls);
     }
     Err(ConfigError::invalid(format_args!(
-        "--listen-telemetry-urls={} is refused: telemetry exposes all data without \
+        "--listen-telemetry-urls={} is refused: telemetry has no \
          authentication, so it is served on loopback only, without TLS; use http://127.0.0.1:port",
         join(&urls)
     )))

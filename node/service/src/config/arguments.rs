@@ -5,6 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
 use super::flags::{ServedFlags, ValueKind};
+use super::ignored::can_restrict;
 use super::selection::{ONCE_IGNORED, Origin, Setting};
 use super::values::{is_off, split_once};
 use super::{ConfigError, etcd_flags};
@@ -19,6 +20,7 @@ const WITH_OPTIONAL_NEXT: &[&str] = &[
     "client-crl-file",
     "config-file",
     "cors",
+    "enable-grpc-gateway",
     "experimental-compact-hash-check-enabled",
     "experimental-compact-hash-check-time",
     "experimental-corrupt-check-time",
@@ -87,8 +89,7 @@ pub(super) fn parse(
             _ => {}
         }
         let kind = served.kind(etcd_flags::main_name(&name));
-        let treatment = etcd_flags::treatment(&name).or(etcd_flags::treatment_of_unknown(&name));
-        if kind.is_none() && treatment.is_none() {
+        if kind.is_none() && etcd_flags::treatment(&name).is_none() {
             return Err(ConfigError::undefined(&name));
         }
         let is_lenient = kind.is_none()
@@ -97,7 +98,11 @@ pub(super) fn parse(
         let value = match value.or_else(|| arguments.next_if(|next| is_lenient && is_value(next))) {
             Some(value) => value,
             None if matches!(kind, None | Some(ValueKind::Bool)) => "true".into(),
-            None if is_lenient && name != "config-file" && name != "wal-dir" => {
+            None if is_lenient
+                && name != "config-file"
+                && name != "wal-dir"
+                && !can_restrict(&name) =>
+            {
                 warnings.push(format!("--{name} has no value, and so no effect"));
                 continue;
             }

@@ -199,6 +199,8 @@ impl Config {
         let for_clients = addresses.for_clients();
         let for_peers: Vec<&Url> = addresses.listen_peer_urls.iter().collect();
         let tls = TlsSettings::from_flags(&flags.tls, &for_clients, &for_peers, &mut warnings)?;
+        // A metrics URL serves no keys, so plaintext needs no warning.
+        tls.clients.check_certificate("", &addresses.listen_metrics_urls)?;
         let (tick, heartbeat_ticks, election_timeout, election_ticks) =
             parse_timers(&flags.heartbeat_interval, &flags.election_timeout)?;
         let data_dir = flags.data_dir.clone().filter(|dir| !dir.is_empty());

@@ -22,8 +22,6 @@ pub(super) enum Treatment {
     Missing(&'static str),
     /// Refused, with this alternative.
     Refused(&'static str),
-    /// Not a flag of etcd, but earlier versions accepted every flag with its prefix.
-    Misspelled,
 }
 
 /// Other names of served flags, each with its name in `flags.rs`.
@@ -72,16 +70,6 @@ const UNUSED: &str = "\
     distributed-tracing-service-name proxy-dial-timeout proxy-failure-wait proxy-read-timeout \
     proxy-refresh-interval proxy-write-timeout";
 
-/// Prefixes with which earlier versions accepted every flag.
-const OPEN_PREFIXES: [&str; 6] = [
-    "experimental-",
-    "grpc-keepalive-",
-    "peer-cert-allowed-",
-    "peer-client-cert-allowed-",
-    "socket-reuse-",
-    "warning-",
-];
-
 const STATIC_LIST: &str = "give every member the same static list, \
                            --initial-cluster m1=http://HOST:2380,m2=http://HOST:2380,... and \
                            --initial-cluster-state new";
@@ -99,16 +87,16 @@ pub(super) fn flag_of_gate(gate: &str) -> Option<&'static str> {
     GATES_WITH_FLAG.iter().find(|(name, _)| *name == gate).map(|(_, flag)| *flag)
 }
 
-/// Returns the treatment of a feature gate that has no flag.
-pub(super) fn treatment_of_gate(gate: &str) -> Treatment {
-    match gate {
+/// Returns the treatment of a feature gate that has no flag; `None` if etcd does not have it.
+pub(super) fn treatment_of_gate(gate: &str) -> Option<Treatment> {
+    Some(match gate {
         "AllBeta" | "FastLeaseKeepAlive" | "PriorityRequest" => Treatment::NoEffect,
         "SetMemberLocalAddr" => {
             Treatment::Missing("the system chooses the address from which peers are called")
         }
         "AllAlpha" => Treatment::Refused("it includes LeaseCheckpoint; name each gate instead"),
-        _ => Treatment::Misspelled,
-    }
+        _ => return None,
+    })
 }
 
 /// Returns the treatment of a flag that is not served; `None` if etcd does not have it.
@@ -136,12 +124,4 @@ pub(super) fn treatment(name: &str) -> Option<Treatment> {
         _ if is_in(UNUSED, short_name) => Treatment::Unused,
         _ => return None,
     })
-}
-
-/// Returns the treatment of an argument that etcd does not have; `None` if it is an error.
-pub(super) fn treatment_of_unknown(name: &str) -> Option<Treatment> {
-    if name.starts_with("discovery") {
-        return Some(Treatment::Refused(STATIC_LIST));
-    }
-    OPEN_PREFIXES.iter().any(|prefix| name.starts_with(prefix)).then_some(Treatment::Misspelled)
 }

@@ -9,7 +9,7 @@
 use super::flags::{ServedFlags, ValueKind};
 use super::selection::{self, Origin, Setting};
 use super::values::is_off;
-use super::{Config, ConfigError, etcd_flags};
+use super::{Config, ConfigError, IgnoredSettings, etcd_flags};
 
 /// Keys of both TLS sections. With the prefix `peer-` they are the flags for peers.
 const TLS_KEYS: [&str; 7] = [
@@ -40,10 +40,10 @@ const OTHER_KEYS: [(&str, &str); 11] = [
 impl Config {
     /// Builds the configuration from the entries of a configuration file. A key in a section is
     /// written `section.key`, a list is joined by commas, and an empty value means the default.
-    /// `warnings` are those of [`Invocation::ReadFile`](super::Invocation::ReadFile).
+    /// `ignored` is that of [`Invocation::ReadFile`](super::Invocation::ReadFile).
     pub fn from_file(
         entries: Vec<(String, String)>,
-        mut warnings: Vec<String>,
+        mut ignored: IgnoredSettings,
     ) -> Result<Self, ConfigError> {
         let served = ServedFlags::new();
         let mut settings = Vec::new();
@@ -55,10 +55,15 @@ impl Config {
                     settings.push(Setting::new(&flag, value.into(), Origin::File, label));
                 }
                 Err(_) if is_off(value.as_ref()) => {}
-                Err(advice) => warnings.push(format!("{label} is ignored, as in etcd: {advice}")),
+                Err(advice) => {
+                    ignored.warnings.push(format!("{label} is ignored, as in etcd: {advice}"));
+                    let flag = intended_flag(&key.to_ascii_lowercase());
+                    let value = flag_value(&flag, served.kind(&flag), value);
+                    ignored.add(Setting::new(&flag, value.into(), Origin::File, label), advice);
+                }
             }
         }
-        selection::configuration(settings, &served, warnings)
+        selection::configuration(settings, &served, ignored)
     }
 }
 
@@ -77,7 +82,7 @@ fn flag_of_key(key: &str, served: &ServedFlags) -> Result<String, &'static str> 
         _ => {}
     }
     let flag = etcd_flags::main_name(key);
-    if flag.ends_with("crl-file") {
+    if flag.ends_with("crl-file") || flag.ends_with("crlfile") {
         return Err("the key for a CRL is CRLFile, in the section ClientTLSInfo or PeerTLSInfo");
     }
     let belongs_in_section = TLS_KEYS.contains(&flag.trim_start_matches("peer-"))
@@ -91,6 +96,19 @@ fn flag_of_key(key: &str, served: &ServedFlags) -> Result<String, &'static str> 
     } else {
         Err("there is no such key")
     }
+}
+
+/// Returns the flag that a key in a wrong place, or with underscores, stands for.
+fn intended_flag(key: &str) -> String {
+    let key = key.replace('_', "-");
+    let (section, name) = key.rsplit_once('.').unwrap_or(("", &key));
+    let flag = match name {
+        "allowed-cn" | "allowed-hostname" => format!("cert-{name}"),
+        "crlfile" => "crl-file".to_owned(),
+        _ => name.to_owned(),
+    };
+    let is_for_peers = section.starts_with("peer") && !flag.starts_with("peer-");
+    if is_for_peers { format!("peer-{flag}") } else { flag }
 }
 
 /// Rewrites a value of YAML in the syntax of its flag. `kind` is `None` if the flag is not served.

@@ -8,7 +8,7 @@ use super::arguments::{self, Parsed};
 use super::flags::{self, ServedFlags};
 use super::selection::{self, Setting};
 use super::values::parse_path;
-use super::{Config, ConfigError, environment};
+use super::{Config, ConfigError, IgnoredSettings, environment};
 use node_core::version::{ETCD_VERSION, OWN_VERSION};
 
 /// Action requested by the command line.
@@ -20,8 +20,8 @@ pub enum Invocation {
     ReadFile {
         /// Path of the file.
         path: PathBuf,
-        /// Warnings about the command line and the environment.
-        warnings: Vec<String>,
+        /// The command line and the environment, which the file replaces.
+        ignored: IgnoredSettings,
     },
     /// Defragment the state in this data directory and exit.
     Defragment(PathBuf),
@@ -60,22 +60,25 @@ fn invocation(
     };
     let mut settings = environment::settings(environment, &served, &mut warnings);
     settings.extend(flags);
+    let mut ignored = IgnoredSettings::new(warnings);
     let names_file = |setting: &&Setting| setting.name == "config-file";
     let mut files = settings.iter().rev().filter(names_file);
     let Some(path) = files.find_map(|file| parse_path(Some(&file.value))) else {
-        let config = selection::configuration(settings, &served, warnings)?;
+        let config = selection::configuration(settings, &served, ignored)?;
         return Ok(Invocation::Run(Box::new(config)));
     };
-    let ignored = settings.iter().filter(|setting| !names_file(setting) || setting.value != path);
-    let ignored: Vec<&str> = ignored.map(|setting| setting.label.as_str()).collect();
-    if !ignored.is_empty() {
-        warnings.push(format!(
-            "ignored, because only {} is read: {}",
-            path.display(),
-            ignored.join(", ")
-        ));
+    settings.retain(|setting| setting.name != "config-file" || setting.value != path);
+    let file = path.display();
+    if !settings.is_empty() {
+        let labels = Vec::from_iter(settings.iter().map(|setting| setting.label.as_str()));
+        ignored
+            .warnings
+            .push(format!("ignored, because only {file} is read: {}", labels.join(", ")));
     }
-    Ok(Invocation::ReadFile { path, warnings })
+    for setting in settings {
+        ignored.add(setting, &format!("only {file} is read; put the setting there, or remove it"));
+    }
+    Ok(Invocation::ReadFile { path, ignored })
 }
 
 fn version_lines() -> String {

@@ -7,7 +7,7 @@
 //!                                                                        logging.rs, values.rs
 //! ```
 //!
-//! `invocation.rs` starts these steps.
+//! `invocation.rs` starts these steps. `ignored.rs` checks the settings that are not read.
 //!
 //! Flags, defaults and messages are the same as in etcd, so that users of etcd already know them.
 //! Errors are reported before any data is opened or port is bound. Only errors in
@@ -23,6 +23,7 @@ mod error;
 mod etcd_flags;
 mod file;
 mod flags;
+mod ignored;
 mod invocation;
 mod logging;
 mod selection;
@@ -36,6 +37,7 @@ mod values;
 
 pub use conversion::{AuthConfig, Config, InitialState, MAX_COMMAND_BYTES, PeerProxy, Retention};
 pub use error::ConfigError;
+pub use ignored::IgnoredSettings;
 pub use invocation::Invocation;
 pub use logging::{LogFormat, LogLevel, LogOutput, LogSettings};
 pub use tls::{OwnCertificate, PairFiles, PortSecurity, TlsProtocol, TlsSettings};

@@ -10,12 +10,11 @@ use std::ffi::OsString;
 use super::etcd_flags::{self, Treatment};
 use super::flags::ServedFlags;
 use super::values::{is_off, parse_list};
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, IgnoredSettings};
 
 /// Served flags that earlier versions ignored, and that protect nothing. An invalid value gives a
 /// warning and the default, because such command lines must still work.
 pub(super) const ONCE_IGNORED: &[&str] = &[
-    "enable-grpc-gateway",
     "enable-log-rotation",
     "grpc-keepalive-interval",
     "grpc-keepalive-min-time",
@@ -57,29 +56,24 @@ impl Setting {
 pub(super) fn configuration(
     settings: Vec<Setting>,
     served: &ServedFlags,
-    mut warnings: Vec<String>,
+    mut ignored: IgnoredSettings,
 ) -> Result<Config, ConfigError> {
+    let mut warnings = std::mem::take(&mut ignored.warnings);
     let mut chosen: BTreeMap<String, Setting> = BTreeMap::new();
     for setting in expand_gates(settings, &mut warnings)? {
         if let Some(earlier) = chosen.get(&setting.name)
             && earlier.origin != setting.origin
         {
-            warnings.push(format!(
-                "{} is ignored, because {} is given too: remove one of them",
-                earlier.label, setting.label
-            ));
+            let why = format!("{} is given too: remove one of them", setting.label);
+            warnings.push(format!("{} is ignored, because {why}", earlier.label));
+            ignored.add(earlier.clone(), &why);
         }
         chosen.insert(setting.name.clone(), setting);
     }
-    let has_peer_tls = chosen.get("peer-cert-file").is_some_and(|file| !is_off(&file.value));
     for setting in chosen.values().filter(|setting| served.kind(&setting.name).is_none()) {
-        let name = &setting.name;
-        // With TLS, an ignored rule would admit peers that the operator wants to refuse.
-        if has_peer_tls && name.contains("cert-allowed-") {
-            return Err(ConfigError::undefined(name));
-        }
-        let treatment = etcd_flags::treatment(name).or(etcd_flags::treatment_of_unknown(name));
-        check_not_served(setting, treatment.unwrap_or(Treatment::Misspelled), &mut warnings)?;
+        let treatment = etcd_flags::treatment(&setting.name);
+        let treatment = treatment.ok_or_else(|| ConfigError::undefined(&setting.name))?;
+        check_not_served(setting, treatment, &mut warnings)?;
     }
     chosen.retain(|name, _| served.kind(name).is_some());
     // As in etcd, this rule does not hold in a configuration file.
@@ -90,7 +84,9 @@ pub(super) fn configuration(
             "--advertise-client-urls is required when --listen-client-urls is set explicitly",
         ));
     }
-    convert(chosen, served, warnings)
+    let config = convert(chosen, served, warnings)?;
+    ignored.check(&config)?;
+    Ok(config)
 }
 
 /// Replaces `--feature-gates` by the flags with the same effect, and checks the other gates.
@@ -112,7 +108,15 @@ fn expand_gates(
             let given = Setting::new(flag.unwrap_or(gate), value, setting.origin, label);
             match flag {
                 Some(_) => expanded.push(given),
-                None => check_not_served(&given, etcd_flags::treatment_of_gate(gate), warnings)?,
+                None => {
+                    let treatment = etcd_flags::treatment_of_gate(gate).ok_or_else(|| {
+                        ConfigError::usage(format_args!(
+                            "unrecognized feature gate: {}",
+                            given.label
+                        ))
+                    })?;
+                    check_not_served(&given, treatment, warnings)?;
+                }
             }
         }
     }
@@ -127,9 +131,6 @@ fn check_not_served(
 ) -> Result<(), ConfigError> {
     let Setting { value, label, .. } = setting;
     warnings.push(match treatment {
-        Treatment::Misspelled => {
-            format!("{label} does not exist in etcd or here, and is ignored: check its spelling")
-        }
         Treatment::Unused => return Ok(()),
         _ if is_off(value) => return Ok(()),
         Treatment::NoEffect => format!("{label} is a setting of etcd without effect here"),

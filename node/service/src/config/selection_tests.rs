@@ -67,7 +67,7 @@ fn every_flag_and_variable_of_etcd_is_accepted_when_it_is_off() {
             }
         }
     }
-    let rest = "--max-learners 1 --proxy off --version=false --backend-batch-limit -1 -vv --";
+    let rest = "--experimental-backend-bbolt-freelist-type= --max-learners 1 --proxy off --version=false --backend-batch-limit -1 -vv --";
     assert_eq!(parse_config(rest, &[]).warnings.len(), 2);
 }
 
@@ -79,7 +79,6 @@ fn a_feature_that_cannot_be_served_is_refused_by_name_when_it_is_on() {
         ("--experimental-enable-lease-checkpoint", "--experimental-enable-lease-checkpoint"),
         ("--feature-gates LeaseCheckpoint=true", "LeaseCheckpoint in --feature-gates"),
         ("--feature-gates AllAlpha=true", "AllAlpha in --feature-gates"),
-        ("--discovery-svr example.test", "--discovery-svr"),
         ("grpc-proxy start", "`grpc-proxy`"),
     ] {
         let (exit_code, message) = parse_error(line);
@@ -148,10 +147,20 @@ fn an_invalid_value_is_reported_under_the_name_that_was_given() {
 }
 
 #[test]
+fn an_unknown_flag_or_gate_stops_the_start() {
+    for line in [
+        "--experimental-initial-corupt-check",
+        "--grpc-keepalive-intervall=1s",
+        "--discovery-svr example.test",
+        "--feature-gates InitialCoruptCheck=true",
+    ] {
+        assert_eq!(parse_error(line).0, 2, "{line}");
+    }
+}
+
+#[test]
 fn flags_that_were_once_ignored_still_start_with_a_warning() {
     for (line, expected) in [
-        ("--experimental-initial-corupt-check", "check its spelling"),
-        ("--feature-gates name=x", "check its spelling"),
         ("--grpc-keepalive-interval 30", "the default is used"),
         ("--metrics all", "the default is used"),
         ("--logger logrus", "the default is used"),
@@ -184,14 +193,14 @@ fn the_variables_of_kubernetes_services_are_left_alone() {
 #[test]
 fn a_configuration_file_replaces_flags_and_variables_with_a_warning() {
     let environment = [("ETCD_CONFIG_FILE", "other.yml"), ("ETCD_NAME", "m1")];
-    let Ok(Invocation::ReadFile { path, warnings }) =
+    let Ok(Invocation::ReadFile { path, ignored }) =
         read("--config-file etcd.yml --proxy on", &environment)
     else {
         panic!("the file must be read");
     };
     assert_eq!(path.to_str(), Some("etcd.yml"));
     let expected = "ignored, because only etcd.yml is read: ETCD_CONFIG_FILE, ETCD_NAME, --proxy";
-    assert_eq!(warnings, [expected]);
+    assert_eq!(ignored.warnings, [expected]);
 }
 
 #[test]

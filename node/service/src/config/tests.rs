@@ -326,7 +326,8 @@ fn a_configuration_file_can_name_a_crl_and_the_allowed_clients() {
         ("ClientTLSInfo.CRLFile", "revoked"),
     ];
     let entries = entries.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let clients = Config::from_file(entries.into(), Vec::new()).unwrap().tls.clients;
+    let clients =
+        Config::from_file(entries.into(), IgnoredSettings::default()).unwrap().tls.clients;
     assert_eq!(clients.allowed_common_names, ["app", "root"]);
     assert_eq!(clients.crl_file, Some("revoked".into()));
 }
@@ -390,14 +391,70 @@ fn tls_flags_that_cannot_work_are_refused_with_the_cause() {
 }
 
 #[test]
+fn a_restriction_without_effect_stops_the_start() {
+    for (line, expected) in [
+        ("--auto-tls --client-cert-auth", "no effect with --auto-tls"),
+        ("--peer-auto-tls --peer-client-cert-auth", "verifies no peer"),
+        ("--peer-auto-tls --peer-cert-allowed-cn m1", "verifies no peer"),
+        ("--auto-tls --client-crl-file revoked", "not asked for a certificate"),
+        ("--peer-client-cert-auth --listen-peer-urls http://0.0.0.0:1", "only to https URLs"),
+        ("--peer-cert-allowed-cn --name m1", "needs an argument"),
+        ("--enable-grpc-gateway=no", "expected true or false"),
+    ] {
+        let (_, message) = parse_error(line);
+        assert!(message.contains(expected), "{line}: {message}");
+    }
+    let error = read("--client-cert-auth=false", &[("ETCD_CLIENT_CERT_AUTH", "true")]).unwrap_err();
+    assert!(error.message.starts_with("ETCD_CLIENT_CERT_AUTH would restrict"), "{error}");
+}
+
+#[test]
+fn a_setting_that_a_file_makes_void_stops_the_start_only_if_it_would_restrict_access() {
+    for (flags, keys, starts) in [
+        ("--client-cert-auth", "", false),
+        ("--peer-trusted-ca-file ca", "client-transport-security.trusted-ca-file=ca", false),
+        ("--enable-grpc-gateway=false", "", false),
+        ("--host-whitelist a", "host-whitelist=a,b", false),
+        ("--host-whitelist a,b", "host-whitelist=a", true),
+        ("--client-cert-auth", "client-transport-security.client-cert-auth=true", true),
+        ("--client-cert-auth=false --name m1 --host-whitelist *", "", true),
+        ("", "client-cert-auth=yes", false),
+        ("", "client-cert-auth=no nonsense=1", true),
+        ("", "client_transport_security.trusted_ca_file=ca", false),
+        ("", "peer-transport-security.crl-file=revoked", false),
+        ("", "allowed-cn=app", false),
+        ("", "peer-transport-security.peer-client-cert-auth=true", false),
+        ("", "peer-client-cert-auth=true peer-transport-security.trusted-ca-file=ca", true),
+    ] {
+        let Ok(Invocation::ReadFile { ignored, .. }) =
+            read(&format!("--config-file f {flags}"), &[])
+        else {
+            panic!("the file must be read");
+        };
+        let entries = keys.split(' ').filter_map(|entry| entry.split_once('='));
+        let entries = entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        match Config::from_file(entries, ignored) {
+            Ok(_) => assert!(starts, "{flags} {keys}"),
+            Err(error) => assert!(!starts && error.message.contains("would restrict"), "{error}"),
+        }
+    }
+}
+
+#[test]
+fn a_metrics_url_without_tls_gives_no_warning() {
+    let line = "--auto-tls --trusted-ca-file ca --listen-client-urls https://0.0.0.0:1 \
+                --advertise-client-urls https://m1:1 --listen-metrics-urls http://0.0.0.0:2";
+    assert_eq!(parse_config(line, &[]).warnings, [""; 0]);
+}
+
+#[test]
 fn command_lines_of_the_version_without_tls_still_start_in_plaintext() {
     for line in [
         "--auto-tls false --peer-auto-tls 0 --client-cert-auth= --peer-client-cert-auth false",
         "--cert-file= --key-file=false --trusted-ca-file 0",
         "--cipher-suites nonsense --tls-min-version 1.0 --self-signed-cert-validity never",
-        "--client-crl-file missing.crl --peer-cert-allowed-cn a --peer-cert-allowed-hostname b",
-        "--peer-cert-allowed-cns a --experimental-peer-skip-client-san-verification maybe",
-        "--cors --host-whitelist --enable-grpc-gateway yes --tls-max-version",
+        "--experimental-peer-skip-client-san-verification maybe",
+        "--cors --tls-max-version",
     ] {
         let config = parse_config(line, &[]);
         assert_eq!((config.tls_flag(), config.enable_gateway), (None, true), "{line}");

@@ -128,11 +128,26 @@ impl PortSecurity {
     pub fn requires_certificate(&self) -> bool {
         self.client_cert_auth || self.trusted_ca_file.is_some()
     }
+
+    /// Checks that the https URLs have a certificate. `prefix` begins the flags' names.
+    pub(super) fn check_certificate<'a>(
+        &self,
+        prefix: &str,
+        urls: impl IntoIterator<Item = &'a Url>,
+    ) -> Result<(), ConfigError> {
+        match urls.into_iter().find(|url| url.is_https() && self.certificate.is_none()) {
+            Some(url) => Err(ConfigError::invalid(format_args!(
+                "TLS key/cert (--{prefix}cert-file, --{prefix}key-file) must be provided for \
+                 {url} with HTTPS scheme; --{prefix}auto-tls creates a self-signed certificate"
+            ))),
+            None => Ok(()),
+        }
+    }
 }
 
 impl TlsSettings {
-    /// Validates the flags. `client_urls` are the URLs for clients and metrics, `peer_urls` those
-    /// for peers; the member listens on all of them.
+    /// Validates the flags. `client_urls` are the URLs for clients, `peer_urls` those for peers;
+    /// the member listens on all of them.
     pub(super) fn from_flags(
         flags: &TlsFlags,
         client_urls: &[&Url],
@@ -176,7 +191,7 @@ fn client_security(
     warnings: &mut Vec<String>,
 ) -> Result<PortSecurity, ConfigError> {
     let own = pair("", flags.cert_file.as_deref(), flags.key_file.as_deref())?;
-    let mut security = PortSecurity {
+    let security = PortSecurity {
         certificate: own_certificate("", own, flags.auto_tls.as_deref(), flags, warnings)?,
         caller_pair: pair(
             "client-",
@@ -193,13 +208,12 @@ fn client_security(
     // With --auto-tls etcd verifies no client. Here a given CA file still counts.
     if matches!(security.certificate, Some(OwnCertificate::SelfSigned { .. }))
         && security.trusted_ca_file.is_none()
-        && std::mem::take(&mut security.client_cert_auth)
+        && security.client_cert_auth
     {
-        warnings.push(
+        return Err(ConfigError::invalid(
             "--client-cert-auth has no effect with --auto-tls: give --trusted-ca-file to verify \
-             clients"
-                .to_owned(),
-        );
+             clients, or remove the flag",
+        ));
     }
     Ok(security)
 }
@@ -231,12 +245,15 @@ fn peer_security(
     let has_hosts = !security.allowed_hosts.is_empty();
     match security.certificate {
         Some(OwnCertificate::SelfSigned { .. }) => {
-            if security.requires_certificate() || has_names || has_hosts {
-                warnings.push(
-                    "--peer-auto-tls verifies no peer, so the flags for CAs and allowed names \
-                     have no effect: give --peer-cert-file and --peer-key-file instead"
-                        .to_owned(),
-                );
+            if security.requires_certificate()
+                || has_names
+                || has_hosts
+                || security.crl_file.is_some()
+            {
+                return Err(ConfigError::invalid(
+                    "--peer-auto-tls verifies no peer, so the flags that restrict peers have no \
+                     effect: give --peer-cert-file and --peer-key-file instead, or remove them",
+                ));
             }
             Ok(PortSecurity { certificate: security.certificate, ..PortSecurity::default() })
         }
@@ -271,21 +288,26 @@ fn own_certificate(
     Ok(Some(OwnCertificate::SelfSigned { years: years.min(MAX_SELF_SIGNED_YEARS) }))
 }
 
-/// Checks that the https URLs have a certificate, and warns about settings that protect less than
-/// their names say. `prefix` begins the flags' names.
+/// Checks that the https URLs have a certificate, and that the settings protect as much as their
+/// names say. `prefix` begins the flags' names.
 fn check_urls(
     security: &PortSecurity,
     prefix: &str,
     urls: &[&Url],
     warnings: &mut Vec<String>,
 ) -> Result<(), ConfigError> {
+    security.check_certificate(prefix, urls.iter().copied())?;
+    // Plaintext beside https is a choice, and so is a port that stays on loopback.
+    if security.requires_certificate()
+        && !urls.iter().any(|url| url.is_https())
+        && let Some(url) = urls.iter().find(|url| !url.is_loopback())
+    {
+        return Err(ConfigError::invalid(format_args!(
+            "--{prefix}client-cert-auth and --{prefix}trusted-ca-file apply only to https URLs, so \
+             {url} would admit every caller: listen on an https URL, or remove these flags"
+        )));
+    }
     for url in urls {
-        if url.is_https() && security.certificate.is_none() {
-            return Err(ConfigError::invalid(format_args!(
-                "TLS key/cert (--{prefix}cert-file, --{prefix}key-file) must be provided for \
-                 {url} with HTTPS scheme; --{prefix}auto-tls creates a self-signed certificate"
-            )));
-        }
         if !url.is_https() && (security.certificate.is_some() || security.requires_certificate()) {
             warnings.push(format!(
                 "{url} is served without TLS and needs no certificate: the TLS flags apply only \
@@ -302,10 +324,10 @@ fn check_urls(
         || !security.allowed_common_names.is_empty()
         || !security.allowed_hosts.is_empty();
     if has_rules && !security.requires_certificate() {
-        warnings.push(format!(
+        return Err(ConfigError::invalid(format_args!(
             "callers are not asked for a certificate, so allowed names and the CRL refuse none of \
-             them: give --{prefix}trusted-ca-file"
-        ));
+             them: give --{prefix}trusted-ca-file, or remove them"
+        )));
     }
     if security.client_cert_auth && security.trusted_ca_file.is_none() {
         warnings.push(format!(
