@@ -4,19 +4,43 @@
 //! are left out. Responses have etcd's field names; requests may also have them in camel case.
 
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
-use serde_json::Value;
+use serde_json::{Deserializer, Value};
 use tonic::Status;
+
+use crate::splitter::depth;
+
+/// Maximum depth of objects and lists. The 49 nested transactions that protobuf allows need three
+/// levels each. The parsers are recursive, so the depth needs a limit.
+const MAX_DEPTH: usize = 160;
 
 /// Reads a message from one JSON object. The error names the field that is wrong.
 pub fn read_message(kind: &MessageDescriptor, object: &[u8]) -> Result<DynamicMessage, Status> {
-    let mut value: Value = serde_json::from_slice(object)
-        .map_err(|error| Status::invalid_argument(format!("the request is not JSON: {error}")))?;
+    let mut value = parse(object)
+        .map_err(|why| Status::invalid_argument(format!("the request is not JSON: {why}")))?;
     remove_ignored(&mut value, &Kind::Message(kind.clone()));
     let mut track = serde_path_to_error::Track::new();
     let tracked = serde_path_to_error::Deserializer::new(value, &mut track);
     DynamicMessage::deserialize(kind.clone(), tracked).map_err(|error| {
         Status::invalid_argument(format!("cannot read {} in the request: {error}", track.path()))
     })
+}
+
+fn parse(text: &[u8]) -> Result<Value, String> {
+    // The usual request needs no pass for its depth.
+    let refusal = match serde_json::from_slice(text) {
+        Ok(value) => return Ok(value),
+        Err(error) => error.to_string(),
+    };
+    if depth(text) > MAX_DEPTH {
+        return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
+    }
+    let mut parser = Deserializer::from_slice(text);
+    parser.disable_recursion_limit();
+    let mut values = parser.into_iter();
+    match (values.next(), values.next()) {
+        (Some(Ok(value)), None) => Ok(value),
+        _ => Err(refusal),
+    }
 }
 
 /// Removes the parts of a value that etcd ignores: unknown fields, and line breaks in base64.

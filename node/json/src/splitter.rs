@@ -26,6 +26,32 @@ enum Position {
     AfterBackslash,
 }
 
+impl Position {
+    fn after(self, byte: u8) -> Self {
+        match (self, byte) {
+            (Self::OutsideString, b'"') | (Self::AfterBackslash, _) => Self::InString,
+            (Self::InString, b'"') => Self::OutsideString,
+            (Self::InString, b'\\') => Self::AfterBackslash,
+            (Self::OutsideString | Self::InString, _) => self,
+        }
+    }
+}
+
+/// Returns how deeply the objects and lists of a text are nested.
+pub(crate) fn depth(text: &[u8]) -> usize {
+    let mut position = Position::OutsideString;
+    let mut open = 0_usize;
+    let depths = text.iter().map(|byte| {
+        match (position, byte) {
+            (Position::OutsideString, b'{' | b'[') => open += 1,
+            (Position::OutsideString, b'}' | b']') => open = open.saturating_sub(1),
+            _ => position = position.after(*byte),
+        }
+        open
+    });
+    depths.max().unwrap_or(0)
+}
+
 /// Finds the JSON objects in a stream of bytes.
 #[derive(Debug)]
 pub struct Splitter {
@@ -78,6 +104,11 @@ impl Splitter {
         Ok(last.map(|_| std::mem::take(&mut self.object)))
     }
 
+    /// Size of the part of the current object that has arrived, in bytes.
+    pub fn pending_bytes(&self) -> usize {
+        self.object.len()
+    }
+
     /// Checks that the stream has not ended inside an object.
     pub fn finish(&self) -> Result<(), Status> {
         if self.object.is_empty() {
@@ -93,12 +124,7 @@ impl Splitter {
         match (self.position, byte) {
             (Position::OutsideString, b'{') => self.open_braces += 1,
             (Position::OutsideString, b'}') => self.open_braces -= 1,
-            (Position::OutsideString, b'"') | (Position::AfterBackslash, _) => {
-                self.position = Position::InString;
-            }
-            (Position::InString, b'"') => self.position = Position::OutsideString,
-            (Position::InString, b'\\') => self.position = Position::AfterBackslash,
-            (Position::OutsideString | Position::InString, _) => {}
+            _ => self.position = self.position.after(byte),
         }
         self.open_braces == 0
     }

@@ -38,14 +38,15 @@ async fn an_unreadable_request_gets_its_cause() {
         ("kv/put", "key=a", "must be a JSON object, but it begins with 'k'"),
         ("kv/put", r#"{"key":"YQ==""#, "ends before the end of its JSON object"),
         ("watch", "{]}", "not JSON"),
-        ("kv/txn", &nested(10_000), "recursion limit"),
+        ("kv/txn", &nested(10_000), "levels deep"),
     ] {
         let mut reply = member.post(path, body).await;
         let text = reply.text().await;
         assert!(reply.status == 400 && text.contains(cause), "{cause}: {} {text}", reply.status);
     }
-    // The deepest request that the JSON parser accepts.
-    assert_eq!(member.post("kv/txn", &nested(42)).await.status, 200);
+    // The same limit as with gRPC.
+    assert_eq!(member.post("kv/txn", &nested(49)).await.status, 200);
+    assert_ne!(member.post("kv/txn", &nested(51)).await.status, 200);
 }
 
 #[tokio::test]
