@@ -6,13 +6,13 @@
 //! | `/livez`, `/readyz` | client and metrics URLs | several checks, for supervisors: `ok` or the failed checks; `/readyz/CHECK` runs one check |
 //! | `/version` | client and metrics URLs | the etcd version reported to clients |
 //! | `/metrics` | client and metrics URLs | Prometheus text |
-//! | `/telemetry` | telemetry URLs, loopback | websocket of [`node_protocol::TelemetryFrame`]s |
+//! | `/telemetry` | telemetry URLs, loopback | websocket of [`TelemetryFrame`]s |
 //!
 //! Only GET is supported, and no request changes anything. The response bodies are the same as in
 //! etcd, because load balancers and supervisors compare them.
 //!
-//! The telemetry websocket exposes all data and has no authentication. Therefore it is served only
-//! on loopback addresses, only if the `Host` header is exactly its own address, and never to a
+//! The telemetry websocket has no authentication. It names keys and users only while clients need
+//! neither a user nor a certificate. It is served only on loopback addresses, only if the `Host` header is exactly its own address, and never to a
 //! browser, because a page of any website could connect to it. Browsers always send an `Origin`
 //! header, so requests with this header are rejected.
 //!
@@ -38,6 +38,7 @@ use http::{
     HeaderMap, StatusCode,
     header::{CONTENT_TYPE, HOST, ORIGIN, X_CONTENT_TYPE_OPTIONS},
 };
+use node_protocol::{TelemetryFrame, TraceEvent};
 use prometheus::IntCounter;
 use tokio::time::{sleep, timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -259,12 +260,16 @@ async fn metrics(State(api): State<Arc<ApiState>>) -> Response {
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
+/// Says whether telemetry must not name keys and users now.
+type HidesKeys = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// State of the telemetry websocket.
 #[derive(Clone)]
 struct TelemetryState {
     telemetry: Telemetry,
     /// Accepted values of the `Host` header, as `host:port`.
     hosts: Arc<BTreeSet<String>>,
+    hides_keys: HidesKeys,
     stop: CancellationToken,
     readers: TaskTracker,
 }
@@ -275,11 +280,12 @@ struct TelemetryState {
 pub fn telemetry(
     telemetry: Telemetry,
     hosts: impl IntoIterator<Item = String>,
+    hides_keys: HidesKeys,
     stop: CancellationToken,
     readers: TaskTracker,
 ) -> Router {
     let hosts = Arc::new(hosts.into_iter().collect());
-    let state = TelemetryState { telemetry, hosts, stop, readers };
+    let state = TelemetryState { telemetry, hosts, hides_keys, stop, readers };
     Router::new().route("/telemetry", get(open_telemetry)).with_state(state)
 }
 
@@ -296,12 +302,12 @@ async fn open_telemetry(
         Ok(upgrade) => upgrade,
         Err(rejected) => return rejected.into_response(),
     };
-    let TelemetryState { telemetry, stop, readers, .. } = state;
+    let TelemetryState { telemetry, hides_keys, stop, readers, .. } = state;
     // The library serves the connection in a new task. `readers` waits until that task drops the
     // token.
     let token = readers.token();
     upgrade.on_upgrade(move |socket| async move {
-        send_frames(socket, &telemetry, &stop).await;
+        send_frames(socket, &telemetry, hides_keys, &stop).await;
         drop(token);
     })
 }
@@ -319,7 +325,18 @@ fn check_access(headers: &HeaderMap, hosts: &BTreeSet<String>) -> Result<(), &'s
 }
 
 /// Sends frames until the client disconnects or the member stops.
-async fn send_frames(mut socket: WebSocket, telemetry: &Telemetry, stop: &CancellationToken) {
+async fn send_frames(
+    mut socket: WebSocket,
+    telemetry: &Telemetry,
+    hides_keys: HidesKeys,
+    stop: &CancellationToken,
+) {
+    let message = move |mut frame: TelemetryFrame| {
+        if hides_keys() {
+            remove_names(&mut frame);
+        }
+        Message::Binary(frame.encode().into())
+    };
     let mut reader = Reader::new(telemetry.subscribe());
     loop {
         let frame = tokio::select! {
@@ -337,7 +354,7 @@ async fn send_frames(mut socket: WebSocket, telemetry: &Telemetry, stop: &Cancel
             sleep(CLOSE_TIMEOUT).await;
         };
         tokio::select! {
-            sent = socket.send(Message::Binary(frame.encode().into())) => if sent.is_err() {
+            sent = socket.send(message(frame)) => if sent.is_err() {
                 return;
             },
             () = timed_out => return,
@@ -347,11 +364,22 @@ async fn send_frames(mut socket: WebSocket, telemetry: &Telemetry, stop: &Cancel
     // in time only sees the connection close.
     let last_frames = async {
         for frame in reader.remaining_frames() {
-            socket.send(Message::Binary(frame.encode().into())).await?;
+            socket.send(message(frame)).await?;
         }
         socket.send(Message::Close(None)).await
     };
     timeout(CLOSE_TIMEOUT, last_frames).await.ok();
+}
+
+/// Shortens the text of each log entry to its first word, such as `put`.
+fn remove_names(frame: &mut TelemetryFrame) {
+    let TelemetryFrame::Trace(events) = frame else { return };
+    for traced in events {
+        let TraceEvent::Appended { entries } = &mut traced.event else { continue };
+        for entry in entries {
+            entry.text.truncate(entry.text.find(' ').unwrap_or(entry.text.len()));
+        }
+    }
 }
 
 #[cfg(test)]

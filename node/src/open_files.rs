@@ -1,14 +1,15 @@
 //! Raises the limit of open files, and divides it between clients, peers and the member's own files.
 //!
 //! A member that cannot open the next file of its log must stop. So connections may never take the
-//! last descriptors: a caller beyond the share of its kind waits in the backlog of the socket.
+//! last descriptors: a caller beyond the share of its kind waits in the backlog of the socket, or is
+//! served briefly with one of the few spare slots of a client port.
 
 use std::sync::Arc;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::Semaphore;
 
-/// Descriptors for log, state, snapshots, listening sockets and outgoing connections.
+/// Descriptors for log, state, snapshots, listening sockets, spare slots and outgoing connections.
 const OWN_FILES: u64 = 160;
 
 /// Minimum number of incoming connections of peers: each has one for messages and one for probes,

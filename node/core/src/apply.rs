@@ -33,8 +33,8 @@ use crate::failpoint::{Failpoint, hit};
 use crate::flush::FlushItem;
 use crate::inbox::Refusal;
 use crate::kv::{
-    Actor, Admission, ApplyResult, Change, Command, CommandError, CommandId, Op, Reading,
-    RevisionEvents, RowsError, STEP_BYTES, Store, TokenChange, op_cost,
+    Actor, Admission, ApplyResult, AuthChange, Change, Command, CommandError, CommandId, Op,
+    Reading, RevisionEvents, RowsError, STEP_BYTES, Store, TokenChange, op_cost,
 };
 use crate::metrics::ApplyDurations;
 use crate::notices::Notice;
@@ -291,6 +291,12 @@ impl Apply {
                     // A put with `ignore_value` writes more than it contains.
                     let values = applied.revision_events.as_ref().map_or(0, |it| it.value_bytes());
                     self.shared.status.add_growth(op_cost(&op).max(values as u64));
+                    if let (sender, Op::Auth(change)) = op.split()
+                        && !matches!(change, AuthChange::LogIn { .. })
+                    {
+                        change.log(sender);
+                        self.shared.hub.users_changed();
+                    }
                 }
                 if let Some(change) = applied.lease {
                     self.shared.lessor.lock().record(change, self.shared.clock.now_micros());

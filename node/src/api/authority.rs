@@ -605,7 +605,14 @@ mod tests {
             Ok::<_, Infallible>(Response::new(authority.unwrap_or_default()))
         });
         let mut serving = JoinSet::new();
-        serving.spawn(serve(listener, service, limits, stop.clone(), Duration::from_secs(1)));
+        serving.spawn(serve(
+            listener,
+            service,
+            limits,
+            Default::default(),
+            stop.clone(),
+            Duration::from_secs(1),
+        ));
 
         let mut client = TcpStream::connect(address).await.expect("listens");
         let sent = [

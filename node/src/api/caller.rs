@@ -17,6 +17,7 @@ use tonic::{Extensions, Request, Status, Streaming, metadata::MetadataMap};
 use super::pieces::OwnBody;
 use super::watch::WatchService;
 use node_core::handle::Refusal;
+use node_core::kv::{Access, Right};
 use node_service::api::{ApiState, ClientError, Credentials, LeaseService, grpc_status};
 
 /// Time to live of the lease for a request that names none, in seconds. Same as in etcd.
@@ -64,6 +65,13 @@ impl Caller {
                 answer => return Ok(answer?.into_inner()),
             }
         }
+    }
+
+    /// Checks that the client may write a key.
+    pub(super) async fn may_write(&self, key: &Bytes) -> Result<(), Status> {
+        let from = Credentials::of(&self.request(()));
+        let check = |access: Access<'_>| access.keys(Right::Write, key, &Bytes::new());
+        Ok(self.api.authorize(&from, check).await?)
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<Option<ResponseHeader>, Status> {

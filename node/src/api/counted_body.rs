@@ -1,7 +1,8 @@
 //! The body of a gRPC request or response that counts the bytes of its messages.
 //!
 //! Each message follows a prefix of five bytes: a flag and its length. As in etcd, the prefixes and
-//! the frames of HTTP/2 are not counted.
+//! the frames of HTTP/2 are not counted. A request is also counted as an [`Upload`] until it is
+//! complete.
 
 use std::{
     pin::Pin,
@@ -15,6 +16,8 @@ use prometheus::IntCounter;
 use tonic::{Code, Status, body::Body};
 
 use super::call_metrics::CallGuard;
+use super::methods::MethodKind;
+use node_service::api::Upload;
 
 /// Length of the prefix of a message, in bytes.
 const PREFIX_BYTES: usize = 5;
@@ -22,7 +25,21 @@ const PREFIX_BYTES: usize = 5;
 /// Returns a body that adds the size of its messages to `bytes`. `call` is finished when the body
 /// ends.
 pub(super) fn counted(body: Body, bytes: &IntCounter, call: Option<CallGuard>) -> Body {
-    Body::new(CountedBody { body, bytes: bytes.clone(), position: Position::default(), call })
+    Body::new(CountedBody {
+        body,
+        bytes: bytes.clone(),
+        position: Position::default(),
+        call,
+        request: None,
+    })
+}
+
+/// Like [`counted`], for the request of a method of this kind.
+pub(super) fn counted_request(body: Body, bytes: &IntCounter, kind: MethodKind) -> Body {
+    let is_stream = kind == MethodKind::BidiStream;
+    let request = Some(Arriving { upload: Upload::begin(), is_stream, bytes: 0 });
+    let position = Position::default();
+    Body::new(CountedBody { body, bytes: bytes.clone(), position, call: None, request })
 }
 
 /// Returns the status in the headers or trailers of a response.
@@ -35,6 +52,16 @@ struct CountedBody {
     bytes: IntCounter,
     position: Position,
     call: Option<CallGuard>,
+    request: Option<Arriving>,
+}
+
+/// A request that has not ended.
+struct Arriving {
+    upload: Upload,
+    /// Whether each message is used at once. Otherwise it is kept until the body ends.
+    is_stream: bool,
+    /// Bytes of the body so far.
+    bytes: usize,
 }
 
 impl HttpBody for CountedBody {
@@ -51,12 +78,24 @@ impl HttpBody for CountedBody {
             Some(Ok(frame)) => {
                 if let Some(data) = frame.data_ref() {
                     this.bytes.inc_by(this.position.advance(data) as u64);
+                    if let Some(Arriving { upload, is_stream, bytes }) = &mut this.request {
+                        *bytes =
+                            if *is_stream { this.position.passed } else { *bytes + data.len() };
+                        if !this.body.is_end_stream()
+                            && let Err(refused) = upload.grow_to(*bytes)
+                        {
+                            return Poll::Ready(Some(Err(refused.into())));
+                        }
+                    }
                 }
                 frame.trailers_ref().map(|trailers| grpc_code(trailers).unwrap_or(Code::Ok))
             }
             Some(Err(status)) => Some(status.code()),
             None => Some(Code::Ok),
         };
+        if ended.is_some() {
+            this.request = None;
+        }
         if let Some(code) = ended
             && let Some(call) = this.call.take()
         {
@@ -81,6 +120,8 @@ struct Position {
     prefix_bytes: usize,
     /// In a prefix, its last four bytes so far. After it, the remaining bytes of the message.
     length: u32,
+    /// Bytes of the current message that have passed.
+    passed: usize,
 }
 
 impl Position {
@@ -96,10 +137,12 @@ impl Position {
                 let part = self.length.min(u32::try_from(data.len()).unwrap_or(u32::MAX));
                 self.length -= part;
                 counted += part as usize;
+                self.passed += part as usize;
                 data = &data[part as usize..];
             }
             if self.prefix_bytes == PREFIX_BYTES && self.length == 0 {
                 self.prefix_bytes = 0;
+                self.passed = 0;
             }
         }
         counted

@@ -19,7 +19,7 @@ use tokio::{
 use tonic::{Request, Response, Status, async_trait};
 
 use node_core::storage::StateError;
-use node_service::api::{ApiState, Credentials, ResponseStream};
+use node_service::api::{ApiState, ClientConnection, Credentials, ResponseStream};
 use node_service::image::{ImageError, StateImage};
 
 /// Maximum number of snapshot pieces waiting to be sent.
@@ -80,8 +80,11 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let pinned = self.0.pin_state(&Credentials::of(&request)).await?;
+        let from = Credentials::of(&request);
+        let pinned = self.0.pin_state(&from).await?;
+        let user = self.0.stream_user(&from)?;
         let (pieces, received) = mpsc::channel(MAX_QUEUED_PIECES);
+        limit_growth(&self.0, pieces.downgrade());
         let (size_sender, size_receiver) = oneshot::channel();
         let timer = self.0.shared().metrics.snapshot_seconds.start_timer();
         let api = self.0.clone();
@@ -100,7 +103,12 @@ impl Maintenance for MaintenanceService {
                 other => Status::internal(format!("the snapshot ended early: {other:?}")),
             });
         };
-        Ok(Response::new(snapshot_responses(received, bytes, sending)))
+        let api = self.0.clone();
+        let responses = snapshot_responses(received, bytes, sending).map(move |response| {
+            api.read(|store| Ok(store.stream_access(user.as_ref())?.root()?))?;
+            response
+        });
+        Ok(Response::new(responses.boxed()))
     }
 
     async fn move_leader(
@@ -129,6 +137,20 @@ impl Maintenance for MaintenanceService {
             Err(_) => Status::unknown("etcdserver: unknown method"),
         })
     }
+}
+
+/// Gives a snapshot half of the room that is left below the quota. While it is open, the state
+/// cannot reuse its pages, and grows. Beyond this share, the snapshot must not wait for its client.
+fn limit_growth(api: &Arc<ApiState>, pieces: mpsc::WeakSender<Bytes>) {
+    let bytes = api.handle.status().state_bytes();
+    let room = api.limits.quota_bytes.saturating_sub(bytes);
+    // Without room the writes have stopped already, and a backup is more important.
+    let Some(connection) = ClientConnection::current().filter(|_| room > 0) else { return };
+    let api = api.clone();
+    connection.limit_snapshot(move || {
+        let waits_for_client = pieces.upgrade()?.capacity() == 0;
+        Some(waits_for_client && api.handle.status().state_bytes() > bytes + room / 2)
+    });
 }
 
 /// Defragments the state and updates the metrics. This continues if the client stops waiting.

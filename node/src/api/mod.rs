@@ -32,6 +32,7 @@ mod pieces;
 mod queue;
 mod range_stream;
 mod services;
+mod stalls;
 mod timeout;
 mod unary;
 mod watch;

@@ -139,7 +139,8 @@ async fn enter(caller: &Caller, candidate: &Candidate) -> Result<(Place, TxnResp
     Ok((place, entered))
 }
 
-/// Waits until no older key is left in the queue. Fails if the client's own key disappears.
+/// Waits until no older key is left in the queue. Fails if the client's own key disappears, or if
+/// the client has lost the right to the queue.
 async fn wait_until_first(
     caller: &Caller,
     candidate: &Candidate,
@@ -158,6 +159,7 @@ async fn wait_until_first(
             ..first_of(&candidate.name)
         };
         let state = caller.read(reads([own, previous])).await?;
+        caller.may_write(&place.key).await?;
         if found(&state, 0).is_none_or(|own| own.create_revision != place.revision) {
             return Err(Status::unknown(candidate.expired));
         }

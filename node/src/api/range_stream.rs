@@ -3,7 +3,7 @@
 //! All pieces show the same revision. A piece is read only when the connection can take it, so the
 //! memory does not depend on the size of the range, and writes go on between the pieces. Only the
 //! last piece has `header`, `more` and `count`. If the revision is compacted before the last piece,
-//! the stream ends with an error.
+//! or the user loses the right to read the rest, the stream ends with an error.
 //!
 //! Source: etcd-io/etcd `server/etcdserver/v3_server.go`.
 
@@ -19,13 +19,14 @@ use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tonic::{
     Request, Response, Status,
     body::Body,
+    codec::CompressionEncoding::Gzip,
     server::{Grpc, ServerStreamingService},
 };
 use tonic_prost::ProstCodec;
 
 use node_core::handle::Refusal;
-use node_core::kv::{self, KeyRange, KvError};
-use node_service::api::{ApiState, ResponseStream, grpc_status, until_error};
+use node_core::kv::{self, KeyRange, KvError, Right, StreamUser};
+use node_service::api::{ApiState, Credentials, ResponseStream, grpc_status, until_error};
 
 /// Path of the method. The generated `Kv` service does not have it: see `rpc.proto`.
 pub(super) const PATH: &str = "/etcdserverpb.KV/RangeStream";
@@ -43,7 +44,9 @@ pub(super) fn call(
     max_bytes: usize,
     request: http::Request<Body>,
 ) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
-    let mut grpc = Grpc::new(ProstCodec::default()).max_decoding_message_size(max_bytes);
+    let mut grpc = Grpc::new(ProstCodec::default())
+        .max_decoding_message_size(max_bytes)
+        .accept_compressed(Gzip);
     async move { Ok(grpc.server_streaming(RangeStream(api), request).await) }.boxed()
 }
 
@@ -76,6 +79,7 @@ impl ServerStreamingService<RangeRequest> for RangeStream {
 /// The part of a range that is not sent yet.
 struct Cursor {
     api: Arc<ApiState>,
+    user: Option<StreamUser>,
     /// The request, with the first key that is not sent and the revision of all pieces.
     request: RangeRequest,
     remaining_keys: usize,
@@ -89,7 +93,9 @@ impl Cursor {
         check(&request)?;
         // The KV service checks the permission and the revision, and waits for the leader.
         call.get_mut().count_only = true;
+        let from = Credentials::of(&call);
         let mut summary = api.range(call).await?.into_inner();
+        let user = api.stream_user(&from)?;
         if request.revision <= 0 {
             request.revision = summary.header.map_or(0, |header| header.revision);
         }
@@ -100,7 +106,7 @@ impl Cursor {
             (false, false) => summary.count,
         };
         let remaining_keys = usize::try_from(keys).expect("at most the length of a map");
-        Ok(Self { api, request, remaining_keys, summary })
+        Ok(Self { api, user, request, remaining_keys, summary })
     }
 
     /// Returns the next piece, and the cursor for the rest unless the piece is the last one.
@@ -108,8 +114,10 @@ impl Cursor {
         let RangeRequest { key, range_end, revision, keys_only, .. } = &self.request;
         let (range, max_keys) =
             (KeyRange::new(key, range_end), self.remaining_keys.min(PIECE_KEYS));
-        let mut kvs =
-            self.api.read(|store| store.range_piece(&range, *revision, max_keys, PIECE_BYTES))?;
+        let mut kvs = self.api.read(|store| {
+            store.stream_access(self.user.as_ref())?.keys(Right::Read, key, range_end)?;
+            store.range_piece(&range, *revision, max_keys, PIECE_BYTES)
+        })?;
         if *keys_only {
             kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }

@@ -27,11 +27,11 @@ use etcd_api::{
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response};
 use tokio_util::task::TaskTracker;
-use tonic::{Code, Status, body::Body};
+use tonic::{Code, Status, body::Body, codec::CompressionEncoding::Gzip};
 use tower::Service;
 
 use super::call_metrics::{CallGuard, CallMetrics};
-use super::counted_body::{counted, grpc_code};
+use super::counted_body::{counted, counted_request, grpc_code};
 use super::maintenance::MaintenanceService;
 use super::methods::{Method, MethodKind};
 use super::pieces::{KvService, OwnBody, in_pieces};
@@ -72,21 +72,26 @@ impl Services {
         let max_bytes = api.limits.max_request_bytes.saturating_add(OVERHEAD_BYTES);
         let tasks = TaskTracker::new();
         let queues = Queues { api: api.clone(), tasks: tasks.clone() };
+        // The generated servers have these methods, but no common trait.
+        macro_rules! configure {
+            ($server:expr) => {
+                $server.max_decoding_message_size(max_bytes).accept_compressed(Gzip)
+            };
+        }
         Self {
             api: api.clone(),
             tasks,
             max_bytes,
             metrics: Arc::new(metrics),
-            kv: KvServer::new(KvService(api.clone())).max_decoding_message_size(max_bytes),
-            watch: WatchServer::new(WatchService(api.clone())).max_decoding_message_size(max_bytes),
-            lease: LeaseServer::new(LeaseService(api.clone())).max_decoding_message_size(max_bytes),
-            cluster: ClusterServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
-            maintenance: MaintenanceServer::new(MaintenanceService(api.clone()))
-                .max_decoding_message_size(max_bytes),
-            auth: AuthServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
-            lock: LockServer::new(queues.clone()).max_decoding_message_size(max_bytes),
-            election: ElectionServer::new(queues).max_decoding_message_size(max_bytes),
-            health: HealthServer::from_arc(api.clone()).max_decoding_message_size(max_bytes),
+            kv: configure!(KvServer::new(KvService(api.clone()))),
+            watch: configure!(WatchServer::new(WatchService(api.clone()))),
+            lease: configure!(LeaseServer::new(LeaseService(api.clone()))),
+            cluster: configure!(ClusterServer::from_arc(api.clone())),
+            maintenance: configure!(MaintenanceServer::new(MaintenanceService(api.clone()))),
+            auth: configure!(AuthServer::from_arc(api.clone())),
+            lock: configure!(LockServer::new(queues.clone())),
+            election: configure!(ElectionServer::new(queues)),
+            health: configure!(HealthServer::from_arc(api.clone())),
         }
     }
 
@@ -100,7 +105,8 @@ impl Services {
             guard.finish(refused.code());
             return ResponseFuture::Immediate(ready(Ok(refused.into_http())));
         }
-        let request = request.map(|body| counted(body, &self.metrics.received_bytes, None));
+        let request =
+            request.map(|body| counted_request(body, &self.metrics.received_bytes, method.kind()));
         ResponseFuture::Grpc { answer: self.call_service(method, request), guard: Some(guard) }
     }
 

@@ -157,7 +157,14 @@ impl TestServer {
         let dispatch = Dispatch::new(&api, admin::pages(api.clone()), metrics);
         let drain = Duration::from_secs(1);
         let mut serving = JoinSet::new();
-        serving.spawn(serve(listener, dispatch, ConnectionLimits::default(), stop.clone(), drain));
+        serving.spawn(serve(
+            listener,
+            dispatch,
+            ConnectionLimits::default(),
+            api.budget.clone(),
+            stop.clone(),
+            drain,
+        ));
         let replica = Some(replica);
         Self { api, clock, address, stop, serving, replica, _apply: apply }
     }
@@ -753,12 +760,24 @@ async fn telemetry_includes_the_last_event_before_the_stop() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("is bound");
     let (stop, readers) = (CancellationToken::new(), TaskTracker::new());
-    let router =
-        admin::telemetry(telemetry.clone(), [address.to_string()], stop.clone(), readers.clone());
+    let router = admin::telemetry(
+        telemetry.clone(),
+        [address.to_string()],
+        Arc::new(|| false),
+        stop.clone(),
+        readers.clone(),
+    );
     let service = hyper_util::service::TowerToHyperService::new(router);
     let drain = Duration::from_secs(1);
     let mut serving = JoinSet::new();
-    serving.spawn(serve(listener, service, ConnectionLimits::default(), stop.clone(), drain));
+    serving.spawn(serve(
+        listener,
+        service,
+        ConnectionLimits::default(),
+        Arc::default(),
+        stop.clone(),
+        drain,
+    ));
 
     let (_, head) = open_telemetry(address, "origin: http://evil.example\r\n").await;
     assert!(head.starts_with("HTTP/1.1 403"), "{head}");

@@ -4,7 +4,7 @@
 //! request, for a notification from the watch hub, or for the clock. While a slow client does not
 //! read, its stream is not polled. So it uses no CPU time and does not delay other clients.
 //! It keeps the responses of its last poll. If many clients do so, all streams send smaller
-//! responses.
+//! responses, and at last the stalled clients are disconnected.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 use super::pieces::{FRAME_BYTES, InPieces, Messages, OwnBody, frame_together};
 use node_core::clock::PeriodicTimer;
 use node_core::handle::Refusal;
-use node_core::kv::{ReadError, STEP_BYTES};
+use node_core::kv::STEP_BYTES;
 use node_core::watch::WatchStream;
 use node_service::api::{
     ApiState, ClientError, Credentials, ResponseStream, grpc_status, until_error,
@@ -149,7 +149,7 @@ impl OpenWatch {
 
     fn poll(&mut self) -> Result<Vec<WatchResponse>, ClientError> {
         self.watches.set_short_reads(self.api.budget.watches.is_half_full());
-        let polled = self.api.read(|store| self.watches.poll(store).map_err(ReadError::Rows))?;
+        let polled = self.api.poll_watches(&mut self.watches)?;
         self.may_have_events = polled.more;
         Ok(polled.responses)
     }
@@ -161,7 +161,7 @@ impl OpenWatch {
             let bytes = self.watches.unfinished_bytes().unwrap_or_default();
             // A watch has no time limit. It frees its memory and lets other responses go first.
             let budget = &self.api.budget.watches;
-            if self.api.pause_between_steps(budget, &mut collecting, bytes).await.is_err() {
+            if self.api.pause_between_steps(budget, None, &mut collecting, bytes).await.is_err() {
                 self.watches.restart_unfinished();
                 collecting = None;
                 continue;

@@ -30,19 +30,44 @@ pub(super) fn serve(
     for (ports, dispatch) in [(ports.api, for_api), (ports.http, for_http)] {
         for port in ports {
             let dispatch = dispatch.clone();
-            tasks.spawn(api::serve(port, dispatch, limits, stop.clone(), DRAIN_TIMEOUT));
+            tasks.spawn(api::serve(
+                port,
+                dispatch,
+                limits,
+                api.budget.clone(),
+                stop.clone(),
+                DRAIN_TIMEOUT,
+            ));
         }
     }
     let serve_pages = |port, router| {
         let router = TowerToHyperService::new(router);
         let limits = ConnectionLimits::default();
-        tasks.spawn(api::serve(port, router, limits, stop.clone(), DRAIN_TIMEOUT));
+        tasks.spawn(api::serve(
+            port,
+            router,
+            limits,
+            api.budget.clone(),
+            stop.clone(),
+            DRAIN_TIMEOUT,
+        ));
     };
     for port in ports.metrics {
         serve_pages(port, pages.clone());
     }
+    // The lab shows the keys of its own members, and has their credentials in any case.
+    let is_in_lab = config.lab_control.is_some();
+    let needs_certificate = config.tls.clients.requires_certificate();
     for (port, hosts) in ports.telemetry {
-        let router = crate::admin::telemetry(telemetry.clone(), hosts, stop.clone(), tasks.clone());
+        let api = api.clone();
+        let hides_keys = Arc::new(move || !is_in_lab && (needs_certificate || api.auth_enabled()));
+        let router = crate::admin::telemetry(
+            telemetry.clone(),
+            hosts,
+            hides_keys,
+            stop.clone(),
+            tasks.clone(),
+        );
         serve_pages(port, router);
     }
 }

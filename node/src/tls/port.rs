@@ -45,14 +45,43 @@ impl Port {
     /// Waits for a free slot and for a connection. The caller must keep the slot until the
     /// connection is closed. Cancel safe.
     pub async fn accept(&self) -> (TcpStream, SocketAddr, OwnedSemaphorePermit) {
+        self.warn_if_full();
+        let slot = self.slots.clone().acquire_owned().await.expect("it is never closed");
+        let (socket, from) = self.next_connection().await;
+        (socket, from, slot)
+    }
+
+    /// Like [`Self::accept`], but takes a slot of `spare` if no other one is free. Cancel safe.
+    pub async fn accept_with_spare(
+        &self,
+        spare: &Arc<Semaphore>,
+    ) -> (TcpStream, SocketAddr, OwnedSemaphorePermit) {
+        self.warn_if_full();
+        let slot = tokio::select! {
+            biased;
+            slot = self.slots.clone().acquire_owned() => slot,
+            slot = spare.clone().acquire_owned() => slot,
+        };
+        let mut slot = slot.expect("it is never closed");
+        let (socket, from) = self.next_connection().await;
+        // Another connection may have ended meanwhile.
+        if Arc::ptr_eq(slot.semaphore(), spare) {
+            slot = self.slots.clone().try_acquire_owned().unwrap_or(slot);
+        }
+        (socket, from, slot)
+    }
+
+    fn warn_if_full(&self) {
         if self.slots.available_permits() == 0 && self.acceptor.is_news("no free slot") {
             warning!(TooManyConnections);
         }
-        let slot = self.slots.clone().acquire_owned().await.expect("it is never closed");
+    }
+
+    async fn next_connection(&self) -> (TcpStream, SocketAddr) {
         let mut pauses = ACCEPT_PAUSES;
         loop {
             match self.socket.accept().await {
-                Ok((socket, from)) => return (socket, from, slot),
+                Ok(accepted) => return accepted,
                 Err(error) if self.acceptor.is_news(&error.to_string()) => {
                     warning!(CannotAccept, %error);
                 }

@@ -1,18 +1,19 @@
-//! A client's connection survives cancelled and refused calls, and ends when the client is gone.
+//! A client's connection survives cancelled and refused calls, and ends when the client is gone
+//! or has stalled.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 
 use etcd_api::etcdserverpb::{
-    RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
-    watch_request::RequestUnion,
+    CompactionRequest, PutRequest, RangeRequest, SnapshotRequest, WatchCreateRequest, WatchRequest,
+    WatchResponse, watch_client::WatchClient, watch_request::RequestUnion,
 };
 use futures_util::{StreamExt, stream};
 use prost::Message;
 use rustix::process::Signal;
 use tempfile::TempDir;
 use testkit::{Member, Scrape, TIMEOUT};
-use tonic::{Streaming, transport::Channel};
+use tonic::{Code, Streaming, codec::CompressionEncoding, transport::Channel};
 
 use crate::member::Urls;
 
@@ -86,6 +87,14 @@ impl RawClient {
                 return payload;
             }
         }
+    }
+
+    /// Waits until the member has closed this connection, and has logged its address and `why`.
+    async fn assert_closed(mut self, member: &Member, why: &str) {
+        member.wait_for_log(why).await;
+        member.wait_for_log(&self.0.local_addr().unwrap().to_string()).await;
+        let end = std::io::copy(&mut self.0, &mut std::io::sink());
+        assert!(end.is_ok() || end.is_err_and(|it| it.kind() == ErrorKind::ConnectionReset));
     }
 
     fn assert_open(&mut self) {
@@ -189,4 +198,71 @@ async fn the_metrics_show_a_client_that_does_not_read_its_events() {
     for name in [WATCHES, slow, pending] {
         Scrape::wait_for(&address, name, |value| value == 0.0);
     }
+}
+
+#[tokio::test]
+async fn a_compressed_request_is_performed_within_the_limit_of_requests() {
+    let (member, _, _folder) = start(&[]).await;
+    let mut kv = member.kv().send_compressed(CompressionEncoding::Gzip);
+    let put =
+        |bytes| PutRequest { key: "k".into(), value: vec![7; bytes].into(), ..Default::default() };
+    kv.put(put(100)).await.unwrap();
+    assert_eq!(member.read("k").await, [7; 100]);
+    assert_eq!(kv.put(put(3 << 20)).await.unwrap_err().code(), Code::ResourceExhausted);
+}
+
+#[tokio::test]
+async fn a_client_that_reads_no_list_delays_no_other_list() {
+    let (member, address, _folder) = start(&[]).await;
+    for number in 0..20 {
+        member.put(&format!("k{number}"), vec![0; 100_000]).await;
+    }
+    let list = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    let mut frozen = RawClient::connect(&address);
+    frozen.send((1..).step_by(2).take(80).flat_map(|stream| {
+        [call(stream, "/etcdserverpb.KV/Range"), frame(DATA, END_STREAM, stream, &message(&list))]
+    }));
+    frozen.receive(DATA);
+    for _ in 0..10 {
+        assert_eq!(member.kv().range(list.clone()).await.unwrap().get_ref().count, 20);
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_completes_no_request_is_disconnected() {
+    let (member, address, _folder) = start(&[]).await;
+    let put = PutRequest { key: "k".into(), value: vec![0; 1 << 20].into(), ..Default::default() };
+    let request = message(&put);
+    let mut stalled = RawClient::connect(&address);
+    // The member announces its windows first.
+    stalled.receive(SETTINGS);
+    stalled.send([frame(SETTINGS, 1, 0, &[])]);
+    for stream in (1..).step_by(2).take(40) {
+        stalled.send([
+            call(stream, "/etcdserverpb.KV/Put"),
+            frame(DATA, 0, stream, &request[..1_000_000]),
+        ]);
+        stalled.assert_open();
+    }
+    stalled.assert_closed(&member, "does not send the rest of a request").await;
+}
+
+#[tokio::test]
+async fn a_snapshot_that_is_not_read_does_not_fill_the_quota() {
+    let (member, address, _folder) = start(&["--quota-backend-bytes=40000000"]).await;
+    for number in 0..4 {
+        member.put(&format!("k{number}"), vec![0; 1_000_000]).await;
+    }
+    let mut stalled = RawClient::connect(&address);
+    let request = frame(DATA, END_STREAM, 1, &message(&SnapshotRequest {}));
+    stalled.send([call(1, "/etcdserverpb.Maintenance/Snapshot"), request]);
+    stalled.receive(DATA);
+    for _ in 0..100 {
+        let put =
+            PutRequest { key: "k".into(), value: vec![0; 500_000].into(), ..Default::default() };
+        let revision =
+            member.kv().put(put).await.expect("there is room").get_ref().header.unwrap().revision;
+        member.kv().compact(CompactionRequest { revision, physical: true }).await.unwrap();
+    }
+    stalled.assert_closed(&member, "would exceed its quota").await;
 }

@@ -1,5 +1,6 @@
 //! A request or a crowd of connections beyond a limit is refused or waits. The member goes on.
 
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::Command;
 
@@ -83,6 +84,11 @@ async fn idle_connections_leave_files_for_the_log() {
     let crowd = [urls.client(0), urls.peer(0)].repeat(300);
     let idle: Vec<_> = crowd.into_iter().map(|port| TcpStream::connect(port).unwrap()).collect();
     member.process.wait_for_output("too many open files: new connections wait");
+    let mut check = TcpStream::connect(urls.client(0)).unwrap();
+    check.set_read_timeout(Some(testkit::TIMEOUT)).unwrap();
+    check.write_all(b"GET /health HTTP/1.0\r\n\r\n").unwrap();
+    let health = std::io::read_to_string(check).unwrap();
+    assert!(health.contains(r#""health":"true""#), "{health}");
     // The log needs new files for this.
     for _ in 0..70 {
         old_client.put(put_of(1 << 20)).await.expect("the old client is served");

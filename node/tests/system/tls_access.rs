@@ -6,6 +6,10 @@ use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 
+use etcd_api::etcdserverpb::{
+    AuthRoleAddRequest, AuthUserDeleteRequest, WatchCreateRequest, WatchRequest,
+    auth_client::AuthClient, watch_client::WatchClient, watch_request::RequestUnion,
+};
 use node::transport::handshake::{FIRST_SEQ, Hello, Purpose, encode_hello};
 use node_protocol::{ClusterId, FrameHeader, FrameKind, MemberId};
 use node_tls::{CertificateAuthority, CertificateSpec, TlsOptions, Validity};
@@ -125,6 +129,27 @@ async fn a_list_of_common_names_guards_the_peer_port_too() {
     let causes =
         ["but the caller's address is 127.0.0.1", "'root' has none of the allowed common names"];
     try_all_certificates("--peer-cert-allowed-cn m1,m2,m3", causes).await;
+}
+
+#[tokio::test]
+async fn the_watch_of_a_certificate_ends_with_its_user() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = BookCluster::start(folder.path(), PEER_FLAG).await;
+    let url = cluster.client_url(1);
+    let [root, shop] =
+        ["root", "shop"].map(|name| client(&folder.path().join("pki"), "ca.crt", Some(name)));
+    let create = WatchCreateRequest { key: "shop/a".into(), ..WatchCreateRequest::default() };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let mut watches = WatchClient::new(connect(&url, &shop).await.unwrap());
+    let mut watch = watches.watch(tokio_stream::iter([request])).await.unwrap().into_inner();
+    assert!(!watch.message().await.unwrap().unwrap().canceled);
+    let mut auth = AuthClient::new(connect(&url, &root).await.unwrap());
+    auth.role_add(AuthRoleAddRequest { name: "other".into() }).await.unwrap();
+    put(&url, &root, "shop/a").await.unwrap();
+    assert_eq!(watch.message().await.unwrap().unwrap().events.len(), 1);
+    auth.user_delete(AuthUserDeleteRequest { name: "shop".into() }).await.unwrap();
+    let end = in_time("the end of the watch", watch.message()).await.unwrap_err();
+    assert_eq!(end.message(), "etcdserver: permission denied");
 }
 
 /// The causes are those for which the peer port refuses a member of another address, and a user.

@@ -46,7 +46,8 @@ mod tests;
 mod work;
 
 pub use auth::{
-    Actor, Auth, AuthChange, AuthError, ETCD_BUCKETS, TokenChange, TokenDigest, User, etcd_row_key,
+    Actor, Auth, AuthChange, AuthError, ETCD_BUCKETS, StreamUser, TokenChange, TokenDigest, User,
+    etcd_row_key,
 };
 pub use bootstrap_mark::{BootstrapMark, OTHER_BOOTSTRAP};
 pub use change::{Change, Table};

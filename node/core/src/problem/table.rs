@@ -27,14 +27,14 @@ problems! {
     // Stops: settings and the machine.
 
     UnknownFlag: Usage, see SETTINGS {
-        says: ["flag provided but not defined", "invalid value … for flag"],
+        says: ["flag provided but not defined", "invalid value … for flag", "unrecognized feature gate"],
         cause: "A flag is misspelled, or its value has the wrong form.",
         next: "Compare it with `raft-node --help`.",
     }
     InvalidSetting: Retry, see SETTINGS {
         says: [
             "couldn't find local name", "but missing from --initial-", "cannot use --auth-token",
-            "contains the state too",
+            "contains the state too", "would restrict access, but is ignored",
         ],
         cause: "A setting is wrong, or contradicts another one.",
         next: "Correct the flag, variable or file that the message names.",
@@ -583,10 +583,15 @@ problems! {
     // Warnings: clients and certificates.
 
     TooManyConnections: Warn, see "limits.md" {
-        says: ["too many open files: new connections wait until others are closed"],
+        says: ["too many open files: new connections wait, or are served only briefly"],
         cause: "A client leaves connections open, or the limit is too low.",
         next: "Find the client with `ss -tn`, or raise the hard limit (`ulimit -Hn`, or \
             `LimitNOFILE` in systemd).",
+    }
+    StalledClient: Warn, see "limits.md#clients-that-stall" {
+        says: ["closed the connection of a stalled client"],
+        cause: "The client has stopped reading or sending, and held memory or disk space.",
+        next: "Find out why the program at the address `from` is paused or slow.",
     }
     CannotAccept: Warn, see "limits.md" {
         says: ["cannot accept a connection"],

@@ -124,6 +124,11 @@ impl WatchHub {
         state.streams.values().for_each(|stream| stream.wake.notify_one());
     }
 
+    /// Wakes all streams, so that they check the rights of their watches again.
+    pub fn users_changed(&self) {
+        self.state.lock().streams.values().for_each(|stream| stream.wake.notify_one());
+    }
+
     /// Number of streams and of watches.
     pub fn counts(&self) -> (usize, usize) {
         let state = self.state.lock();

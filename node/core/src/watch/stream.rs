@@ -18,7 +18,8 @@ use tokio::sync::Notify;
 
 use super::hub::{StreamId, WatchHub};
 use crate::kv::{
-    EventFilter, EventLimits, EventPage, KeyRange, KvError, ReadError, RowsError, Store,
+    AuthError, EventFilter, EventLimits, EventPage, KeyRange, KvError, ReadError, RowsError, Store,
+    StreamUser,
 };
 use crate::training::ActiveBug;
 
@@ -101,6 +102,10 @@ pub struct WatchStream {
     max_response_bytes: usize,
     /// [`BYTES_PER_READ`] or [`BYTES_PER_SHORT_READ`].
     bytes_per_read: usize,
+    /// The client; `None` if it has not said who it is.
+    user: Option<StreamUser>,
+    /// Version of the users and roles with which all watches were last checked.
+    checked_with: Option<(u64, bool)>,
     /// Deliberate bug for tests; never active in `raft-node`.
     planted: ActiveBug,
 }
@@ -138,6 +143,8 @@ impl WatchStream {
             notify_due: false,
             max_response_bytes,
             bytes_per_read: BYTES_PER_READ,
+            user: None,
+            checked_with: None,
             planted,
         }
     }
@@ -187,6 +194,42 @@ impl WatchStream {
             cancel_reason: reason.to_owned(),
             ..WatchResponse::default()
         }
+    }
+
+    /// Sets the user whose rights [`cancel_forbidden`](Self::cancel_forbidden) checks.
+    pub fn set_user(&mut self, user: StreamUser) {
+        self.user = Some(user);
+    }
+
+    /// Cancels the watches that the user may no longer have, and returns their last responses.
+    /// Returns an error if no watch is left; the stream must then end.
+    ///
+    /// Must be called before each poll, under the same lock of the store.
+    pub fn cancel_forbidden(&mut self, store: &Store) -> Result<Vec<WatchResponse>, AuthError> {
+        let version = Some(store.auth().version());
+        if self.checked_with == version || !store.auth().is_enabled() || self.watches.is_empty() {
+            return Ok(Vec::new());
+        }
+        let forbidden: Vec<i64> = {
+            let may_read = store.stream_access(self.user.as_ref())?.readable()?;
+            let forbidden = self.watches.iter().filter(|(_, watch)| !may_read(&watch.filter.range));
+            forbidden.map(|(watch_id, _)| *watch_id).collect()
+        };
+        if forbidden.len() == self.watches.len() {
+            return Err(AuthError::Denied);
+        }
+        self.checked_with = version;
+        let cancel = |watch_id| {
+            self.remove(watch_id);
+            WatchResponse {
+                header: header(store.revision().0),
+                watch_id,
+                canceled: true,
+                cancel_reason: AuthError::Denied.client_error().1.to_owned(),
+                ..WatchResponse::default()
+            }
+        };
+        Ok(forbidden.into_iter().map(cancel).collect())
     }
 
     /// Sends an empty response, with the next poll, to each watch that requested progress

@@ -7,11 +7,13 @@
 use std::sync::Arc;
 
 use etcd_api::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
+use futures_util::future::OptionFuture;
 use tokio::sync::SemaphorePermit;
 use tokio::task::yield_now;
 
 use super::budget::{Collecting, Reservation, ResponseBudget, WRITES_BYTES};
 use super::caller::Credentials;
+use super::connection::ClientConnection;
 use super::error::{Bound, ClientError};
 use super::state::ApiState;
 use crate::config::MAX_COMMAND_BYTES;
@@ -144,7 +146,10 @@ impl ApiState {
             {
                 return Err(ClientError::Bound(bound));
             }
-            self.pause_between_steps(&self.budget.calls, &mut collecting, reading.bytes()).await?;
+            let connection = ClientConnection::current();
+            let share = connection.as_deref().map(ClientConnection::share);
+            self.pause_between_steps(&self.budget.calls, share, &mut collecting, reading.bytes())
+                .await?;
             self.read(|store| reading.resume(store, STEP_BYTES))?;
         }
         let reservation = collecting.map(|it| Arc::new(it.finish(reading.bytes())));
@@ -152,10 +157,12 @@ impl ApiState {
     }
 
     /// Lets other clients go on before the next step of a response, which has `bytes` so far. A
-    /// large response also waits for its turn and for memory of `budget`.
+    /// large response also waits for room in the `share` of its connection, for its turn, and for
+    /// memory of `budget`.
     pub async fn pause_between_steps(
         &self,
         budget: &ResponseBudget,
+        share: Option<&ResponseBudget>,
         collecting: &mut Option<Collecting>,
         bytes: usize,
     ) -> Result<(), ClientError> {
@@ -163,7 +170,11 @@ impl ApiState {
         let collecting = match collecting {
             Some(collecting) => collecting,
             None if bytes < STEP_BYTES => return Ok(()),
-            None => collecting.insert(budget.take_turn().await),
+            None => {
+                // This wait needs no limit: the client reads its responses, or is disconnected.
+                let in_share = OptionFuture::from(share.map(|it| it.take_turn_in_share())).await;
+                collecting.insert(self.wait_for_memory(budget.take_turn(in_share)).await?)
+            }
         };
         self.wait_for_memory(collecting.grow(bytes)).await
     }

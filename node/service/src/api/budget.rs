@@ -4,10 +4,13 @@
 //! clients have not read yet, fill the budget. These wait for nothing here, so no two responses can
 //! wait for each other.
 //!
-//! Watches have a budget of their own. A watch has no time limit, so a client that has stopped
-//! reading can keep its memory for ever.
+//! Each connection has a share of the budget. Its further large responses wait before they take the
+//! turn, so they delay no other client. [`super::connection`] has the deadlines.
+//!
+//! Watches have a budget of their own, because they may stall as long as memory is not short.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -18,6 +21,9 @@ pub(super) const WRITES_BYTES: usize = 32 << 20;
 /// one client that does not read a list of all data stops no list of a usual size.
 const RESPONSES_BYTES: usize = 128 << 20;
 
+/// Size of the unsent large responses of one connection from which on its next one waits, in bytes.
+pub(super) const SHARE_BYTES: usize = RESPONSES_BYTES / 4;
+
 /// The budgets of one member.
 #[derive(Debug)]
 pub struct Budget {
@@ -27,6 +33,8 @@ pub struct Budget {
     pub calls: ResponseBudget,
     /// The responses of watches.
     pub watches: ResponseBudget,
+    /// Bytes of the large requests that have not arrived completely.
+    pub(super) upload_bytes: AtomicUsize,
 }
 
 impl Default for Budget {
@@ -35,11 +43,12 @@ impl Default for Budget {
             writes: Semaphore::new(WRITES_BYTES),
             calls: ResponseBudget::default(),
             watches: ResponseBudget::default(),
+            upload_bytes: AtomicUsize::new(0),
         }
     }
 }
 
-/// The memory for one kind of large responses.
+/// The memory for one kind of large responses, or one connection's share of it.
 #[derive(Debug)]
 pub struct ResponseBudget {
     /// The right to collect a large response.
@@ -59,6 +68,8 @@ impl Default for ResponseBudget {
 pub struct Reservation {
     reserved: watch::Sender<Vec<usize>>,
     bytes: usize,
+    /// The same memory in the share of the connection.
+    in_share: Option<Box<Reservation>>,
 }
 
 impl Drop for Reservation {
@@ -68,8 +79,18 @@ impl Drop for Reservation {
 }
 
 impl Reservation {
+    /// Counts this memory also in the share of a connection.
+    #[must_use]
+    pub fn in_share(mut self, share: &ResponseBudget) -> Self {
+        self.in_share = Some(Box::new(share.reserve(self.bytes)));
+        self
+    }
+
     /// Changes the size, without waiting.
     fn resize(&mut self, bytes: usize) {
+        if let Some(in_share) = &mut self.in_share {
+            in_share.resize(bytes);
+        }
         let old = std::mem::replace(&mut self.bytes, bytes);
         self.reserved.send_modify(|all| {
             if let Some(at) = all.iter().position(|size| *size == old) {
@@ -85,6 +106,12 @@ impl Reservation {
 pub struct Collecting {
     reservation: Reservation,
     _turn: OwnedSemaphorePermit,
+    _turn_in_share: Option<OwnedSemaphorePermit>,
+}
+
+/// Whether these reservations fit into one budget.
+fn fit(all: &[usize]) -> bool {
+    all.iter().sum::<usize>() - all.iter().max().unwrap_or(&0) <= RESPONSES_BYTES
 }
 
 impl ResponseBudget {
@@ -99,30 +126,48 @@ impl ResponseBudget {
         self.reserved_bytes() >= RESPONSES_BYTES / 2
     }
 
+    /// Whether a large response must wait for memory.
+    pub(super) fn is_full(&self) -> bool {
+        !fit(&self.reserved.borrow())
+    }
+
     /// Records memory that is in use already.
     pub fn reserve(&self, bytes: usize) -> Reservation {
-        let mut reservation = Reservation { reserved: self.reserved.clone(), bytes: 0 };
+        let mut reservation =
+            Reservation { reserved: self.reserved.clone(), bytes: 0, in_share: None };
         reservation.resize(bytes);
         reservation
     }
 
-    /// Waits until the earlier large responses are collected.
-    pub(super) async fn take_turn(&self) -> Collecting {
+    /// Waits until the earlier large responses are collected. `in_share` is the result of
+    /// [`Self::take_turn_in_share`], if the response belongs to a connection.
+    pub(super) async fn take_turn(&self, in_share: Option<Collecting>) -> Collecting {
         let _turn = self.turn.clone().acquire_owned().await.expect("it is never closed");
-        Collecting { reservation: self.reserve(0), _turn }
+        let mut reservation = self.reserve(0);
+        let _turn_in_share = in_share.map(|in_share| {
+            reservation.in_share = Some(Box::new(in_share.reservation));
+            in_share._turn
+        });
+        Collecting { reservation, _turn, _turn_in_share }
+    }
+
+    /// Waits until the connection with this share may have another large response.
+    pub(super) async fn take_turn_in_share(&self) -> Collecting {
+        let turn = self.take_turn(None).await;
+        let has_room = |all: &Vec<usize>| all.iter().sum::<usize>() < SHARE_BYTES;
+        // The sender is in `self`, so this cannot fail.
+        self.reserved.subscribe().wait_for(has_room).await.map(drop).ok();
+        turn
     }
 }
 
 impl Collecting {
     /// Records the new size. Waits until all responses fit into the budget.
     pub(super) async fn grow(&mut self, bytes: usize) {
-        let fit = |all: &Vec<usize>| {
-            all.iter().sum::<usize>() - all.iter().max().unwrap_or(&0) <= RESPONSES_BYTES
-        };
         self.reservation.resize(bytes);
         let mut reserved = self.reservation.reserved.subscribe();
         // The sender is in `self`, so this cannot fail.
-        reserved.wait_for(fit).await.map(drop).ok();
+        reserved.wait_for(|all| fit(all)).await.map(drop).ok();
     }
 
     /// Ends the turn. `bytes` is the final size of the response.
@@ -143,10 +188,23 @@ mod tests {
     fn only_one_response_can_be_larger_than_the_budget() {
         let budget = ResponseBudget::default();
         let unread = budget.reserve(3 * RESPONSES_BYTES);
-        let mut next = budget.take_turn().now_or_never().unwrap();
+        let mut next = budget.take_turn(None).now_or_never().unwrap();
         assert!(next.grow(RESPONSES_BYTES).now_or_never().is_some());
         assert!(next.grow(RESPONSES_BYTES + 1).now_or_never().is_none());
         drop(unread);
         assert!(next.grow(9 * RESPONSES_BYTES).now_or_never().is_some());
+    }
+
+    #[test]
+    fn a_connection_beyond_its_share_does_not_keep_the_turn_from_others() {
+        let budget = ResponseBudget::default();
+        let share = ResponseBudget::default();
+        let first = share.take_turn_in_share().now_or_never().unwrap();
+        let unread = budget.take_turn(Some(first)).now_or_never().unwrap().finish(SHARE_BYTES);
+        let mut second = Box::pin(share.take_turn_in_share());
+        assert!(second.as_mut().now_or_never().is_none());
+        assert!(budget.take_turn(None).now_or_never().is_some());
+        drop(unread);
+        assert!(second.now_or_never().is_some());
     }
 }

@@ -11,7 +11,7 @@ use tonic::metadata::AsciiMetadataValue;
 use super::error::ClientError;
 use super::readiness::Need;
 use super::state::ApiState;
-use node_core::kv::{Access, AuthError, ReadError, Store, TokenDigest, User};
+use node_core::kv::{Access, AuthError, ReadError, Store, StreamUser, TokenDigest, User};
 
 /// Extension of a request: the common name in the verified certificate of its connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +41,15 @@ impl Credentials {
 
     pub(super) fn is_empty(&self) -> bool {
         self.token.is_none() && self.certificate.is_none()
+    }
+
+    /// Returns the user of a stream, from the result of [`ApiState::identify`]. A certificate counts
+    /// also while authentication is off, so that its streams can go on after `auth enable`.
+    pub(super) fn stream_user(&self, user: Option<User>, store: &Store) -> Option<StreamUser> {
+        match (&self.token, &self.certificate) {
+            (None, Some(CertificateName(name))) => Some(StreamUser::of_certificate(name)),
+            _ => user.map(|user| StreamUser::of_token(user, store.auth())),
+        }
     }
 
     /// The token. One that is not text is returned as empty, and so is invalid.
@@ -99,7 +108,18 @@ impl ApiState {
                 shared.tokens.lock().renew(&digest, shared.clock.now_micros()).map(user)
             }),
         };
-        user.map(Some).ok_or(AuthError::InvalidToken)
+        let user = user.ok_or(AuthError::InvalidToken)?;
+        if user.signed && store.auth().has_changed_since(&user.name, user.revision) {
+            return Err(AuthError::OldRevision);
+        }
+        Ok(Some(user))
+    }
+
+    /// Returns the user of a stream that is opened now. Before each response, the stream must check
+    /// its rights again with [`Store::stream_access`].
+    pub fn stream_user(&self, from: &Credentials) -> Result<Option<StreamUser>, ClientError> {
+        let store = self.handle.store();
+        Ok(from.stream_user(self.identify(&store, from)?, &store))
     }
 
     /// Catches up if the token is from a login that this member may not have applied yet.
@@ -150,15 +170,20 @@ impl ApiState {
     }
 
     /// Returns the sender, if it passes the check now or after this member has caught up.
+    ///
+    /// The sender has the revision of this check, also with a signed token. So its command is
+    /// refused if the log has a new password that this member has not applied yet.
     pub(super) async fn allowed(
         &self,
         from: &Credentials,
         check: impl Fn(Access<'_>) -> Result<(), AuthError>,
     ) -> Result<Option<User>, ClientError> {
-        let check = || {
+        let check = || -> Result<_, AuthError> {
             let store = self.handle.store();
             let user = self.identify(&store, from)?;
-            check(store.access(user.as_ref())).map(|()| user)
+            check(store.access(user.as_ref()))?;
+            let revision = store.auth().revision();
+            Ok(user.map(|user| User { revision, signed: false, ..user }))
         };
         self.wait_for_login(from).await?;
         match check() {

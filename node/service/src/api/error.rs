@@ -35,6 +35,9 @@ pub enum ClientError {
     /// A stream requires a leader, and the member has not caught up since its start.
     #[error("the member is starting")]
     Starting,
+    /// Authentication was turned on while a watch without a user was open.
+    #[error("authentication was turned on")]
+    AuthEnabled,
     /// The member has gone back in time, and must not look healthy.
     #[error("the member is healing")]
     Healing,
@@ -104,6 +107,11 @@ impl ClientError {
             Self::Refused(refusal) => refusal_error(refusal),
             Self::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
             Self::Bound(bound) => (Code::InvalidArgument, bound.text()),
+            // After this code, Go's client logs in and resumes its watches.
+            Self::AuthEnabled => (
+                Code::Unavailable,
+                "raft-node: authentication was turned on: log in, and watch again",
+            ),
             Self::OldMember => (
                 Code::FailedPrecondition,
                 "raft-node: a member still has version 0.1.0, which cannot read users and roles: \

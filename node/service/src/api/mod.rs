@@ -8,6 +8,7 @@ mod bounds;
 mod budget;
 mod caller;
 mod cluster;
+mod connection;
 #[cfg(test)]
 mod damage_tests;
 pub mod error;
@@ -27,6 +28,7 @@ mod watch;
 
 pub use budget::{Budget, Collecting, Reservation, ResponseBudget};
 pub use caller::{CertificateName, Credentials, SimpleToken};
+pub use connection::{CHECK_INTERVAL, ClientConnection, Hold, Holding, MIN_HELD_BYTES, Upload};
 pub use error::{Bound, ClientError, grpc_status};
 pub use lease::{LeaseService, until_error};
 pub use state::{AlarmAttempts, ApiState, LeaseIds, Limits, ResponseStream};

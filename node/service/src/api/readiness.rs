@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | status, member list, a lease's time | [`Need::Revision`] | clients compute with the revision in an answer |
 //! | serializable read, snapshot, hash, … | [`Need::Data`] | recovery needs them without a quorum |
-//! | any request on a watch stream | [`Need::CaughtUp`] | a watch is checked once, and then receives all later writes |
+//! | any request on a watch stream | [`Need::CaughtUp`] | old users must not decide who receives new writes |
 //!
 //! A call with [`Need::Data`] must check the rights in a state that is at least as new as the data
 //! that it returns. Writes and linearizable reads need a quorum, and so catch up by themselves.

@@ -130,7 +130,7 @@ pub struct ApiState {
     /// Limits for requests of clients.
     pub limits: Limits,
     /// Memory for large requests and responses.
-    pub budget: Budget,
+    pub budget: Arc<Budget>,
     /// Pauses between the attempts to raise an alarm.
     pub alarm_attempts: AlarmAttempts,
     /// Time of this start, by the member's clock.
@@ -168,7 +168,7 @@ impl ApiState {
             handle,
             flush,
             limits: Limits::from(config),
-            budget: Budget::default(),
+            budget: Arc::default(),
             alarm_attempts: AlarmAttempts::default(),
             started_at_micros: shared.clock.now_micros(),
             token: config.initial_cluster_token.clone(),

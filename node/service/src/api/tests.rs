@@ -10,7 +10,7 @@ use etcd_api::etcdserverpb::{
 use node_cluster::Cluster;
 use node_core::cluster::{ChangeError, Member, MemberChange};
 use node_core::handle::Refusal;
-use node_core::kv::{AuthChange, Op};
+use node_core::kv::{AuthChange, Op, User};
 use node_core::request::Request;
 use node_core::storage::PinnedState;
 use node_core::watch::WatchStream;
@@ -21,7 +21,7 @@ use super::{ApiState, ClientError, Credentials, LeaseService};
 use crate::config::{Config, Invocation};
 use crate::greeting::{Greeting, note_learner_support};
 use crate::publish::publish;
-use crate::secrets::Secrets;
+use crate::secrets::{Secrets, SignedTokens};
 
 /// The member that is called.
 pub(super) const CALLED: usize = 2;
@@ -29,11 +29,25 @@ pub(super) const CALLED: usize = 2;
 /// Longer than an election and a transfer of the state, in simulated milliseconds.
 const LONG_MILLIS: u64 = 5_000;
 
-/// The clients of these tests have no user.
+/// The clients of these tests do not log in. A number is a token of `root`, signed at this revision.
 struct NoLogins;
+
+impl SignedTokens for NoLogins {
+    fn sign(&self, _: &str, _: u64, _: u64) -> Result<String, &'static str> {
+        unreachable!("no client logs in")
+    }
+
+    fn verify(&self, token: &str, _: u64) -> Option<User> {
+        Some(User { name: "root".into(), revision: token.parse().ok()?, signed: true })
+    }
+}
 
 #[async_trait]
 impl Secrets for NoLogins {
+    fn signed_tokens(&self) -> Option<&dyn SignedTokens> {
+        Some(self)
+    }
+
     fn random(&self) -> [u8; 16] {
         unreachable!("no client logs in")
     }
@@ -315,6 +329,27 @@ fn a_restarted_member_checks_a_watch_with_the_users_that_it_has_missed() {
     let responses = answer(&mut cluster, &mut watch).expect("an answer").expect("a response");
     let reason = &responses[0].cancel_reason;
     assert!(responses[0].canceled && reason.ends_with("user name is empty"), "{reason}");
+}
+
+#[test]
+fn a_member_that_is_behind_performs_no_change_for_a_signed_token_from_before_a_new_password() {
+    let mut cluster = with_stopped_member(false);
+    enable_auth(&mut cluster);
+    cluster.restart(CALLED);
+    cluster.converge();
+    let token = cluster.parts(CALLED).handle.store().auth().revision();
+    cluster.isolate(CALLED);
+    let change = Op::Auth(AuthChange::ChangePassword { user: "root".into(), hash: Vec::new() });
+    let changed =
+        cluster.ask(0, |handle| async move { handle.propose(handle.shared().own(change)).await });
+    changed.expect("the user exists");
+    let mut request = tonic::Request::new(AuthRoleAddRequest { name: "app".into() });
+    request.metadata_mut().insert("token", token.into());
+    let mut added = call(&cluster, async |api| api.role_add(request).await);
+    assert!(added.poll().is_none());
+    cluster.heal();
+    let refused = answer(&mut cluster, &mut added).expect("an answer").expect_err("it has ended");
+    assert_eq!(refused.message(), "etcdserver: revision of auth store is old");
 }
 
 #[test]

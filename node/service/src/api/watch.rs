@@ -1,7 +1,7 @@
 //! The permission check of the Watch service.
 //!
-//! As in etcd, a watch is checked once, when it is created. It continues if its token expires or
-//! its user loses the permission. So a member creates no watch before it has caught up.
+//! A watch is checked when it is created, and again after each change of users or roles. It
+//! continues if its token expires. A member creates no watch before it has caught up.
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{WatchRequest, WatchResponse, watch_request::RequestUnion};
@@ -11,8 +11,8 @@ use super::error::ClientError;
 use super::readiness::Need;
 use super::state::ApiState;
 use node_core::handle::Refusal;
-use node_core::kv::Right;
-use node_core::watch::WatchStream;
+use node_core::kv::{AuthError, ReadError, Right};
+use node_core::watch::{Polled, WatchStream};
 
 impl ApiState {
     /// Handles a request on a watch stream, and returns the immediate responses.
@@ -37,7 +37,11 @@ impl ApiState {
             if create.key.is_empty() { Bytes::from_static(b"\0") } else { create.key.clone() };
         let store = self.handle.store();
         let allowed = self.identify(&store, from).and_then(|user| {
-            store.access(user.as_ref()).keys(Right::Read, &key, &create.range_end)
+            store.access(user.as_ref()).keys(Right::Read, &key, &create.range_end)?;
+            if let Some(user) = from.stream_user(user, &store) {
+                watches.set_user(user);
+            }
+            Ok(())
         });
         // etcd refuses a negative revision first.
         if let (Err(error), 0..) = (allowed, create.start_revision) {
@@ -47,5 +51,20 @@ impl ApiState {
             return Ok(vec![WatchStream::refusal(&reason, &store)]);
         }
         Ok(watches.request(request, &store))
+    }
+
+    /// Returns the next responses of a watch stream. After an error the stream must end.
+    pub fn poll_watches(&self, watches: &mut WatchStream) -> Result<Polled, ClientError> {
+        let polled = self.read(|store| {
+            let cancelled = watches.cancel_forbidden(store)?;
+            if !cancelled.is_empty() {
+                return Ok(Polled { responses: cancelled, more: true });
+            }
+            watches.poll(store).map_err(ReadError::Rows)
+        });
+        polled.map_err(|error| match error == AuthError::UserEmpty.into() {
+            true => ClientError::AuthEnabled,
+            false => error,
+        })
     }
 }

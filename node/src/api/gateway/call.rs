@@ -29,8 +29,11 @@ use tonic::{
 
 use super::{errors, offload};
 use crate::api::services::{ResponseFuture, Services};
+use crate::api::stalls::kind_of_responses;
 use crate::api::timeout::{GRPC_TIMEOUT, read_timeout};
-use node_service::api::{Budget, Reservation, ResponseStream, until_error};
+use node_service::api::{
+    Budget, ClientConnection, Holding, Reservation, ResponseStream, Upload, until_error,
+};
 
 /// Maximum size of one response as protobuf, in bytes. Its JSON is a third larger, and both are in
 /// memory together.
@@ -38,9 +41,6 @@ const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 /// Size from which on a response counts against the memory for large responses, in bytes.
 const LARGE_BYTES: usize = 1 << 20;
-
-/// The method whose responses count against the memory for watches.
-const WATCH_PATH: &str = "/etcdserverpb.Watch/Watch";
 
 /// HTTP headers that the services get, with their names as gRPC metadata.
 const FORWARDED_HEADERS: [(&str, &str); 4] = [
@@ -116,6 +116,11 @@ impl Call {
         self.route.method.is_server_streaming()
     }
 
+    /// The kind of its answers.
+    pub(super) fn kind(&self) -> Holding {
+        kind_of_responses(self.route.grpc_path)
+    }
+
     /// Maximum size of one request as JSON, in bytes. Base64 needs a third more than a message, and
     /// the rest is for field names.
     pub(super) fn max_json_bytes(&self) -> usize {
@@ -147,15 +152,21 @@ impl Call {
             splitter: Splitter::new(self.max_json_bytes()),
             chunks: chunks.fuse().boxed(),
             chunk: Bytes::new(),
+            upload: Upload::begin(),
+            last_bytes: 0,
         };
         let services = self.services.clone();
-        let is_watch = self.route.grpc_path == WATCH_PATH;
+        let is_watch = self.kind() == Holding::Events;
+        let connection = ClientConnection::current();
         let responses = self.start(requests, transport).try_flatten_stream();
         let answers = responses.and_then(move |encoded| {
-            let Budget { calls, watches, .. } = &services.api.budget;
-            let budget = if is_watch { watches } else { calls };
+            let Budget { calls, watches, .. } = &*services.api.budget;
             let bytes = encoded.0.len();
-            let reservation = (bytes >= LARGE_BYTES).then(|| budget.reserve(2 * bytes));
+            let reservation = (bytes >= LARGE_BYTES).then(|| match &connection {
+                _ if is_watch => watches.reserve(2 * bytes),
+                Some(connection) => calls.reserve(2 * bytes).in_share(connection.share()),
+                None => calls.reserve(2 * bytes),
+            });
             answer(encoded, is_stream, reservation)
         });
         let error = if is_stream { errors::stream_error } else { errors::error };
@@ -238,6 +249,9 @@ struct Requests {
     chunks: ResponseStream<Bytes>,
     /// Bytes that have arrived but are not split yet.
     chunk: Bytes,
+    upload: Upload,
+    /// Size of the last complete request, in bytes.
+    last_bytes: usize,
 }
 
 impl Requests {
@@ -245,9 +259,12 @@ impl Requests {
         loop {
             if let Some(object) = self.splitter.take(&mut self.chunk)? {
                 let (kind, bytes) = (self.kind.clone(), object.len());
+                self.last_bytes = bytes;
+                self.upload.finish();
                 let read = offload::convert(bytes, move || read_message(&kind, &object));
                 return read.await?.map(Some);
             }
+            self.upload.grow_to(self.splitter.pending_bytes())?;
             match self.chunks.next().await {
                 Some(chunk) => self.chunk = chunk?,
                 None => return self.splitter.finish().map(|()| None),
@@ -258,8 +275,14 @@ impl Requests {
     /// Discards the rest of the input. With HTTP/1.1, the server notices only after the end of the
     /// body that a client is gone, and only then can it use the connection again.
     async fn skip_rest(&mut self) -> Result<(), Status> {
-        while self.chunks.try_next().await?.is_some() {}
-        Ok(())
+        loop {
+            // The request stays in memory meanwhile.
+            self.upload.grow_to(self.last_bytes.max(self.splitter.pending_bytes()))?;
+            if self.chunks.try_next().await?.is_none() {
+                self.upload.finish();
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the remaining requests. The first one that cannot be read goes to `report`.

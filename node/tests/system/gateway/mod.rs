@@ -6,5 +6,6 @@ mod limits;
 mod locks;
 pub(crate) mod member;
 mod range_stream;
+mod rights;
 mod same_as_etcd;
 mod streams;

@@ -16,9 +16,12 @@ use crate::gateway::member::Member;
 type Pieces = Streaming<RangeStreamResponse>;
 
 /// Number and size of values that are together larger than all buffers between member and client.
-const LARGE: (usize, usize) = (40, 500_000);
+pub(super) const LARGE: (usize, usize) = (40, 500_000);
 
-async fn open(member: &Member, request: impl IntoRequest<RangeRequest>) -> Result<Pieces, Status> {
+pub(super) async fn open(
+    member: &Member,
+    request: impl IntoRequest<RangeRequest>,
+) -> Result<Pieces, Status> {
     let mut client = Grpc::new(member.channel().await);
     client.ready().await.unwrap();
     let path = PathAndQuery::from_static("/etcdserverpb.KV/RangeStream");
@@ -27,7 +30,7 @@ async fn open(member: &Member, request: impl IntoRequest<RangeRequest>) -> Resul
 }
 
 /// Merges all pieces, and checks that only the last one has more than keys.
-async fn merged(mut pieces: Pieces) -> Result<RangeResponse, Status> {
+pub(super) async fn merged(mut pieces: Pieces) -> Result<RangeResponse, Status> {
     let mut whole = RangeResponse::default();
     while let Some(piece) = in_time("a piece", pieces.message()).await? {
         assert_eq!((whole.header, whole.more, whole.count), (None, false, 0));
@@ -37,7 +40,7 @@ async fn merged(mut pieces: Pieces) -> Result<RangeResponse, Status> {
 }
 
 /// Writes `count` keys that begin with `k`.
-async fn fill(member: &Member, (count, value_bytes): (usize, usize)) {
+pub(super) async fn fill(member: &Member, (count, value_bytes): (usize, usize)) {
     let mut client = KvClient::new(member.channel().await);
     let value = Bytes::from(vec![7; value_bytes]);
     let put = |number| {

@@ -1,11 +1,12 @@
 //! Changes of users and roles, and logins.
 
 use bytes::Bytes;
-use etcd_api::authpb::{Permission, Role, User, UserAddOptions};
+use etcd_api::authpb::{Permission, Role, User, UserAddOptions, permission::Type};
 use serde::{Deserialize, Serialize};
 
 use super::error::AuthError;
 use super::state::{Auth, ROOT, has_no_password, has_role};
+use super::user::Actor;
 use crate::kv::change::Change;
 use crate::kv::keys::KeyRange;
 
@@ -78,6 +79,30 @@ impl AuthChange {
             Self::RevokePermission { role, .. } => ("role revoke-permission", &**role),
         };
         format!("{words} {}", name.escape_default())
+    }
+
+    /// Logs the change, after it was applied. `sender` is `None` while authentication is off.
+    pub(crate) fn log(&self, sender: Option<&Actor>) {
+        let range = |key: &[u8], range_end: &[u8]| {
+            format!(r#""{}" "{}""#, key.escape_ascii(), range_end.escape_ascii())
+        };
+        let details = match self {
+            Self::GrantRole { role, .. } | Self::RevokeRole { role, .. } => {
+                format!(" {}", role.escape_default())
+            }
+            Self::GrantPermission { kind, key, range_end, .. } => {
+                let kind = Type::try_from(*kind).map_or("UNKNOWN", |kind| kind.as_str_name());
+                format!(" {} {}", kind.to_lowercase(), range(key, range_end))
+            }
+            Self::RevokePermission { key, range_end, .. } => format!(" {}", range(key, range_end)),
+            _ => String::new(),
+        };
+        let by = match sender {
+            Some(Actor::User(user)) => Some(user.name.as_str()),
+            Some(Actor::Member) | None => None,
+        };
+        let change = self.describe() + &details;
+        tracing::info!(change, by, "users, roles or authentication changed");
     }
 }
 
@@ -173,6 +198,9 @@ impl Auth {
             }
         }
         rows.push(self.next_revision());
+        if let AuthChange::AddUser { user, .. } | AuthChange::ChangePassword { user, .. } = change {
+            self.password_revisions.insert(user.clone(), self.revision);
+        }
         if ended_tokens.is_some() {
             rows.push(self.set_logout_revision());
         }

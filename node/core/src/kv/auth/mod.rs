@@ -26,4 +26,4 @@ pub use change::{AuthChange, TokenChange, TokenDigest};
 pub use error::AuthError;
 pub use state::{Auth, ETCD_BUCKETS, etcd_row_key};
 pub(super) use state::{ROOT, has_role};
-pub use user::{Actor, User};
+pub use user::{Actor, StreamUser, User};

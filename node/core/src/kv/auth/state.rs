@@ -36,7 +36,7 @@ pub fn etcd_row_key(bucket: &[u8], key: &[u8]) -> Vec<u8> {
 }
 
 /// Users and roles.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Auth {
     pub(super) enabled: bool,
     /// Counts the changes of users and roles, from 1. Independent of the revision of the keys.
@@ -49,6 +49,22 @@ pub struct Auth {
     pub(in crate::kv) checks_commands: bool,
     pub(super) users: BTreeMap<Bytes, User>,
     pub(super) roles: BTreeMap<Bytes, Role>,
+    /// Revision at which a user got its password, if that was after the state was loaded. etcd's
+    /// rows have no place for it. It differs between members, so no command may depend on it.
+    pub(super) password_revisions: BTreeMap<String, u64>,
+    /// Revision at which the state was loaded. It stands in for the other users' passwords.
+    loaded_revision: u64,
+}
+
+/// Compares the part that is the same on all members.
+impl PartialEq for Auth {
+    fn eq(&self, other: &Self) -> bool {
+        self.version() == other.version()
+            && self.logout_revision == other.logout_revision
+            && self.checks_commands == other.checks_commands
+            && self.users == other.users
+            && self.roles == other.roles
+    }
 }
 
 impl Default for Auth {
@@ -60,6 +76,8 @@ impl Default for Auth {
             checks_commands: false,
             users: BTreeMap::new(),
             roles: BTreeMap::new(),
+            password_revisions: BTreeMap::new(),
+            loaded_revision: 0,
         }
     }
 }
@@ -73,6 +91,20 @@ impl Auth {
     /// Number of the last change of users and roles, from 1.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// A value that changes with every change of users, roles or authentication.
+    pub fn version(&self) -> (u64, bool) {
+        (self.revision, self.enabled)
+    }
+
+    /// Whether the user may have been deleted, added or given a new password after `revision`.
+    pub fn has_changed_since(&self, name: &str, revision: u64) -> bool {
+        let changed_at = match self.user(name) {
+            Some(_) => self.password_revisions.get(name).copied().unwrap_or(self.loaded_revision),
+            None => self.revision,
+        };
+        revision < changed_at
     }
 
     /// Returns a user.
@@ -110,7 +142,10 @@ impl Auth {
         }
         match key {
             ENABLED_KEY => self.enabled = value == [1],
-            REVISION_KEY => self.revision = number()?.max(1),
+            REVISION_KEY => {
+                self.revision = number()?.max(1);
+                self.loaded_revision = self.revision;
+            }
             LOGOUT_KEY => self.logout_revision = number()?,
             CHECKS_KEY => self.checks_commands = true,
             _ => {}
@@ -156,6 +191,7 @@ impl Auth {
 
     pub(super) fn remove_user(&mut self, name: &str) -> Option<Change> {
         self.users.remove(name.as_bytes())?;
+        self.password_revisions.remove(name);
         Some(Change::remove(Table::Meta, [USER_PREFIX, name.as_bytes()].concat()))
     }
 

@@ -133,6 +133,30 @@ fn users_and_roles_are_loaded_as_they_were_written() {
     assert_eq!(reloaded(&mut store, |_| true).auth(), store.auth());
 }
 
+#[test]
+fn a_login_ends_only_with_its_user_or_its_password() {
+    let name = || "app".to_owned();
+    let add = |user: &str| AddUser { user: user.into(), hash: Some(b"new".into()) };
+    for (steps, has_ended) in [
+        (vec![ChangePassword { user: name(), hash: b"new".into() }], true),
+        (vec![DeleteUser { user: name() }], true),
+        (vec![DeleteUser { user: name() }, add("app")], true),
+        (vec![add("other"), DeleteUser { user: "other".into() }, grant(0, b"a", b"")], false),
+    ] {
+        let mut store = secured();
+        let user = app(&store, true);
+        let stream = StreamUser::of_token(user.clone(), store.auth());
+        for step in steps.clone() {
+            change(&mut store, step).expect("a valid change");
+        }
+        assert_eq!(store.auth().has_changed_since("app", user.revision), has_ended, "{steps:?}");
+        assert_eq!(store.stream_access(Some(&stream)).is_err(), has_ended, "{steps:?}");
+        let loaded = reloaded(&mut store, |_| true);
+        assert!(loaded.auth().has_changed_since("app", user.revision), "{steps:?}");
+        assert_eq!(loaded.stream_access(Some(&stream)).is_err(), has_ended, "{steps:?}");
+    }
+}
+
 /// The released version kept the users of a restored snapshot, and acknowledged writes without a
 /// user. Those in its log must survive the upgrade.
 #[test]

@@ -11,7 +11,7 @@ use etcd_api::etcdserverpb::{
 };
 
 use super::Store;
-use crate::kv::auth::{Actor, Auth, AuthChange, AuthError, ROOT, User, has_role};
+use crate::kv::auth::{Actor, Auth, AuthChange, AuthError, ROOT, StreamUser, User, has_role};
 use crate::kv::command::Op;
 use crate::kv::keys::KeyRange;
 use crate::kv::range_set::RangeSet;
@@ -57,6 +57,23 @@ impl Store {
     /// Returns the checks for a client.
     pub fn access<'a>(&'a self, user: Option<&'a User>) -> Access<'a> {
         Access { store: self, user }
+    }
+
+    /// Returns the checks for the client of an open stream, unless its login has ended.
+    pub fn stream_access<'a>(
+        &'a self,
+        client: Option<&'a StreamUser>,
+    ) -> Result<Access<'a>, AuthError> {
+        // The revision alone would end every stream after a snapshot from the leader. The password
+        // alone would end a stream whose token is newer than this member's state.
+        if let Some(StreamUser { user, password: Some(password) }) = client
+            && self.auth.is_enabled()
+            && self.auth.has_changed_since(&user.name, user.revision)
+            && self.auth.user(&user.name).is_none_or(|now| now.password != password)
+        {
+            return Err(AuthError::InvalidToken);
+        }
+        Ok(self.access(client.map(|client| &client.user)))
     }
 
     /// Checks whether the sender of a command may still do it when it is applied.
@@ -119,6 +136,12 @@ impl Access<'_> {
             return Ok(());
         }
         RequestCheck::new(self).keys(right, key, range_end)
+    }
+
+    /// Returns a test of whether the user may read a range. Authentication must be on.
+    pub(crate) fn readable(self) -> Result<impl Fn(&KeyRange) -> bool, AuthError> {
+        let granted = self.granted(Right::Read, |_| true)?;
+        Ok(move |range: &KeyRange| granted.covers(range))
     }
 
     /// Returns the keys for which the user has a right, from the permissions that pass the filter.

@@ -110,8 +110,18 @@ const DIFFERENCES: &[Difference] = &[
     },
 ];
 
-/// Returns the reason why the tested etcd gives this answer and `raft-node` another one.
-pub(super) fn reason(programs: &Programs, cell: &Cell, etcd: &str) -> Option<&'static str> {
+/// Returns the reason why the tested etcd gives this answer and `raft-node` the answer `ours`.
+pub(super) fn reason(
+    programs: &Programs,
+    cell: &Cell,
+    etcd: &str,
+    ours: &str,
+) -> Option<&'static str> {
+    let has_ended =
+        matches!(cell.token, Token::UserDeleted | Token::UserReplaced | Token::PasswordChanged);
+    if has_ended && ours.ends_with("is old") {
+        return Some("etcd accepts a JWT that is older than its user or its password");
+    }
     let mut known = DIFFERENCES.iter().filter(|known| !programs.is_since(known.equal_in));
     known.find(|known| (known.explains)(cell, etcd)).map(|known| known.reason)
 }

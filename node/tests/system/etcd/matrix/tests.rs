@@ -92,7 +92,7 @@ fn check(programs: &Programs, file: &str, [theirs, ours]: &[Answers; 2]) {
     let mut explained = BTreeMap::<_, usize>::new();
     let mut unexplained = Vec::new();
     for ((cell, ours), (_, theirs)) in ours.iter().zip(theirs).filter(|(a, b)| a != b) {
-        match differences::reason(programs, cell, theirs) {
+        match differences::reason(programs, cell, theirs, ours) {
             Some(reason) => *explained.entry(reason).or_default() += 1,
             None => unexplained.push((cell, theirs.as_str(), ours.as_str())),
         }
