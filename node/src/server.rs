@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::control::{self, Controls};
-use crate::corruption::{self, KeyHasher, LeaderChecks};
+use crate::corruption::{self, KeyChecks, KeyHasher};
 use crate::disk::wal_dir::prepare_wal_dir;
 use crate::host::Host;
 use crate::threads;
@@ -112,6 +112,9 @@ impl Server {
         let clock = control::clock(controls.as_ref());
         let secrets = crate::auth::secrets(&config.auth).map_err(ServerError::Tokens)?;
         advertised::replace_defaults(&mut config);
+        if config.compare_keys {
+            corruption::mark::check(&config.data_dir)?;
+        }
         let ports = Ports::bind(&config)?;
         let dialer = peers::dialer(&config, ports.peer_tls.clone());
         prepare_wal_dir(&config.data_dir, config.wal_dir.as_deref())?;
@@ -126,6 +129,7 @@ impl Server {
         let member = assemble(&config, &dialer, planted, opened, clock.clone(), &tasks, &stop)?;
         let (handle, flush) = (member.handle.clone(), member.flush_queue.clone());
         let shared = handle.shared().clone();
+        let has_run = !shared.status.is_blank();
         if config.initial_corrupt_check {
             compare_with_peers(&shared, &dialer).await?;
         }
@@ -141,7 +145,7 @@ impl Server {
         // Peers.
         let receiver: Arc<dyn SnapshotReceiver> = Arc::new(PeerSnapshotReceiver(shared.clone()));
         let hasher: Arc<dyn Hasher> =
-            Arc::new(KeyHasher { shared: shared.clone(), stop: stop.clone() });
+            Arc::new(KeyHasher { handle: handle.clone(), stop: stop.clone() });
         let callers = Arc::new(CallerCheck::new(removed_members));
         for port in peer_ports {
             let listener = Listener {
@@ -170,13 +174,19 @@ impl Server {
                 (compactor::run(handle.clone(), retention), stop.clone());
             tasks.spawn(async move { compactor_stop.run_until_cancelled(compactor).await });
         }
-        let checks = LeaderChecks {
+        let checks = KeyChecks {
             handle: handle.clone(),
             identity: identity(&shared),
             dialer: dialer.clone(),
             stop: stop.clone(),
         };
-        tasks.spawn(checks.run(config.corrupt_check_interval, config.compact_hash_check_interval));
+        // The lab's checks must see the different keys that a planted bug has caused.
+        if config.compare_keys && planted.chosen().is_none() {
+            tasks.spawn(checks.clone().run_against_majority(config.data_dir.clone(), has_run));
+        }
+        tasks.spawn(
+            checks.run_as_leader(config.corrupt_check_interval, config.compact_hash_check_interval),
+        );
         clients::serve(ports.clients, &config, &api, &pages, &tasks, &stop);
         let (writing_copies, copies_stop) = (copies.clone().write_periodically(), stop.clone());
         tasks.spawn(async move { copies_stop.run_until_cancelled(writing_copies).await });

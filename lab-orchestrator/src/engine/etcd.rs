@@ -22,6 +22,13 @@ use crate::supervisor::Launch;
 /// Start of the line with the version in the output of `--version`.
 const VERSION_LINE: &str = "etcd Version:";
 
+/// Flags with which `raft-node` behaves as etcd does. etcd does not know them, and needs none.
+const AS_IN_ETCD: [&str; 1] = ["--compare-keys=false"];
+
+fn is_as_in_etcd(flag: &OsString) -> bool {
+    AS_IN_ETCD.iter().any(|known| flag == known)
+}
+
 /// The program, with extra flags for each member.
 #[derive(Clone, Debug)]
 pub struct Etcd {
@@ -35,7 +42,8 @@ impl Etcd {
     ///
     /// # Errors
     /// etcd was not found, or it would keep running after the lab on this system.
-    pub fn new(program: &Path, extra_args: Vec<OsString>) -> Result<Self, EngineError> {
+    pub fn new(program: &Path, mut extra_args: Vec<OsString>) -> Result<Self, EngineError> {
+        extra_args.retain(|flag| !is_as_in_etcd(flag));
         if !cfg!(target_os = "linux") {
             return Err(EngineError::UnsupportedSystem);
         }
@@ -82,7 +90,7 @@ impl Etcd {
         let help = [help.stdout, help.stderr].concat();
         let help = String::from_utf8_lossy(&help);
         let known = |name: &str| help.split_whitespace().any(|word| word == name);
-        let names = flags.iter().filter_map(|flag| {
+        let names = flags.iter().filter(|flag| !is_as_in_etcd(flag)).filter_map(|flag| {
             let flag = flag.to_string_lossy().into_owned();
             let name = flag.split('=').next()?.to_owned();
             name.starts_with("--").then_some(name)

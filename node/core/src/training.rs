@@ -195,7 +195,7 @@ impl ActiveBug {
     }
 
     /// The bug, with or without the feature `training`.
-    pub(crate) fn chosen(self) -> Option<PlantedBug> {
+    pub fn chosen(self) -> Option<PlantedBug> {
         self.0
     }
 

@@ -1,4 +1,4 @@
-//! The checks that the leader repeats. They raise the alarm `CORRUPT` if members have different
+//! The checks of etcd that the leader repeats if their flags are set. They raise the alarm `CORRUPT` if members have different
 //! keys.
 //!
 //! | check | compares | when |
@@ -16,31 +16,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use etcd_api::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use futures_util::future::join_all;
 use node_protocol::{MemberId, Revision};
-use tokio_util::sync::CancellationToken;
 
-use super::{Comparison, KeyHasher, compare};
-use crate::transport::bulk::{self, BulkError, Hasher};
-use crate::transport::handshake::{CallError, Dialer, Identity};
-use node_core::backoff::Backoff;
+use super::checks::{KeyChecks, WHOLE_CLUSTER};
+use super::{Comparison, compare};
 use node_core::clock::sleep;
-use node_core::handle::Handle;
-use node_core::kv::{HashKv, Op};
+use node_core::kv::HashKv;
 use node_core::warning;
-
-/// Time that a peer has for its hash. It must read its whole state.
-const HASH_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Number of requests to a peer that refuses. Often it has not applied the revision yet.
-const ATTEMPTS: u32 = 5;
-
-/// Pauses between these requests.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(200));
-
-/// The member in an alarm if it is not known which members are damaged.
-const WHOLE_CLUSTER: MemberId = MemberId(0);
 
 /// The keys of one member, for the comparison with others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,21 +34,13 @@ struct Fingerprint {
     is_ahead: bool,
 }
 
-/// Runs the checks while this member leads.
-pub struct LeaderChecks {
-    /// Access to the member.
-    pub handle: Handle,
-    /// Identity for handshakes with peers.
-    pub identity: Identity,
-    /// Connects to peers.
-    pub dialer: Dialer,
-    /// Cancelled when the member stops.
-    pub stop: CancellationToken,
-}
-
-impl LeaderChecks {
+impl KeyChecks {
     /// Runs each check that has an interval, until the member stops.
-    pub async fn run(self, periodic: Option<Duration>, after_compactions: Option<Duration>) {
+    pub async fn run_as_leader(
+        self,
+        periodic: Option<Duration>,
+        after_compactions: Option<Duration>,
+    ) {
         let periodic = async {
             let Some(interval) = periodic else { return };
             tracing::info!(?interval, "enabled corruption checking");
@@ -182,30 +157,6 @@ impl LeaderChecks {
         join_all(requests).await.into_iter().flatten().collect()
     }
 
-    async fn own_hash(&self, revision: Revision) -> Result<HashKv, String> {
-        let hasher = KeyHasher { shared: self.handle.shared().clone(), stop: self.stop.clone() };
-        let hashing = tokio::task::spawn_blocking(move || hasher.hash(revision));
-        hashing.await.unwrap_or_else(|panic| Err(panic.to_string()))
-    }
-
-    async fn peer_hash(&self, peer: MemberId, revision: Revision) -> Result<HashKv, BulkError> {
-        let mut pauses = PAUSES;
-        for _ in 1..ATTEMPTS {
-            match self.fetch_hash(peer, revision).await {
-                Err(BulkError::Call(CallError::Rejected(_))) => {}
-                answer => return answer,
-            }
-            tokio::time::sleep(pauses.next_pause()).await;
-        }
-        self.fetch_hash(peer, revision).await
-    }
-
-    async fn fetch_hash(&self, peer: MemberId, revision: Revision) -> Result<HashKv, BulkError> {
-        let urls = self.identity.membership.read().get(peer).map(|peer| peer.peer_urls.clone());
-        let address = self.dialer.address(&urls.unwrap_or_default());
-        Box::pin(bulk::fetch_hash(&self.identity, peer, &address, revision, HASH_TIMEOUT)).await
-    }
-
     /// Raises the alarm if the fingerprints differ. Returns whether they are equal.
     async fn judge(
         &self,
@@ -225,22 +176,6 @@ impl LeaderChecks {
             self.raise_alarm(member).await;
         }
         false
-    }
-
-    async fn raise_alarm(&self, member: MemberId) {
-        if self.handle.store().has_alarm(member, AlarmType::Corrupt) {
-            return;
-        }
-        let request = AlarmRequest {
-            action: AlarmAction::Activate.into(),
-            member_id: member.0,
-            alarm: AlarmType::Corrupt.into(),
-        };
-        match self.handle.propose(self.handle.shared().own(Op::Alarm(request))).await {
-            Ok(_) => warning!(CorruptAlarm, %member),
-            // The next check finds the difference again.
-            Err(error) => warning!(AlarmNotRaised, %member, %error),
-        }
     }
 }
 

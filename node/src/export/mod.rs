@@ -203,6 +203,9 @@ fn export(request: &Request, out: &mut dyn Write) -> Result<Report, ExportError>
         let name = refusal.path.file_name().unwrap_or_default();
         damage.push(Damage::Guard { file: name.display().to_string(), why: refusal.to_string() });
     }
+    damage.extend(crate::corruption::mark::check(&request.data_dir).err().map(|marked| {
+        Damage::Reported { text: marked.to_string(), blocks_start: true, may_lose_entries: true }
+    }));
     let copy = directory::database(&request.data_dir);
     let is_backup = node_service::copy::is_backup(&RealFiles, &copy);
     damage.extend(is_backup.then(|| Damage::BackupAsCopy { file: copy.display().to_string() }));

@@ -31,6 +31,9 @@ pub enum ServerError {
     /// The key-value data of this member cannot be read.
     #[error("failed to read the key-value data: {0}")]
     Unreadable(String),
+    /// An earlier start has found wrong keys.
+    #[error(transparent)]
+    Outvoted(#[from] crate::corruption::mark::MarkedError),
     /// The keys of this member differ from those of its peers.
     #[error(
         "checkInitialHashKV failed: {member} found data inconsistency with peers ({})",
@@ -70,6 +73,7 @@ impl Diagnose for ServerError {
             Self::Open(error) => error.problem(),
             Self::WalDir(error) => error.problem(),
             Self::Unreadable(_) => Problem::DamageInUse,
+            Self::Outvoted(_) => Problem::Outvoted,
             Self::Inconsistent { .. } => Problem::DifferentKeys,
             Self::Fatal(error) => error.problem(),
             Self::System { .. } => Problem::SystemLimit,

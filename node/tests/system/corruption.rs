@@ -25,10 +25,16 @@ use super::member::{Urls, change_members};
 
 const CHECK_FLAG: &str = "--experimental-initial-corrupt-check";
 
-const PERIODIC: &[&str] = &["--experimental-corrupt-check-time=200ms"];
+/// The tests of etcd's checks need a damaged member that keeps running.
+const AS_ETCD: &str = "--compare-keys=false";
 
-const AFTER_COMPACTIONS: &[&str] =
-    &["--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time=200ms"];
+const PERIODIC: &[&str] = &["--experimental-corrupt-check-time=200ms", AS_ETCD];
+
+const AFTER_COMPACTIONS: &[&str] = &[
+    "--experimental-compact-hash-check-enabled",
+    "--experimental-compact-hash-check-time=200ms",
+    AS_ETCD,
+];
 
 /// Changes the state of a stopped member, with correct checksums.
 fn change_state(data_dir: &Path, changes: impl FnOnce(&Arc<State>) -> Vec<Change>) {
@@ -92,11 +98,22 @@ impl Trio {
 
     /// Stops a member that has applied the whole log, damages its state, and starts it again.
     async fn damage(&mut self, n: usize, damage: impl FnOnce(&Path)) {
+        self.stop_when_current(n).await;
+        damage(self.folders[n].path());
+        self.restart(n).await;
+    }
+
+    /// Like [`Self::damage`], but does not wait for an answer of the member.
+    async fn damage_and_start(&mut self, n: usize, damage: impl FnOnce(&Path)) {
+        self.stop_when_current(n).await;
+        damage(self.folders[n].path());
+        self.members[n] = self.urls.start_with(n, self.folders[n].path(), &self.flags);
+    }
+
+    async fn stop_when_current(&mut self, n: usize) {
         self.members[n].read("key").await;
         let (code, log) = self.members[n].stop();
         assert_eq!(code, Some(0), "{log}");
-        damage(self.folders[n].path());
-        self.restart(n).await;
     }
 
     async fn restart(&mut self, n: usize) {
@@ -167,6 +184,40 @@ impl Trio {
         })
         .await;
     }
+}
+
+/// Waits until the member `n` has stopped itself, and checks that the others go on.
+async fn assert_outvoted(trio: &mut Trio, n: usize) {
+    let (code, log) = trio.members[n].wait_for_exit();
+    assert_eq!(code, Some(1), "{log}");
+    assert!(log.contains("other keys than a majority"), "{log}");
+    trio.members[0].put("other", "written".into()).await;
+    assert_eq!(trio.alarm(AlarmAction::Get, 0).await, []);
+}
+
+#[tokio::test]
+async fn by_default_a_member_that_differs_from_the_majority_stops_and_stays_down() {
+    let mut trio = Trio::start(&[]).await;
+    trio.damage_and_start(2, |folder| falsify(folder, b"public")).await;
+    assert_outvoted(&mut trio, 2).await;
+
+    trio.members[2] = trio.urls.start_with(2, trio.folders[2].path(), &[]);
+    let (code, log) = trio.members[2].wait_for_exit();
+    assert_eq!(code, Some(1), "{log}");
+    assert!(log.contains("an earlier start has found other keys"), "{log}");
+
+    trio.flags.push(AS_ETCD);
+    trio.restart(2).await;
+    assert_eq!(trio.members[2].read("key").await, b"public");
+}
+
+/// The peers have no hash at such a member's revision.
+#[tokio::test]
+async fn by_default_a_member_with_a_write_that_is_not_in_the_log_stops() {
+    let mut trio = Trio::start(&[]).await;
+    let put = Op::Put(PutRequest { key: "extra".into(), ..PutRequest::default() });
+    trio.damage_and_start(1, |folder| apply_outside_the_log(folder, &put)).await;
+    assert_outvoted(&mut trio, 1).await;
 }
 
 #[tokio::test]
@@ -262,6 +313,7 @@ async fn writes_compactions_crashes_and_snapshots_raise_no_alarm() {
     trio.members[0].put("key", "secret".into()).await;
     trio.compact(trio.status(0).await.header.expect("a header").revision).await;
     trio.make_leader(0).await;
+    trio.flags.push(AS_ETCD);
     trio.damage(2, |folder| falsify(folder, b"public")).await;
     assert!(!trio.await_alarm().await.contains(&trio.id(0).await));
 }
@@ -299,7 +351,7 @@ async fn a_member_with_different_keys_stops_before_it_serves_clients() {
         assert!(log.contains("found data inconsistency with peers"), "{log}");
         assert!(!log.contains("ready to serve"), "{log}");
     }
-    // Without the check the member starts, because its disk is undamaged.
-    members[2] = urls.start(2, folders[2].path());
+    // Without the checks the member serves, because its disk is undamaged.
+    members[2] = urls.start_with(2, folders[2].path(), &[AS_ETCD]);
     assert_eq!(members[2].read("key").await, b"public");
 }

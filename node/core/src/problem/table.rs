@@ -257,6 +257,12 @@ problems! {
         next: "Use the directory of another member. If none is left, save this one with `raft-ctl \
             snapshot save --data-dir`, and restore that file into a new directory.",
     }
+    Outvoted: StayDown, see DIFFERENT_KEYS {
+        says: ["other keys than a majority of the members"],
+        cause: "A disk was rolled back, or memory or a program is faulty. The majority goes on.",
+        next: "Replace this member, and keep its data directory: it can have writes that the others \
+            have lost. To serve its keys nevertheless, start it with --compare-keys=false.",
+    }
     DifferentKeys: StayDown, see DIFFERENT_KEYS {
         says: ["found data inconsistency with peers"],
         cause: "This member or one of the named peers has wrong keys.",
@@ -531,7 +537,7 @@ problems! {
     OtherOrigin: Warn, see RESTORING {
         says: ["the members began with different data"],
         cause: "One member was restored into a running cluster, or they were restored from \
-            different files.",
+            different files or with different bumps.",
         next: concat!(
             "To replace one member of a running cluster, do not restore it: use ", replace!(),
             " Restore all members from the same file for a new cluster."
@@ -684,12 +690,6 @@ problems! {
         cause: "Another file was put in its place. A member never loads it.",
         next: "To use a backup, run `raft-ctl snapshot restore` with the file in `kept_as`.",
     }
-    PeerNotCompared: Warn, see DIFFERENT_KEYS {
-        says: ["cannot compare keys with a peer"],
-        cause: "The peer is down, behind, or compacted at another revision. This is no sign of \
-            damage.",
-        next: "To compare later, run `etcdctl endpoint hashkv --cluster`.",
-    }
     MemberNotCompared: Warn, see DIFFERENT_KEYS {
         says: ["cannot compare the keys of a member"],
         cause: "The member is down or behind. This is no sign of damage.",
@@ -698,7 +698,8 @@ problems! {
     PeerDiffers: Error, see DIFFERENT_KEYS {
         says: ["found different hash values from remote peer"],
         cause: "This member or the peer has wrong keys.",
-        next: "Follow the message with which this member ends.",
+        next: "A member that differs from a majority stops by itself. If none does, start all members, \
+            and compare them with `etcdctl endpoint hashkv --cluster`.",
     }
     MembersDiffer: Error, see DIFFERENT_KEYS {
         says: ["same compact revision then hashes must match: found different keys on the members"],

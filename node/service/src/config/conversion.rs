@@ -132,6 +132,8 @@ pub struct Config {
     pub max_learners: usize,
     /// Whether the first election needs all first members.
     pub strict_bootstrap: bool,
+    /// Whether this member stops if its keys differ from those of a majority.
+    pub compare_keys: bool,
     /// Whether to compare all keys with the running members before serving clients.
     pub initial_corrupt_check: bool,
     /// Interval at which the leader compares all keys with the other members; `None` if disabled.
@@ -267,6 +269,7 @@ impl Config {
             max_learners: usize::try_from(parse_number("max-learners", &flags.max_learners)?)
                 .unwrap_or(usize::MAX),
             strict_bootstrap: parse_bool("strict-bootstrap", &flags.strict_bootstrap)?,
+            compare_keys: parse_bool("compare-keys", &flags.compare_keys)?,
             initial_corrupt_check: parse_bool(
                 "experimental-initial-corrupt-check",
                 &flags.initial_corrupt_check,

@@ -132,6 +132,11 @@ pub(super) struct Flags {
         default_missing_value = "true", help_heading = "Clustering")]
     pub(super) give_up_old_cluster: String,
 
+    /// Compare all keys with the other members, after a start and at intervals, and exit if a majority
+    /// has other keys.
+    #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true", help_heading = "Comparing the members' keys")]
+    pub(super) compare_keys: String,
     /// Before serving clients, compare all keys with the running members, and exit if they differ.
     #[arg(long = "experimental-initial-corrupt-check", value_name = "BOOL", default_value = "false",
         num_args = 0..=1, require_equals = true, default_missing_value = "true",
