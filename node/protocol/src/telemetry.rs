@@ -369,7 +369,8 @@ pub struct Traced {
 pub struct Restored {
     /// Newest revision in the snapshot.
     pub snapshot: Revision,
-    /// First revision of the restored cluster; higher if `--bump-revision` was used.
+    /// First revision of the restored cluster; higher if `--bump-revision` was used. Without that
+    /// flag, the first command then raises it to a [fresh one](Revision::fresh).
     pub began_at: Revision,
 }
 

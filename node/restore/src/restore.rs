@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use crate::bolt::format::PageSize;
 use crate::bolt::schema::{self, BUCKETS, MetaError, MetaRows, RevisionKey};
-use crate::bolt::{Image, Pair, Plan, ReadError, Reader, WriteError, has_hash};
+use crate::bolt::{Image, Pair, Plan, ReadError, Reader, WriteError, has_hash, hash_as_text};
 use crate::directory::wal::{self, InitialLog};
 use crate::directory::{self, FIRST_TERM, snap};
 use crate::file::{self, FileError, Integrity, RowsError};
@@ -34,8 +34,9 @@ pub struct Restore {
     pub name: String,
     /// All members of the new cluster, including this one.
     pub initial_cluster: InitialCluster,
-    /// Cluster token; gives clusters with the same members different ids.
-    pub token: String,
+    /// Cluster token; gives clusters with the same members different ids. `None` for one that is
+    /// derived from the snapshot, so that all members get the same.
+    pub token: Option<String>,
     /// This member's peer URLs; must be the same as in `initial_cluster`.
     pub advertised_peer_urls: Vec<Url>,
     /// Accept a file with a wrong hash or without one.
@@ -48,9 +49,27 @@ pub struct Restore {
 /// seen revisions after the snapshot then gets an error and must read again. Without a bump, this
 /// client could see different content under a revision that it already knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bump {
-    /// Amount to add; must be more than the number of revisions since the snapshot.
-    pub by: i64,
+pub enum Bump {
+    /// Adds this amount, which must be more than the number of revisions since the snapshot.
+    By(i64),
+    /// Lets `raft-node` choose a [fresh revision](node_protocol::Revision::fresh) when the cluster
+    /// first runs, so that two restores of one file differ. etcd cannot, and adds [`Self::FOR_ETCD`].
+    Fresh,
+}
+
+impl Bump {
+    /// The amount that etcd's guide recommends.
+    pub const FOR_ETCD: i64 = 1_000_000_000;
+
+    /// Returns the empty row that raises `revision`. etcd uses its revision as the newest one, and
+    /// later removes the row by compaction.
+    fn row_after(self, revision: i64) -> Result<RevisionKey, FillError> {
+        let plus = |by| revision.checked_add(by).ok_or(FillError::Bump { revision, by });
+        Ok(match self {
+            Self::By(by) => RevisionKey { main: plus(by)?, sub: 0, tombstone: false },
+            Self::Fresh => RevisionKey::of_fresh_bump(plus(Self::FOR_ETCD)?),
+        })
+    }
 }
 
 /// Makes a restore give another moment than that of its snapshot.
@@ -77,7 +96,7 @@ pub struct Restored {
     pub cluster: ClusterId,
     /// All members of the new cluster.
     pub members: Vec<FirstMember>,
-    /// Newest revision.
+    /// Newest revision of the restored keys, without a bump.
     pub revision: i64,
     /// Number of rows in the bucket `key`: every revision of every key.
     pub rows: u64,
@@ -219,11 +238,6 @@ impl Restore {
         if !is_empty(files, &wal_dir) {
             return Err(RestoreError::WalDir(wal_dir));
         }
-        let members = self.initial_cluster.members(&self.token);
-        let cluster = cluster_id(members.iter().map(|member| member.id));
-        let own_member = members.iter().find(|member| member.name == self.name);
-        let member = own_member.expect("`check_local` has found this member").id;
-
         let database = directory::database(&self.data_dir);
         let snapshot_error = |source| match source {
             FillError::Stopped => RestoreError::Stopped,
@@ -237,6 +251,12 @@ impl Restore {
         if let Some(other) = other.map_err(FileError::of("open", &self.snapshot))? {
             return Err(snapshot_error(RowsError::from(other).into()));
         }
+        let token = self.token.clone().map_or_else(|| self.derive_token(files, amendment), Ok)?;
+        let members = self.initial_cluster.members(&token);
+        let cluster = cluster_id(members.iter().map(|member| member.id));
+        let own_member = members.iter().find(|member| member.name == self.name);
+        let member = own_member.expect("`check_local` has found this member").id;
+
         let opened = file::open(files, &self.snapshot);
         let opened = opened.map_err(FileError::of("open", &self.snapshot))?;
         let mut writer = DatabaseWriter {
@@ -286,6 +306,17 @@ impl Restore {
         let image_bytes = plan.image_bytes();
         let members = initial_log.members;
         Ok(Restored { member, cluster, members, revision, rows, image_bytes, alarms, ownership })
+    }
+
+    /// Returns a token that no cluster before the snapshot has had.
+    fn derive_token(
+        &self,
+        files: &dyn Files,
+        amendment: Option<&dyn Amendment>,
+    ) -> Result<String, FileError> {
+        let hash = files.open(&self.snapshot).and_then(|mut file| hash_as_text(&mut file));
+        let hash = hash.map_err(FileError::of("open", &self.snapshot))?;
+        Ok(format!("restored-{hash}-{}", amendment.map_or(0, Amendment::revision)))
     }
 
     /// Runs `work`, and returns its result if the snapshot's hash is right or is not checked.
@@ -408,13 +439,8 @@ impl DatabaseWriter<'_> {
             && compacted >= result.revision
             && meta.finished_compact < Some(compacted);
         result.revision = result.revision.max(compacted);
-        if let Some(Bump { by }) = self.bump {
-            let revision = result.revision;
-            let error = || FillError::Bump { revision, by };
-            result.revision = revision.checked_add(by).ok_or_else(error)?;
-            // An empty row. etcd uses its revision as the newest one, and later removes the row by
-            // compaction.
-            let row = RevisionKey { main: result.revision, sub: 0, tombstone: false };
+        let bump_row = self.bump.map(|bump| bump.row_after(result.revision)).transpose()?;
+        if let Some(row) = bump_row {
             to.pair(&row.to_bytes(), &[])?;
         } else if needs_placeholder {
             to.pair(&RevisionKey::placeholder(compacted).to_bytes(), &[])?;
@@ -430,7 +456,7 @@ impl DatabaseWriter<'_> {
                 schema::MEMBERS => self.fill_members(to)?,
                 // The removed members belong to the old cluster.
                 schema::MEMBERS_REMOVED => to.bucket(&name)?,
-                schema::META => self.fill_meta(&meta, to, result.revision)?,
+                schema::META => self.fill_meta(&meta, to, bump_row)?,
                 _ => {
                     to.bucket(&name)?;
                     if let Some(pairs) =
@@ -479,9 +505,9 @@ impl DatabaseWriter<'_> {
         &self,
         old: &MetaRows,
         to: &mut Image<'_>,
-        revision: i64,
+        bump_row: Option<RevisionKey>,
     ) -> Result<(), FillError> {
-        let scheduled_compact = self.bump.map(|_| revision).or(old.scheduled_compact);
+        let scheduled_compact = bump_row.map(|row| row.main).or(old.scheduled_compact);
         let new = MetaRows {
             consistent_index: Some(self.members.len() as u64),
             term: Some(FIRST_TERM),

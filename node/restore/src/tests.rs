@@ -55,7 +55,7 @@ fn restore(folder: &Path, bytes: &[u8], skip_hash_check: bool) -> Result<Restore
         wal_dir: None,
         name: "m1".to_owned(),
         initial_cluster: InitialCluster::parse(line).expect("well formed"),
-        token: "again".to_owned(),
+        token: Some("again".to_owned()),
         advertised_peer_urls: Url::parse_list("http://127.0.0.1:2380").expect("well formed"),
         skip_hash_check,
         bump: None,

@@ -22,7 +22,7 @@ use node_restore::bolt::Pair;
 use node_restore::bolt::schema::{self, Lease, LeaseError, RevisionKey};
 use node_restore::directory;
 use node_restore::files::{Files, Readers};
-use node_restore::{DatabaseFile, FileError, OtherFile, RestoredDir, RestoredDirError};
+use node_restore::{Bump, DatabaseFile, FileError, OtherFile, RestoredDir, RestoredDirError};
 use prost::Message as _;
 use raft::eraftpb::ConfState;
 use sha2::{Digest as _, Sha256};
@@ -247,12 +247,14 @@ fn copy_rows(
     let path = &*database.path.clone();
     let mut batch = Vec::with_capacity(BATCH_ROWS);
     let mut summary = Summary::default();
+    let mut is_raise_due = false;
     database.rows(|revision, Pair { key: _, value }| {
         if revision.is_placeholder(&value) {
             return Ok(());
         }
         summary.revision = revision.main;
-        // `snapshot restore --bump-revision` adds an empty row. It only raises the revision.
+        is_raise_due = value.is_empty() && revision == RevisionKey::of_fresh_bump(revision.main);
+        // The bump of `snapshot restore` is an empty row. It only raises the revision.
         if value.is_empty() {
             return Ok(());
         }
@@ -296,6 +298,13 @@ fn copy_rows(
         Ok::<_, ImportError>(())
     })?;
     summary.compacted = database.meta.compacted();
+    if is_raise_due {
+        // The bump in the file is for etcd. It could pass the clock, which chooses the revision here.
+        summary.revision = (summary.revision - Bump::FOR_ETCD).max(summary.snapshot);
+        summary.snapshot = summary.revision;
+        summary.compacted = Some(summary.revision).filter(|revision| *revision > 0);
+        batch.push(kv::raise_due_row());
+    }
     // A compaction can remove the newest row, if that is a deletion (etcd-io/etcd#17780).
     let is_bumped = summary.revision > summary.snapshot;
     if !planted::lowers_revision(planted) {

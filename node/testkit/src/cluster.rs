@@ -101,6 +101,7 @@ impl<'a> Cluster<'a> {
                 .env("ETCDCTL_API", "3")
                 .args(["--endpoints", &cluster.endpoints(&[member]), "snapshot", "restore"])
                 .arg(snapshot)
+                .args(revision_keeping_flag(&program))
                 .args(cluster.identity_flags(member))
                 .output()
                 .unwrap_or_else(|error| panic!("failed to start {}: {error}", program.display()));
@@ -261,4 +262,9 @@ impl<'a> Cluster<'a> {
             found.ok_or(list)
         })
     }
+}
+
+/// Returns the flag with which a restore by `tool` keeps the revision. etcd's tools need none.
+pub fn revision_keeping_flag(tool: &Path) -> Option<&'static str> {
+    tool.ends_with("raft-ctl").then_some("--bump-revision=0")
 }

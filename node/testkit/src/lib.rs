@@ -29,7 +29,7 @@ mod wait;
 mod workspace;
 
 pub use certificates::Certificates;
-pub use cluster::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS};
+pub use cluster::{Cluster, FIRST_MEMBERS, Kind, MAX_MEMBERS, revision_keeping_flag};
 pub use etcd::Programs;
 pub use member::{Member, url_flags};
 pub use ports::free_ports;

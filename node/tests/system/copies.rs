@@ -28,7 +28,7 @@ fn restore(urls: &Urls, copy: &Path, into: &Path) {
         wal_dir: None,
         name: "m0".to_owned(),
         initial_cluster: InitialCluster::parse(&format!("m0={peer}")).expect("well formed"),
-        token: "restored".to_owned(),
+        token: Some("restored".to_owned()),
         advertised_peer_urls: Url::parse_list(&peer).expect("well formed"),
         skip_hash_check,
         bump: None,

@@ -4,8 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use etcd_api::etcdserverpb::StatusRequest;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_api::etcdserverpb::watch_client::WatchClient;
+use etcd_api::etcdserverpb::watch_request::RequestUnion;
+use etcd_api::etcdserverpb::{ResponseHeader, StatusRequest, WatchCreateRequest, WatchRequest};
+use futures_util::{StreamExt as _, stream};
 use testkit::{Member, wait_for};
 
 use super::member::Urls;
@@ -17,19 +20,91 @@ pub(crate) fn save(urls: &Urls, file: &Path) {
     succeed(raft_ctl().args(["--endpoints", urls.client(0), "snapshot", "save"]).arg(file));
 }
 
-/// Restores a file for member `n` of three.
+/// Restores a file for member `n` of three, with the token of [`Urls::start`].
 pub(crate) fn restore(urls: &Urls, n: usize, file: &Path, data_dir: &Path) {
+    restore_with(urls, n, file, data_dir, &["--initial-cluster-token=etcd-cluster"]);
+}
+
+fn restore_with(urls: &Urls, n: usize, file: &Path, data_dir: &Path, flags: &[&str]) {
     let all = [0, 1, 2].map(|n| format!("m{n}=http://{}", urls.peer(n))).join(",");
     let mut command = raft_ctl();
     command.args(["snapshot", "restore", "--name", &format!("m{n}"), "--initial-cluster", &all]);
     command.arg(format!("--initial-advertise-peer-urls=http://{}", urls.peer(n)));
-    succeed(command.arg("--data-dir").args([data_dir, file]));
+    succeed(command.arg("--data-dir").args([data_dir, file]).args(flags));
 }
 
 async fn revision(member: &Member) -> i64 {
+    header(member).await.revision
+}
+
+async fn header(member: &Member) -> ResponseHeader {
     member.read("key").await;
     let status = MaintenanceClient::new(member.channel().await).status(StatusRequest {}).await;
-    status.unwrap().into_inner().header.unwrap().revision
+    status.unwrap().into_inner().header.unwrap()
+}
+
+/// Whether a watch from this revision is cancelled as compacted.
+async fn is_compacted(member: &Member, start_revision: i64) -> bool {
+    let create = WatchCreateRequest { key: "key".into(), start_revision, ..Default::default() };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let requests = stream::iter([request]).chain(stream::pending());
+    let mut client = WatchClient::new(member.channel().await);
+    let mut responses = client.watch(requests).await.unwrap().into_inner();
+    assert!(responses.message().await.unwrap().unwrap().created);
+    member.put("key", "watched".into()).await;
+    responses.message().await.unwrap().unwrap().compact_revision > 0
+}
+
+#[tokio::test]
+async fn each_restore_of_one_file_has_new_revisions_and_not_the_old_ids() {
+    let (urls, folder) = (Urls::of(3), tempfile::tempdir().unwrap());
+    let path = |name: &str| folder.path().join(name);
+    let start = |run: &str| [0, 1, 2].map(|n| urls.start(n, &path(&format!("{run}-{n}"))));
+    let members = start("old");
+    members[0].put("key", "saved".into()).await;
+    save(&urls, &path("backup"));
+    members[0].put("key", "lost".into()).await;
+    let old = header(&members[0]).await;
+    drop(members);
+
+    let mut seen = old.revision;
+    for run in ["first", "second"] {
+        for n in 0..3 {
+            restore_with(&urls, n, &path("backup"), &path(&format!("{run}-{n}")), &[]);
+        }
+        let members = start(run);
+        let new = header(&members[0]).await;
+        assert!(new.cluster_id != old.cluster_id && new.member_id != old.member_id);
+        assert!(seen < new.revision && new.revision < 1 << 53, "{seen}, then {new:?}");
+        for member in &members {
+            assert_eq!(member.read("key").await, b"saved");
+            assert_eq!(revision(member).await, new.revision);
+        }
+        assert!(is_compacted(&members[1], seen + 1).await, "{run}");
+        seen = revision(&members[1]).await;
+    }
+}
+
+#[tokio::test]
+async fn members_that_begin_at_different_revisions_do_not_connect() {
+    let (urls, folder) = (Urls::of(3), tempfile::tempdir().unwrap());
+    let path = |name: &str| folder.path().join(name);
+    let source = urls.first(1).start(0, &path("source"));
+    source.put("key", "value".into()).await;
+    save(&urls, &path("backup"));
+    drop(source);
+    let flags: [&[&str]; 3] =
+        [&[], &["--bump-revision=0"], &["--bump-revision=1000000000", "--mark-compacted"]];
+    let members = [0, 1, 2].map(|n| {
+        restore_with(&urls, n, &path("backup"), &path(&n.to_string()), flags[n]);
+        urls.start(n, &path(&n.to_string()))
+    });
+    for member in &members {
+        member.process.wait_for_output("the members began with different data");
+    }
+    for mut member in members {
+        assert!(!member.stop().1.contains("leader elected"));
+    }
 }
 
 #[tokio::test]
@@ -101,7 +176,8 @@ async fn a_restore_keeps_a_revision_that_has_no_row() {
     member.put("key", "value".into()).await;
     let first = revision(&member).await;
     let bump = ["--bump-revision=100", "--mark-compacted"];
-    for (name, flags, added) in [("a", &bump[..], 100), ("b", &[], 100), ("c", &bump, 200)] {
+    let keep = ["--bump-revision=0"];
+    for (name, flags, added) in [("a", &bump[..], 100), ("b", &keep, 100), ("c", &bump, 200)] {
         save(&urls, &path("saved"));
         member.crash();
         succeed(restore_alone(&path("saved"), &path(name), urls.peer(0)).args(flags));

@@ -122,7 +122,8 @@ fn a_backup_of_5970a006_is_restored_and_its_directory_is_used_further() {
     let (backups, data_dir) = (folder.path().join("backups"), folder.path().join("restored"));
     let old = backups.join("2026-12-26T23-42-01Z-rev-24.db");
     let bytes = fs::read(&old).expect("the archive has it");
-    succeed(restore_alone(&old, &data_dir, urls.peer(0)).args(["--endpoints", urls.client(0)]));
+    let flags = ["--endpoints", urls.client(0), "--bump-revision=0"];
+    succeed(restore_alone(&old, &data_dir, urls.peer(0)).args(flags));
     let _member = urls.start(0, &data_dir);
     check_keys(urls.client(0), AT_24);
     check_lease_and_users(urls.client(0), AT_24);
@@ -161,7 +162,10 @@ fn restore_and_check(folder: &TempDir, backup: &str, moment: Moment, flags: &[&s
     let urls = Urls::of(1);
     let data_dir = folder.path().join(format!("restored-{}", moment.revision));
     let mut restore = restore_alone(&folder.path().join(backup), &data_dir, urls.peer(0));
-    restore.args(["--endpoints", urls.client(0)]).args(flags).current_dir(folder.path());
+    restore
+        .args(["--endpoints", urls.client(0), "--bump-revision=0"])
+        .args(flags)
+        .current_dir(folder.path());
     // `raft-ctl` searches the program `age` there.
     restore.env("PATH", std::env::var_os("PATH").unwrap_or_default());
     succeed(restore.arg(format!("--to-revision={}", moment.revision)));

@@ -484,15 +484,16 @@ pub(crate) struct SnapshotFile {
 
 const RESTORE_HELP: &str = "\
 Restore every member of the new cluster from the same file, each with its own --name,
---initial-advertise-peer-urls and directory, and with the same --initial-cluster and
---initial-cluster-token. Members and cluster get new ids, so no member of the old cluster can join.
-Writes after the snapshot are lost. FILE can also be the directory or the s3:// address of `raft-ctl
+--initial-advertise-peer-urls and directory, and with the same --initial-cluster. Members and
+cluster get new ids, so no member of the old cluster can join. Writes after the snapshot are lost.
+The cluster continues at a much higher revision, so old watches end with an error, and their
+clients read all keys again. FILE can also be the directory or the s3:// address of `raft-ctl
 backup`: then the newest moment is restored, or that of --to-revision or --to-time.
 
 Example, for each of m1, m2 and m3:
   raft-ctl snapshot restore backup.db --name m1 \\
     --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\
-    --initial-cluster-token cluster-2 --initial-advertise-peer-urls http://10.0.0.1:2380
+    --initial-advertise-peer-urls http://10.0.0.1:2380
   raft-node --name m1 --listen-peer-urls http://10.0.0.1:2380 \\
     --listen-client-urls http://10.0.0.1:2379 --advertise-client-urls http://10.0.0.1:2379
 
@@ -515,20 +516,20 @@ pub(crate) struct Restore {
     /// All members of the new cluster, NAME=URL separated by commas
     #[arg(long, default_value = "default=http://localhost:2380")]
     pub(crate) initial_cluster: String,
-    /// A token that no earlier cluster with the same members had
-    #[arg(long, default_value = "etcd-cluster")]
-    pub(crate) initial_cluster_token: String,
+    /// A token that no earlier cluster with the same members had; default: derived from the file
+    #[arg(long)]
+    pub(crate) initial_cluster_token: Option<String>,
     /// This member's peer URLs, as in --initial-cluster
     #[arg(long, default_value = "http://localhost:2380")]
     pub(crate) initial_advertise_peer_urls: String,
     /// Accept a file with a wrong hash or without one, such as a copied member/snap/db
     #[arg(long)]
     pub(crate) skip_hash_check: bool,
-    /// Add this to the newest revision, so that no client sees a revision twice
-    #[arg(long, default_value = "0", value_parser = parse_unsigned)]
-    pub(crate) bump_revision: u64,
-    /// Mark all earlier revisions as compacted, so that old watches end with an error and clients
-    /// read all keys again; needs --bump-revision
+    /// Add exactly this to the newest revision. 0 keeps revision and history, for a move that loses no
+    /// write; default: raft-node chooses a revision that was never used, and etcd adds 1000000000
+    #[arg(long, value_parser = parse_unsigned)]
+    pub(crate) bump_revision: Option<u64>,
+    /// Mark all earlier revisions as compacted; a --bump-revision above 0 needs this
     #[arg(long)]
     pub(crate) mark_compacted: bool,
     #[cfg(feature = "program")]

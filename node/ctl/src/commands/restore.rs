@@ -60,12 +60,13 @@ pub(crate) fn restore(
         return Err(Failure::bad_args("snapshot restore requires exactly one argument"));
     };
     // Each flag needs the other one. etcd has the same text for both errors.
-    if (args.bump_revision > 0) != args.mark_compacted {
+    if args.bump_revision.is_some_and(|by| by > 0) != args.mark_compacted {
         return Err(Failure::bad_args("--mark-compacted required if --revision-bump > 0"));
     }
     let bump = match args.bump_revision {
-        0 => None,
-        by => Some(Bump { by: i64::try_from(by).unwrap_or(i64::MAX) }),
+        None => Some(Bump::Fresh),
+        Some(0) => None,
+        Some(by) => Some(Bump::By(i64::try_from(by).unwrap_or(i64::MAX))),
     };
     let failure = |error: &dyn std::error::Error| Failure::error(error.to_string());
     let data_dir = match args.data_dir.is_empty() {
@@ -103,6 +104,16 @@ pub(crate) fn restore(
         args.name,
         human_bytes(image_bytes)
     ));
+    match bump {
+        Some(Bump::Fresh) => print_error(
+            "the cluster continues at a much higher revision, and earlier ones are compacted",
+        ),
+        Some(Bump::By(by)) => print_error(&format!(
+            "the cluster continues at revision {}, and earlier ones are compacted",
+            revision + by
+        )),
+        None => {}
+    }
     print_owner(&ownership);
     if image_bytes > SMALL_DATABASE_BYTES {
         print_error(

@@ -34,6 +34,7 @@ pub(crate) async fn start_member_with(
             .env("ETCDCTL_API", "3")
             .args(["--endpoints", &client, "snapshot", "restore"])
             .arg(snapshot)
+            .args(testkit::revision_keeping_flag(tool))
             .args(flags)
             .args(["--name", name, "--initial-cluster", &cluster])
             .args(["--initial-advertise-peer-urls", &peer, "--data-dir"])

@@ -54,10 +54,14 @@ impl Directory<'_> {
                 && (is_current || has_end_of(best.report, self.report))
     }
 
-    /// The revision by which it is compared with another history. A bump does not count.
+    /// The revision by which it is compared with another history. A bump does not count, nor does the
+    /// raise of a forced start: it skips more revisions than the log has had entries.
     pub(super) fn newest_change(&self) -> i64 {
-        let restored = self.report.evidence.as_ref().filter(|evidence| evidence.is_restored);
-        restored.map_or(self.report.revision, |evidence| evidence.history.newest_change)
+        let Report { revision, evidence, log, .. } = self.report;
+        let Some(evidence) = evidence else { return *revision };
+        let newest = evidence.history.newest_change;
+        let is_raised = newest > 0 && revision.abs_diff(newest) > log.last;
+        if evidence.is_restored || is_raised { newest } else { *revision }
     }
 
     /// Compares its keys with those of a snapshot.

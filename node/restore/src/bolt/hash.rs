@@ -99,6 +99,22 @@ pub fn verify_hash(file: &mut (impl Read + Seek)) -> Result<SnapshotParts, HashE
     }
 }
 
+/// Returns the hash at the end of a file, without checking it. For a file without one, computes it.
+pub(crate) fn hash_as_text(file: &mut (impl Read + Seek)) -> io::Result<String> {
+    let length = file.seek(SeekFrom::End(0))?;
+    if has_hash(length) {
+        let mut hash = [0; HASH_BYTES as usize];
+        file.seek(SeekFrom::Start(length - HASH_BYTES))?;
+        file.read_exact(&mut hash)?;
+        return Ok(hex(&hash));
+    }
+    file.seek(SeekFrom::Start(0))?;
+    let mut nowhere = io::sink();
+    let mut writer = HashingWriter::new(&mut nowhere);
+    io::copy(file, &mut writer)?;
+    Ok(hex(&writer.digest.finalize()))
+}
+
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -31,6 +31,7 @@ mod read;
 pub mod schema;
 mod write;
 
+pub(crate) use hash::hash_as_text;
 pub use hash::{HASH_BYTES, HashError, SnapshotParts, has_hash, verify_hash};
 pub use read::{Leaves, Pair, Pairs, ReadError, Reader};
 pub use write::{GrowingImage, Image, Plan, WriteError};

@@ -86,7 +86,8 @@ impl Side {
     async fn restore(&mut self, file: &Path) {
         self.process = None;
         std::fs::remove_dir_all(self.folder.path().join("data")).unwrap();
-        succeed(self.snapshot_command("restore", file).args(self.identity()));
+        let flag = testkit::revision_keeping_flag(&self.tool);
+        succeed(self.snapshot_command("restore", file).args(self.identity()).args(flag));
         self.run().await;
     }
 

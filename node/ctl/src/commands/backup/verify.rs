@@ -73,7 +73,7 @@ pub(super) fn restore(
         name: MEMBER.to_owned(),
         initial_cluster: InitialCluster::parse(&format!("{MEMBER}={PEER_URL}"))
             .map_err(|error| inconclusive(&error))?,
-        token: MEMBER.to_owned(),
+        token: Some(MEMBER.to_owned()),
         advertised_peer_urls: Url::parse_list(PEER_URL).map_err(|error| inconclusive(&error))?,
         skip_hash_check: false,
         bump: None,

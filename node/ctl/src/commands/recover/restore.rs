@@ -8,7 +8,7 @@ use node_recover::archive::{BackupMoment, Catalog};
 use node_restore::files::RealFiles;
 use node_restore::{Amendment, Progress, Restore, RestoreError, Restored, Stage};
 
-use super::source::{self, BUMP, SourceKind, announce};
+use super::source::{self, SourceKind, announce};
 use crate::args::{DirectoryFlags, Restore as RestoreArgs};
 use crate::commands::backup::Replacements;
 use crate::commands::long_work::LongWork;
@@ -62,12 +62,6 @@ pub(crate) fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failu
             let revision = moment.revision;
             print_error(&format!(
                 "this moment can move: for several members, restore all with --to-revision {revision}"
-            ));
-        }
-        if settings.bump.is_none() {
-            print_error(&format!(
-                "clients may know later revisions: if they cache keys, as Kubernetes does, restore \
-                 with --bump-revision {BUMP} --mark-compacted"
             ));
         }
         Ok(restored)

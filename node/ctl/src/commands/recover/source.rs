@@ -19,9 +19,6 @@ use crate::failure::{Failure, print_error};
 use crate::quote::shell_word;
 use crate::store::Store;
 
-/// A `--bump-revision` that passes the revisions which clients of the old cluster have seen.
-pub(super) const BUMP: i64 = 1_000_000_000;
-
 const OLDER_BACKUP_ADVICE: &str = "`raft-ctl recover plan` finds the newest backup that is whole";
 
 const TEMPORARY: &str = "a temporary file in $TMPDIR";

@@ -112,7 +112,7 @@ async fn test(
         wal_dir: None,
         name: "test".to_owned(),
         initial_cluster: InitialCluster::parse(&format!("test={PEER_URL}")).at(PEER_URL)?,
-        token: "test".to_owned(),
+        token: Some("test".to_owned()),
         advertised_peer_urls: Url::parse_list(PEER_URL).at(PEER_URL)?,
         skip_hash_check: false,
         bump: None,

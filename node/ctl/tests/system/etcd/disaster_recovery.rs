@@ -19,6 +19,7 @@ fn script(folder: &Path, tool: &Path, server: &Path, client: &Path) -> Command {
     ));
     command
         .envs([("CTL", tool), ("SERVER", server), ("ASK", client)])
+        .env("KEEP", testkit::revision_keeping_flag(tool).unwrap_or_default())
         .current_dir(folder)
         .stdin(Stdio::null());
     command

@@ -3,6 +3,7 @@
 # 127.0.0.1, 127.0.0.2 and 127.0.0.3; nothing else is changed.
 #
 #   CTL     saves and restores snapshots: etcdctl, or raft-ctl
+#   KEEP    the flag with which CTL keeps revision and history, if it needs one
 #   ASK     writes the keys and reads them after the restore: etcdctl
 #   SERVER  runs the members: etcd, or raft-node
 #
@@ -59,17 +60,17 @@ wait "${members[@]}" || true
 members=()
 
 # "the following creates new etcd data directories (m1.etcd, m2.etcd, m3.etcd)"
-"$CTL" snapshot restore snapshot.db \
+"$CTL" snapshot restore snapshot.db ${KEEP:+"$KEEP"} \
   --name m1 \
   --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380 \
   --initial-cluster-token etcd-cluster-1 \
   --initial-advertise-peer-urls http://127.0.0.1:2380 >&2
-"$CTL" snapshot restore snapshot.db \
+"$CTL" snapshot restore snapshot.db ${KEEP:+"$KEEP"} \
   --name m2 \
   --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380 \
   --initial-cluster-token etcd-cluster-1 \
   --initial-advertise-peer-urls http://127.0.0.2:2380 >&2
-"$CTL" snapshot restore snapshot.db \
+"$CTL" snapshot restore snapshot.db ${KEEP:+"$KEEP"} \
   --name m3 \
   --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380 \
   --initial-cluster-token etcd-cluster-1 \

@@ -159,12 +159,15 @@ impl Drop for ShownOnFailure<'_> {
 }
 
 /// Returns the revision that the cluster must have after a restore. A restart can drop entries that
-/// no majority has.
+/// no majority has, and without a bump in the commands `raft-node` chooses the revision.
 fn exact_revision(plan: &Value) -> Option<i64> {
     let choice = &plan["survivors"][0];
     let revision =
         ["member", "snapshot", "salvage"].iter().find_map(|kind| choice[kind]["revision"].as_i64());
-    operator::restores(plan).then(|| revision.unwrap())
+    let commands = plan["commands"].to_string();
+    let (_, bump) = commands.split_once("--bump-revision ")?;
+    let bump: i64 = bump.split([' ', '"']).next().unwrap().parse().unwrap();
+    operator::restores(plan).then(|| revision.unwrap() + bump)
 }
 
 /// Returns the keys whose values the plan calls damaged.

@@ -70,7 +70,9 @@ async fn leases_users_and_the_record(program: &Path) {
         found.starts_with("<b>") && !found.contains("unknown")
     });
     let said = group.ctl("snapshot restore backups");
-    ["users and roles are those of", "--bump-revision"].iter().for_each(|it| assert_has(&said, it));
+    ["users and roles are those of", "much higher revision"]
+        .iter()
+        .for_each(|it| assert_has(&said, it));
     let mut restored = group.restored(program, "backups");
     restored.variables.clone_from(&group.variables);
     wait_for("a login", || restored.run("user get ann").status.success());

@@ -24,6 +24,9 @@ use tonic::transport::Channel;
 
 use super::account::{self, ServiceProgram};
 
+/// The flags with which a restore keeps the revision and the ids, as one by etcd's tools does.
+pub(crate) const AS_ETCD: &str = "--bump-revision 0 --initial-cluster-token etcd-cluster";
+
 /// The flags of a member that begins no election during a test. After a message from a leader it
 /// also refuses to vote for that long.
 pub(crate) const PASSIVE: &str = "--election-timeout=30000 --initial-election-tick-advance=false";
@@ -218,11 +221,12 @@ impl Group {
         &self.urls[member - 1]
     }
 
-    /// Returns the command that restores the only member into `dir`.
+    /// Returns the command that restores the only member into `dir`. It has the defaults of etcd's
+    /// tools, unless the arguments have other values.
     pub(crate) fn restore_line(arguments: &str, dir: &Path) -> String {
         format!(
-            "snapshot restore {arguments} --data-dir {} --name m1 --initial-cluster \
-             m1=unix://localhost:1 --initial-advertise-peer-urls unix://localhost:1",
+            "snapshot restore {AS_ETCD} {arguments} --data-dir {} --name m1 \
+             --initial-cluster m1=unix://localhost:1 --initial-advertise-peer-urls unix://localhost:1",
             dir.display()
         )
     }

@@ -40,7 +40,7 @@ async fn an_emptied_cluster_is_not_the_newest_moment_in_silence() {
     }
     // The file for an installer has the recorded changes.
     group.ctl("snapshot save --data-dir m1.rescued rescued.db");
-    assert_eq!(group.json("snapshot status rescued.db")["revision"], 20);
+    assert_eq!(group.json("recover get rescued.db paid")["kvs"][0]["mod_revision"], 20);
     group.start(1);
     group.read(0).await;
     let errors = |flags: &str| group.json(&format!("backup --once {flags}"))["errors"].to_string();

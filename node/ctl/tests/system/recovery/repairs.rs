@@ -7,7 +7,7 @@ use etcd_api::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
 use pb::maintenance_client::MaintenanceClient;
 
-use super::group::{Group, assert_has, book, edit, etcd, files, ours};
+use super::group::{AS_ETCD, Group, assert_has, book, edit, etcd, files, ours};
 use super::log_file::record_offsets;
 use super::rescue_of_etcd::DATABASE;
 
@@ -175,7 +175,7 @@ mod with_etcd {
         group.crash(member);
         group.shell(&format!(
             "rm -r m{member}.etcd
-             raft-ctl snapshot restore old.db --name m{member} --data-dir m{member}.etcd \\
+             raft-ctl snapshot restore old.db {AS_ETCD} --name m{member} --data-dir m{member}.etcd \\
                --initial-advertise-peer-urls unix://localhost:{member} --initial-cluster \\
                m1=unix://localhost:1,m2=unix://localhost:2,m3=unix://localhost:3"
         ));
@@ -331,7 +331,7 @@ mod with_etcd {
         old.ctl(&format!("snapshot save {}", group.path("old.db").display()));
         for member in [1, 2] {
             group.ctl(&format!(
-                "snapshot restore old.db --name m{member} --initial-advertise-peer-urls \
+                "snapshot restore old.db {AS_ETCD} --name m{member} --initial-advertise-peer-urls \
                  unix://localhost:{member} --initial-cluster \
                  m1=unix://localhost:1,m2=unix://localhost:2,m3=unix://localhost:3"
             ));

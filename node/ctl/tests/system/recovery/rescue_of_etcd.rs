@@ -176,7 +176,7 @@ async fn damage_is_repaired_or_refused_by_name() {
     let mut group =
         Group::started(&etcd(), 1, "--snapshot-count=50 --backend-batch-interval=1h").await;
     group.ctl("snapshot save early.db");
-    group.ctl("snapshot restore early.db --data-dir other");
+    group.ctl("snapshot restore early.db --data-dir other --bump-revision 0");
     RandomWrites::new(1).send(&group.channel(1), 230).await;
     // This commits the database, so no transaction is in progress at the crash.
     group.ctl("snapshot save late.db");

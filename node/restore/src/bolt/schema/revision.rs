@@ -46,6 +46,12 @@ impl RevisionKey {
         value.is_empty() && self == Self::placeholder(self.main)
     }
 
+    /// Returns the key of the empty row of [`Bump::Fresh`](crate::Bump::Fresh).
+    #[must_use]
+    pub fn of_fresh_bump(main: i64) -> Self {
+        Self { main, sub: 2, tombstone: false }
+    }
+
     /// Returns the row's key, 17 or 18 bytes long.
     #[must_use]
     pub fn to_bytes(self) -> Vec<u8> {

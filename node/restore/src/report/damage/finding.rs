@@ -279,6 +279,7 @@ impl Damage {
             Self::FatalTransaction => &kind::FATAL_TRANSACTION,
             Self::FatalPeerUrl { .. } => &kind::FATAL_PEER_URL,
             Self::RemovedAllVoters => &kind::REMOVED_ALL_VOTERS,
+            Self::Guard { file, .. } if file == "went-back" => &kind::HEALING,
             Self::Guard { .. } => &kind::GUARD,
             Self::BackupAsCopy { .. } => &kind::BACKUP_AS_COPY,
             Self::WrongOwner { .. } => &kind::WRONG_OWNER,

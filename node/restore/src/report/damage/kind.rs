@@ -78,6 +78,7 @@ impl DamageKind {
         &FATAL_PEER_URL,
         &REMOVED_ALL_VOTERS,
         &GUARD,
+        &HEALING,
         &BACKUP_AS_COPY,
         &WRONG_OWNER,
         &OTHER_DAMAGE,
@@ -450,7 +451,15 @@ pub(super) const GUARD: DamageKind = DamageKind {
     meaning: "was stopped by a guard",
     messages: &[],
     cure: Cure::DeleteFile,
-    remark: "`raft-node` went back in time and has not healed, or a second cluster has its id.",
+    remark: "`raft-node` has met a second cluster with its id.",
+};
+
+pub(super) const HEALING: DamageKind = DamageKind {
+    name: "healing",
+    meaning: "went back in time, and has not healed yet",
+    messages: &[],
+    cure: Cure::DeleteFile,
+    remark: "`raft-node` starts, and heals beside a leader. Until then it counts for no majority.",
 };
 
 pub(super) const BACKUP_AS_COPY: DamageKind = DamageKind {

@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use node_protocol::Revision;
 use node_recover::SnapshotFacts;
 use node_recover::plan::{RecoveryPlan, Survivor};
 use node_restore::bolt::schema::Member;
@@ -16,7 +17,6 @@ use super::replace::Replacement;
 use super::step::{
     Action, Shell, Step, about_wal_dir, listed, live_dir, move_aside, mv, path_word,
 };
-use crate::commands::recover::source::BUMP;
 use crate::failure::Failure;
 use crate::quote::shell_word;
 use crate::store::Store;
@@ -64,7 +64,7 @@ impl<'a> NewCluster<'a> {
         let cluster = shell_word(&Vec::from_iter(urls).join(","));
         // With the token of an earlier attempt, etcd would accept a member of that attempt.
         let token = format!("{word}-{}-{:x}", plan.choice().revision(), shell.unix_millis);
-        let bump = bump(plan).map(|by| format!(" --bump-revision {by} --mark-compacted"));
+        let bump = bump_flags(plan, shell);
 
         let any_has_wal_dir = plan.ranked.iter().any(|survivor| survivor.has_wal_dir);
         let new_member = |(member, old): (Member, Option<&'a Survivor>)| {
@@ -73,11 +73,10 @@ impl<'a> NewCluster<'a> {
             let wal_dir = has_wal_dir.then(|| format!("{data_dir}-wal"));
             let restore = format!(
                 "raft-ctl snapshot restore {source} --name {} {} --initial-cluster {cluster} \
-                 --initial-cluster-token {token} --initial-advertise-peer-urls {}{}",
+                 --initial-cluster-token {token} --initial-advertise-peer-urls {}{bump}",
                 shell_word(&member.name),
                 directory_flags(&data_dir, wal_dir.as_deref()),
                 shell_word(&member.peer_urls.join(",")),
-                bump.as_deref().unwrap_or_default(),
             );
             NewMember { member, old, data_dir, wal_dir, restore }
         };
@@ -236,12 +235,21 @@ fn can_be_confused(plan: &RecoveryPlan, facts: &SnapshotFacts) -> bool {
         && (facts.hash.is_none() || has_reports)
 }
 
-/// Returns the bump for Kubernetes, whose clients cache keys by their revision. It also passes the
-/// revisions of an earlier attempt.
-fn bump(plan: &RecoveryPlan) -> Option<i64> {
-    let highest = plan.ranked.iter().map(Survivor::revision).max()?;
+/// Returns the flags with which the new cluster uses no revision of the old one, or of an earlier
+/// attempt, for other keys.
+fn bump_flags(plan: &RecoveryPlan, shell: &Shell) -> String {
     let choice = plan.choice();
-    choice.has_kubernetes_keys().then(|| BUMP.saturating_add(highest - choice.revision()))
+    let highest = plan.ranked.iter().map(Survivor::revision).fold(choice.revision(), i64::max);
+    // Kubernetes' clients cache keys by their revision, so no doubt may be left there.
+    if plan.is_sure() && highest == choice.revision() && !choice.has_kubernetes_keys() {
+        return " --bump-revision 0".to_owned();
+    }
+    // `raft-node` chooses the revision itself, so these commands can also be run twice.
+    if choice.report().is_some_and(|report| !report.is_etcd()) {
+        return String::new();
+    }
+    let fresh = Revision(highest).fresh(shell.unix_millis.try_into().unwrap_or_default());
+    format!(" --bump-revision {} --mark-compacted", fresh.0 - choice.revision())
 }
 
 /// Returns `rescued`, or `rescued-2` and so on, so that no file of an earlier attempt is replaced.

@@ -187,7 +187,7 @@ fn restore(cluster: &Cluster, member: usize, new_token: bool) {
     let token = if new_token { "again" } else { "etcd-cluster" };
     cluster.group.shell(&format!(
         "rm -rf m{member}.etcd m{member}.wal; raft-ctl snapshot restore old.db --name m{member} {wal_dir} \
-         --initial-cluster {members} --initial-cluster-token {token} \
+         --initial-cluster {members} --initial-cluster-token {token} --bump-revision 0 \
          --initial-advertise-peer-urls unix://localhost:{member}"
     ));
     cluster.group.give_to_service(&format!("m{member}.*"));
