@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::node_protocol::{ClusterId, Revision};
 use lab_protocol::{Call, Event, MemberNo, Numbered, OpId, Process, ReadBack};
 
 use crate::history::{History, Operation};
@@ -50,6 +50,9 @@ pub(crate) struct Lineage {
     /// The cluster that answered each operation.
     answered_by: HashMap<OpId, ClusterId>,
     restored: BTreeMap<ClusterId, RestorePoint>,
+    /// The revision at which a restored cluster has continued, once a member has shown one above its
+    /// beginning. It is higher than that only if the cluster has chosen a fresh revision.
+    continued_at: BTreeMap<ClusterId, i64>,
     /// Restored members that have not known a leader since their start.
     joining: Vec<(MemberNo, ClusterId, RestorePoint)>,
     /// The cluster that wrote the newest row of a restored cluster's snapshot, known after a
@@ -94,6 +97,7 @@ impl Lineage {
                     let (_, cluster, point) = self.joining.swap_remove(at);
                     self.add_restore(cluster, RestorePoint { has_joined: true, ..point });
                 }
+                self.note_revision(*member, status.revision);
             }
             Event::AnsweredBy { op, cluster } => {
                 self.answered_by.insert(*op, *cluster);
@@ -121,10 +125,20 @@ impl Lineage {
         }
     }
 
+    /// Finds the [fresh revision](Revision::fresh) of a restored cluster from the first later one.
+    fn note_revision(&mut self, member: MemberNo, revision: Revision) {
+        let Some(cluster) = self.of_member(member) else { return };
+        let Some(&RestorePoint { began_at, .. }) = self.restored.get(&cluster) else { return };
+        if revision.0 > began_at {
+            let fresh = revision.raised_since(Revision(began_at));
+            self.continued_at.entry(cluster).or_insert(fresh.map_or(began_at, |fresh| fresh.0));
+        }
+    }
+
     /// Lets the next snapshot replace that of a restored cluster which has ended without a write. A
     /// person can repeat the restore with another file and the same token.
     fn allow_another_restore(&mut self, cluster: ClusterId, history: &History) {
-        let Some(restore) = self.restore_point(cluster) else { return };
+        let Some(&restore) = self.restored.get(&cluster) else { return };
         let is_running = self.running.iter().any(|member| self.of_member(*member) == Some(cluster));
         let is_own_write = |one: &Operation| {
             one.made_revision().is_some()
@@ -133,6 +147,7 @@ impl Lineage {
         };
         if !is_running && !history.iter().any(is_own_write) {
             self.restored.insert(cluster, RestorePoint { has_joined: false, ..restore });
+            self.continued_at.remove(&cluster);
         }
     }
 
@@ -211,7 +226,9 @@ impl Lineage {
 
     /// The snapshot from which a cluster started, if it was restored.
     pub(crate) fn restore_point(&self, cluster: ClusterId) -> Option<RestorePoint> {
-        self.restored.get(&cluster).copied()
+        let point = *self.restored.get(&cluster)?;
+        let continued_at = self.continued_at.get(&cluster).copied().unwrap_or_default();
+        Some(RestorePoint { began_at: point.began_at.max(continued_at), ..point })
     }
 
     /// The event that first showed a snapshot file with this revision.
@@ -228,7 +245,8 @@ impl Lineage {
     pub(crate) fn parent(&self, cluster: ClusterId) -> Option<ClusterId> {
         let restore = self.restored.get(&cluster)?;
         let (writer, newest_row) = self.parents.get(&cluster).copied().unzip();
-        let between = self.restored.iter().find(|(id, other)| {
+        let mut points = self.restored.keys().filter_map(|id| Some((id, self.restore_point(*id)?)));
+        let between = points.find(|(id, other)| {
             let is_new_bump = other.snapshot < other.began_at && other.began_at == restore.snapshot;
             let was_saved = restore.saved_in == Some(**id) && other.began_at < restore.snapshot;
             other.seq < restore.seq

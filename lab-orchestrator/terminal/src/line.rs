@@ -35,6 +35,27 @@ impl Tool {
             Self::Etcdutl => "etcdutl",
         }
     }
+
+    /// Returns the arguments with which `raft-ctl` does what this tool does with `words`. A restore
+    /// by etcd's tools keeps the revision, and has a fixed token.
+    pub fn words_for_raft_ctl(self, mut words: Vec<String>) -> Vec<String> {
+        let Some(at) = command_position(&words).filter(|_| self != Self::RaftCtl) else {
+            return words;
+        };
+        let Some(next) = command_position(&words[at + 1..]).map(|next| at + 1 + next) else {
+            return words;
+        };
+        if !"snapshot".starts_with(&words[at]) || !"restore".starts_with(&words[next]) {
+            return words;
+        }
+        for (flag, value) in [("--bump-revision", "0"), ("--initial-cluster-token", "etcd-cluster")]
+        {
+            if !words.iter().any(|word| word.split('=').next() == Some(flag)) {
+                words.insert(next + 1, format!("{flag}={value}"));
+            }
+        }
+        words
+    }
 }
 
 /// A member to be started.
@@ -385,6 +406,22 @@ mod tests {
         match typed(line) {
             Typed::Tool { words, .. } => words.join(" "),
             other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn in_the_place_of_etcds_tools_a_restore_has_their_defaults() {
+        let defaults = "--initial-cluster-token=etcd-cluster --bump-revision=0";
+        let both_given = "snapshot restore a --bump-revision 5 --initial-cluster-token=t";
+        for (tool, line, expected) in [
+            (Tool::Etcdutl, "snapshot restore a", &*format!("snapshot restore {defaults} a")),
+            (Tool::Etcdctl, "-w json snap rest a", &format!("-w json snap rest {defaults} a")),
+            (Tool::Etcdutl, both_given, both_given),
+            (Tool::Etcdctl, "put snapshot restore", "put snapshot restore"),
+            (Tool::RaftCtl, "snapshot restore a", "snapshot restore a"),
+        ] {
+            let words = line.split(' ').map(str::to_owned).collect();
+            assert_eq!(tool.words_for_raft_ctl(words).join(" "), expected);
         }
     }
 

@@ -24,15 +24,15 @@ const RISE_WITHOUT_CLOCK: i64 = 1_000_000_000;
 /// needs 28 hours to pass.
 const WRONG_CLOCK_SPAN: i64 = 10_000_000_000;
 
-/// Each fresh revision is a multiple of this number, and more than this number above the revision
-/// before it. So an observer finds it from one of the next revisions.
-const STEP: i64 = 10_000;
-
 fn rounded(revision: i64) -> i64 {
-    revision - revision % STEP
+    revision - revision % Revision::FRESH_STEP
 }
 
 impl Revision {
+    /// Each [fresh](Self::fresh) revision is a multiple of this number, and more than this number above
+    /// the revision before it. So an observer finds it from one of the next revisions.
+    pub const FRESH_STEP: i64 = 10_000;
+
     /// Returns the revision for a recovery of data with this revision. `wall_millis` is the time since
     /// 1970.
     #[must_use]
@@ -40,7 +40,7 @@ impl Revision {
         let of_millis =
             |millis| i64::try_from(millis).unwrap_or(i64::MAX).saturating_mul(REVISIONS_PER_MILLI);
         let by_clock = rounded(of_millis(wall_millis.saturating_sub(EPOCH_MILLIS)));
-        if by_clock > self.0.saturating_add(STEP) && by_clock <= HIGHEST_BY_CLOCK {
+        if by_clock > self.0.saturating_add(Self::FRESH_STEP) && by_clock <= HIGHEST_BY_CLOCK {
             return Self(by_clock);
         }
         let rise = RISE_WITHOUT_CLOCK + of_millis(wall_millis) % WRONG_CLOCK_SPAN;
@@ -50,7 +50,8 @@ impl Revision {
     /// Returns the fresh revision between two revisions that an observer has seen one after the other.
     /// `None` if they are too near for one.
     pub fn raised_since(self, earlier: Self) -> Option<Self> {
-        Some(Self(rounded(self.0))).filter(|fresh| fresh.0 > earlier.0.saturating_add(STEP))
+        Some(Self(rounded(self.0)))
+            .filter(|fresh| fresh.0 > earlier.0.saturating_add(Self::FRESH_STEP))
     }
 }
 
@@ -75,7 +76,7 @@ mod tests {
         for data in [Revision(6), Revision(6).fresh(IN_2027)] {
             for wall_millis in [0, EPOCH_MILLIS, IN_2027 - 3_600_000, IN_2027, 1 << 50] {
                 let fresh = data.fresh(wall_millis);
-                assert!(fresh.0 > data.0 + STEP && fresh.0 < 1 << 53, "{fresh}");
+                assert!(fresh.0 > data.0 + Revision::FRESH_STEP && fresh.0 < 1 << 53, "{fresh}");
                 assert_eq!(Revision(fresh.0 + 7).raised_since(data), Some(fresh));
                 assert_eq!(Revision(fresh.0 + 7).raised_since(fresh), None);
                 assert_ne!(data.fresh(wall_millis + 60_000), fresh, "{data} at {wall_millis}");

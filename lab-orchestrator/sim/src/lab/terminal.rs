@@ -77,6 +77,7 @@ impl SimulatedLab {
                 self.show_output(builtin.output(id, &desk));
             }
             Some(Typed::Tool { tool, words, variables, certificates: _ }) => {
+                let words = tool.words_for_raft_ctl(words);
                 let command = EmbeddedCommand::new(self.world.machine.clone(), &words, &variables)
                     .map_err(|name| not_simulated(&format!("`{} {name}`", tool.program())))?;
                 self.terminal.tools.push((id, command, self.world.machine.now() + TOOL_DEADLINE));

@@ -216,7 +216,8 @@ impl Story {
         self.step(&format!("type raft-ctl --endpoints $M{first} snapshot save {number}.db"), "");
         self.until("crash all; wipe all", "all down");
         let bumps = self.random.random_bool(0.5);
-        let bump = if bumps { "--bump-revision 1000 --mark-compacted" } else { "" };
+        let bump =
+            if bumps { "--bump-revision 1000 --mark-compacted" } else { "--bump-revision 0" };
         let restore = |member: u8, file: usize| {
             format!(
                 "type raft-ctl snapshot restore {file}.db --name m{member} --initial-cluster \

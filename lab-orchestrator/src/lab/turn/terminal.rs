@@ -86,7 +86,7 @@ impl Terminal {
             }
             Some(Typed::Tool { tool, words, mut variables, certificates }) => {
                 variables.extend(certificate_variables(lab, certificates).await?);
-                let program = installed_program(&lab.parts.engine, tool);
+                let (program, words) = installed_program(&lab.parts.engine, tool, words);
                 self.lines.spawn(run_tool(id, program, words, variables, desk));
                 Ok(LineWork::Running)
             }

@@ -15,15 +15,22 @@ use crate::engine::Engine;
 /// Exit code if a tool cannot be started: the one that a shell returns.
 const NOT_RUN: i32 = 127;
 
-/// Returns the program that runs a line. `raft-ctl` replaces a tool of etcd that is not
-/// installed, as in a simulated lab.
-pub(super) fn installed_program(engine: &Engine, tool: Tool) -> PathBuf {
+/// Returns the program that runs a line, and its arguments. `raft-ctl` replaces a tool of etcd that is
+/// not installed, as in a simulated lab.
+pub(super) fn installed_program(
+    engine: &Engine,
+    tool: Tool,
+    words: Vec<String>,
+) -> (PathBuf, Vec<String>) {
     let program = tool_program(engine, tool);
     let folders = std::env::var_os("PATH").unwrap_or_default();
     let is_in_path = std::env::split_paths(&folders).any(|dir| dir.join(&program).is_file());
     // A path with a folder was chosen by the user, so a missing file is an error.
     let is_chosen = program.components().count() > 1;
-    if is_in_path || is_chosen { program } else { tool_program(engine, Tool::RaftCtl) }
+    match is_in_path || is_chosen {
+        true => (program, words),
+        false => (tool_program(engine, Tool::RaftCtl), tool.words_for_raft_ctl(words)),
+    }
 }
 
 /// Returns the path of a tool. `raft-ctl` is taken from the folder of the members' program or

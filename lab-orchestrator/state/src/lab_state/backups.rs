@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::LabState;
+use lab_protocol::node_protocol::Revision;
 use lab_protocol::{Backup, BackupVerdict, Event, Outcome, Process};
 
 /// Maximum number of backups in the state.
@@ -31,6 +32,9 @@ pub struct Backups {
     /// Everything up to this revision was committed.
     #[serde(rename = "told_revision")]
     pub acknowledged_revision: i64,
+    /// The revision to which a recovery has last skipped; 0 if none has. Earlier ones are no changes.
+    #[serde(default)]
+    pub raised_to: i64,
     /// The time when the last member lost its disk; `None` while any member has data.
     pub lost_at_micros: Option<u64>,
 }
@@ -65,7 +69,9 @@ impl Backups {
             last_good,
             micros: last_good.map(|last| now_micros.saturating_sub(last.at_micros)),
             changes: last_good
-                .map(|last| self.acknowledged_revision.saturating_sub(last.revision))
+                .map(|last| {
+                    self.acknowledged_revision.saturating_sub(last.revision.max(self.raised_to))
+                })
                 .map(|changes| u64::try_from(changes).unwrap_or(0)),
         }
     }
@@ -115,6 +121,10 @@ impl LabState {
             }
             Event::Backup(backup) => self.backups.record(backup),
             Event::Returned { outcome: Outcome::Ok(answer), .. } => {
+                let before = Revision(self.backups.acknowledged_revision);
+                if let Some(fresh) = Revision(answer.revision).raised_since(before) {
+                    self.backups.raised_to = fresh.0;
+                }
                 self.backups.acknowledged_revision =
                     self.backups.acknowledged_revision.max(answer.revision);
             }
