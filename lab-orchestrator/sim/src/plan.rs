@@ -1,5 +1,6 @@
 //! The faults of a lifetime and their times, drawn from the seed before the lifetime starts.
 
+mod slips;
 mod untidy;
 
 use node_core::consensus::driver::MESSAGE_BYTES;
@@ -78,6 +79,18 @@ pub enum Action {
     /// The administrator puts the member's saved disk back at once, marks it with the file
     /// `member/went-back`, and starts the member.
     PutBack(usize),
+    /// The same without the mark: the administrator copies the saved files back. The mark is set after
+    /// all if no rule could save the member's writes without it.
+    PutBackCopy(usize),
+    /// The same with an image of the disk. The mark is set unless the member reaches one that
+    /// remembers more of it.
+    PutBackImage(usize),
+    /// The administrator copies the member's present files to a new disk. A running member starts
+    /// again on it.
+    MoveFiles(usize),
+    /// As soon as a leader has committed a change of the members, it is paused, and the network is
+    /// split as by [`Self::Partition`]. So no follower learns of the commit.
+    LeaderFreezesAtChange(u16),
     /// The member's log loses all that it has got since its disk was saved, and the member starts
     /// again. Nothing happens unless its state is new enough to show the loss.
     LoseLogEnd(usize),
@@ -126,6 +139,9 @@ impl Action {
             | Self::SaveMachine(member_index, _)
             | Self::RollBack(member_index)
             | Self::PutBack(member_index)
+            | Self::PutBackCopy(member_index)
+            | Self::PutBackImage(member_index)
+            | Self::MoveFiles(member_index)
             | Self::LoseLogEnd(member_index)
             | Self::Defragment(member_index) => vec![member_index],
             Self::Partition(_)
@@ -133,6 +149,7 @@ impl Action {
             | Self::Lossy(_)
             | Self::Repeating(_)
             | Self::LeaderFalls(..)
+            | Self::LeaderFreezesAtChange(_)
             | Self::HealNetwork
             | Self::NarrowLinks(_)
             | Self::ReuseLease
@@ -156,7 +173,7 @@ impl Action {
     pub(crate) const FAR: &'static str = "far members";
 
     /// All kinds of faults.
-    pub const KINDS: [&'static str; 27] = [
+    pub const KINDS: [&'static str; 29] = [
         "crash",
         "power loss",
         "power loss in a sync",
@@ -182,6 +199,8 @@ impl Action {
         "new address",
         "narrow links",
         "rollback",
+        "unmarked rollback",
+        "moved files",
         "reused lease",
         Self::FAR,
     ];
@@ -203,7 +222,7 @@ impl Action {
             Self::SlowNetwork(_) => Some("slow network"),
             Self::Lossy(_) => Some("lost messages"),
             Self::Repeating(_) => Some("repeated messages"),
-            Self::LeaderFalls(..) => Some("fallen leader"),
+            Self::LeaderFalls(..) | Self::LeaderFreezesAtChange(_) => Some("fallen leader"),
             Self::Add(..) => Some("member added"),
             Self::Promote(_) => Some("learner promoted"),
             Self::Update(_) => Some("member updated"),
@@ -215,6 +234,8 @@ impl Action {
             Self::MoveAddress(_) => Some("new address"),
             Self::NarrowLinks(_) => Some("narrow links"),
             Self::RollBack(_) | Self::PutBack(_) | Self::LoseLogEnd(_) => Some("rollback"),
+            Self::PutBackCopy(_) | Self::PutBackImage(_) => Some("unmarked rollback"),
+            Self::MoveFiles(_) => Some("moved files"),
             Self::ReuseLease => Some("reused lease"),
             Self::SaveMachine(..)
             | Self::Restart(_)
@@ -329,6 +350,7 @@ impl Plan {
                 }
                 plan.make_far(random);
             }
+            5 => plan.add_slips(random),
             _ => {}
         }
         plan

@@ -22,6 +22,7 @@ mod recording;
 mod requests;
 mod reused_leases;
 mod rollbacks;
+mod slips;
 mod telemetry;
 mod users;
 
@@ -147,6 +148,10 @@ pub(crate) struct Member {
     /// Its machine at an earlier moment.
     saved: Option<SavedMachine>,
     was_rolled_back: bool,
+    /// Whether it was rolled back at a moment that may not be safe, and has not healed since.
+    has_unhealed_loss: bool,
+    /// Whether its files were ever copied to a new disk.
+    was_moved: bool,
     /// The voters that its last process knew at its end.
     final_voters: Vec<u64>,
     /// The voters that it knew before each of its rollbacks.
@@ -257,6 +262,10 @@ pub(crate) struct World {
     violation: Option<Violation>,
     /// Planned falls of the next elected leaders, as in [`Member::planned_fall`].
     planned_falls: VecDeque<(bool, u32)>,
+    /// The groups of a planned [`Action::LeaderFreezesAtChange`].
+    freeze_at_change: Option<u16>,
+    /// Whether any member has ever known only one voter.
+    had_only_voter: bool,
     /// Hash of everything that happens, for [`crate::Outcome::trace`].
     trace: DefaultHasher,
     /// Buffer for an encoded message.
@@ -380,6 +389,8 @@ impl World {
                 addresses: Addresses::default(),
                 saved: None,
                 was_rolled_back: false,
+                has_unhealed_loss: false,
+                was_moved: false,
                 final_voters: Vec::new(),
                 lost_voters: Vec::new(),
                 promises: Promises::default(),
@@ -440,6 +451,8 @@ impl World {
             is_lab: settings.is_lab,
             violation: None,
             planned_falls: VecDeque::new(),
+            freeze_at_change: None,
+            had_only_voter: false,
             trace: DefaultHasher::new(),
             bytes: Vec::new(),
             tally: Tally::default(),
@@ -624,6 +637,7 @@ impl World {
         if !self.is_lab {
             self.check_same_entries(member_index, applied);
             self.check_healing(member_index);
+            self.freeze_if_change_is_committed(member_index);
             self.check_leader_of_healers(member_index, tick);
         }
         self.record_trace(member_index);

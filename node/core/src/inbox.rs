@@ -1,6 +1,6 @@
 //! The messages of the replica's inbox, and the errors with which the replica refuses them.
 
-use node_protocol::MemberId;
+use node_protocol::{Index, MemberId};
 use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
@@ -93,6 +93,13 @@ pub enum Input {
         opener: Opener,
         /// Whether the connection was opened.
         connected: bool,
+    },
+    /// A peer has said how far this member had acknowledged the log.
+    Remembered {
+        /// The peer.
+        peer: MemberId,
+        /// See [`crate::acknowledged`].
+        acknowledged: Index,
     },
     /// This member's connection to a peer was opened, was closed, or failed.
     Link(LinkStatus),

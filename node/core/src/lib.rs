@@ -10,6 +10,7 @@
 //! real connections and the real disk. The simulation steps all parts of many members in one
 //! thread. The package also builds for WebAssembly.
 
+pub mod acknowledged;
 pub mod apply;
 pub mod backoff;
 pub mod clock;

@@ -37,7 +37,7 @@ pub struct LogWrite {
 pub(crate) enum MarkChange {
     /// Sets the mark before the log changes.
     Set(WentBack),
-    /// Removes the mark after the log is durable.
+    /// Removes the mark, and the others that ask for a healing or end it, after the log is durable.
     Clear,
 }
 
@@ -99,7 +99,7 @@ impl LogWriter {
             clear(Mark::Installing)?;
         }
         if let Some(MarkChange::Clear) = mark {
-            clear(Mark::WentBack)?;
+            [Mark::Accepted, Mark::Copied, Mark::WentBack].into_iter().try_for_each(clear)?;
         }
         Ok(Some(took))
     }

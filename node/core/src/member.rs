@@ -18,6 +18,7 @@ use std::sync::{Arc, OnceLock};
 use node_protocol::{Index, Status, Term, TraceEvent};
 use parking_lot::{Mutex, RwLock};
 
+use crate::acknowledged::Acknowledged;
 use crate::apply::{Apply, ApplyError, Item};
 use crate::clock::Clock;
 use crate::consensus::log::{SnapshotPoint, SnapshotSource};
@@ -104,8 +105,16 @@ impl MemberParts {
         metrics: Arc<Metrics>,
         surroundings: impl FnOnce(&Arc<Shared>) -> Surroundings,
     ) -> Result<Self, raft::Error> {
-        let OpenedFiles { metadata, wal, log, state, recovered, is_new_cluster, went_back } =
-            opened;
+        let OpenedFiles {
+            metadata,
+            wal,
+            log,
+            state,
+            recovered,
+            is_new_cluster,
+            went_back,
+            is_accepted,
+        } = opened;
         let (member, cluster, boot) = (metadata.member_id, metadata.cluster_id, metadata.boot);
         let applied = (recovered.applied, recovered.applied_term);
         let queues = settings.queues;
@@ -155,6 +164,7 @@ impl MemberParts {
             peers_without_users: Mutex::default(),
             peers_with_one_learner: Mutex::default(),
             distrust: OnceLock::new(),
+            acknowledged: Acknowledged::default(),
             hub: WatchHub::new(recovered.store.revision()),
             store: Arc::new(RwLock::new(recovered.store)),
             state,
@@ -174,7 +184,16 @@ impl MemberParts {
         let (log_queue, log_writes) = flume::bounded(1);
         let log_writer = LogWriter::new(shared.clone(), wal);
         let log = (log_writer.clone(), log_queue);
-        let parts = Parts { driver, log, links, snapshots, apply_queue, is_new_cluster, went_back };
+        let parts = Parts {
+            driver,
+            log,
+            links,
+            snapshots,
+            apply_queue,
+            is_new_cluster,
+            went_back,
+            is_accepted,
+        };
         let flush_queue = flush_sender.downgrade();
         Ok(Self {
             handle: Handle::new(shared.clone(), settings),

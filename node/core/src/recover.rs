@@ -4,6 +4,8 @@
 //! never begins at index 1, a member that joins later needs a snapshot first, and the first leader
 //! has term 2. etcd does the same.
 
+mod loss;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,9 +17,11 @@ use crate::failpoint::{Failpoint, hit};
 use crate::kv::{Loader, Store, Table};
 use crate::storage::wal::{self, Wal, WalError, WalOptions};
 use crate::storage::{
-    Applied, CompactedPoint, DataDirectory, DirectoryError, Disk, Identity, Mark, Marks, Metadata,
-    Put, State, StateError, StateOptions,
+    Applied, CompactedPoint, DataDirectory, DirectoryError, Disk, Identity, Mark, Metadata, Put,
+    State, StateError, StateOptions,
 };
+
+pub use loss::WentBack;
 
 /// Why a member cannot start from its disk.
 #[derive(Debug, thiserror::Error)]
@@ -57,29 +61,6 @@ pub enum RecoverError {
         /// Owner of the state.
         state: Identity,
     },
-}
-
-/// The evidence that a member has gone back in time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WentBack {
-    /// The mark of an earlier process, or of an operator.
-    #[error("its data directory has the file member/went-back")]
-    Marked,
-    /// An entry is applied only after it is durable in the log.
-    #[error("its state has applied entry {0}, but its log has lost this entry")]
-    StateAheadOfLog(Index),
-    /// The leader knows of more entries than the log has.
-    #[error("it has acknowledged entry {0}, but its log has lost this entry")]
-    LostEntry(Index),
-    /// The log has an entry that this member had replaced, or has written for the second time.
-    #[error("the cluster has an entry {0} that contradicts its log")]
-    OtherEntry(Index),
-    /// A follower knows of a commit that this leader has forgotten.
-    #[error("it has committed entry {0} as the leader, and has forgotten that")]
-    LostCommit(Index),
-    /// The leader knows of a healing that this member has forgotten.
-    #[error("its leader has not seen the end of its last healing")]
-    NotReleased,
 }
 
 /// Content of the state on disk.
@@ -138,6 +119,8 @@ pub struct OpenedFiles {
     pub is_new_cluster: bool,
     /// Present if the member must heal before it votes.
     pub went_back: Option<WentBack>,
+    /// Whether the operator has accepted the data directory for this start.
+    pub is_accepted: bool,
 }
 
 /// Options of the storage.
@@ -317,7 +300,10 @@ pub fn open(
     let recovered = load(&state)?;
     let applied = CompactedPoint { index: recovered.applied, term: recovered.applied_term };
     let marks = state.marks();
-    let went_back = find_loss(&marks, &wal, applied)?;
+    let is_accepted = loss::take_acceptance(&marks)?;
+    let is_only_voter = recovered.conf_state.voters == [member_id.0];
+    let went_back =
+        if is_accepted { None } else { loss::find(&marks, &wal, applied, is_only_voter)? };
     wal.match_state(&mut log, applied)?;
     marks.clear(Mark::Installing).map_err(marks.error("remove", Mark::Installing))?;
     hit(Failpoint::Settled);
@@ -335,22 +321,5 @@ pub fn open(
             "discarded an incomplete write at the end of the log"
         );
     }
-    Ok(OpenedFiles { metadata, wal, log, state, recovered, is_new_cluster, went_back })
-}
-
-/// Returns whether the files show that the member has gone back in time. New evidence is recorded,
-/// because [`Wal::match_state`] erases it.
-fn find_loss(
-    marks: &Marks,
-    wal: &Wal,
-    applied: CompactedPoint,
-) -> Result<Option<WentBack>, WalError> {
-    let has = |mark| marks.has(mark).map_err(marks.error("look for", mark));
-    if wal.is_behind(applied) && !has(Mark::Installing)? {
-        let evidence = WentBack::StateAheadOfLog(applied.index);
-        let written = marks.set(Mark::WentBack, &evidence.to_string());
-        written.map_err(marks.error("write", Mark::WentBack))?;
-        return Ok(Some(evidence));
-    }
-    Ok(has(Mark::WentBack)?.then_some(WentBack::Marked))
+    Ok(OpenedFiles { metadata, wal, log, state, recovered, is_new_cluster, went_back, is_accepted })
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use node_protocol::{ClusterId, MemberId, TraceEvent};
 use parking_lot::{Mutex, RwLock};
 
+use crate::acknowledged::Acknowledged;
 use crate::clock::Clock;
 use crate::cluster::Membership;
 use crate::consensus::pending::PendingCommands;
@@ -49,6 +50,8 @@ pub struct Shared {
     pub peers_with_one_learner: Mutex<BTreeSet<MemberId>>,
     /// The evidence of a second cluster with this member's id, if that has stopped the member.
     pub distrust: OnceLock<String>,
+    /// How far each member has acknowledged the committed log.
+    pub acknowledged: Acknowledged,
     /// The watches of this member's clients.
     pub hub: Arc<WatchHub>,
     /// Commands of this member's clients that wait for their answer.

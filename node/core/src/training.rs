@@ -138,6 +138,14 @@ pub enum PlantedBug {
     HealerKeepsProgress,
     /// A member does not heal although its state is ahead of its log.
     LostLogEndOverlooked,
+    /// Half of the voters are enough for a release right after a change of the voters.
+    ReleaseAfterChange,
+    /// A member does not notice that its data directory is a copy.
+    CopyOverlooked,
+    /// The vote of a copy counts without the votes of all other voters.
+    CopyElectsByMajority,
+    /// A member does not heal although a peer remembers more of it.
+    PeerMemoryIgnored,
 }
 
 impl PlantedBug {
@@ -156,6 +164,10 @@ impl PlantedBug {
                 | Self::HealerKeepsLeader
                 | Self::HealerKeepsProgress
                 | Self::LostLogEndOverlooked
+                | Self::ReleaseAfterChange
+                | Self::CopyOverlooked
+                | Self::CopyElectsByMajority
+                | Self::PeerMemoryIgnored
         )
     }
 }

@@ -5,10 +5,11 @@
 //!
 //! The greeting is the payload of the welcome frame. Released versions send none and ignore it.
 
+use node_core::inbox::Input;
 use node_core::kv::Origin;
 use node_core::problem::{Problem, Stop};
 use node_core::shared::Shared;
-use node_protocol::MemberId;
+use node_protocol::{Index, MemberId};
 
 use crate::planted;
 
@@ -38,6 +39,8 @@ pub struct Greeting {
     /// Whether the peer has published its client URLs. It does so only after it has stored an entry
     /// of a leader.
     peer_has_run: bool,
+    /// How far the peer has [acknowledged](node_core::acknowledged) the committed log.
+    peer_acknowledged: Index,
 }
 
 /// Why the caller does not use a connection.
@@ -67,11 +70,12 @@ impl Greeting {
         drop(members);
         let has_state = shared.status.applied().0 > 0;
         let origin = has_state.then(|| shared.store.read().origin());
-        Self { origin, is_blank: shared.status.is_blank(), peer_has_run }
+        let peer_acknowledged = shared.acknowledged.by(peer);
+        Self { origin, is_blank: shared.status.is_blank(), peer_has_run, peer_acknowledged }
     }
 
     /// Compares the greeting of `peer` with this one, which the caller has taken before its call.
-    /// Stops the caller if it has lost its own disk.
+    /// Stops the caller if it has lost its own disk, and lets it heal if its disk is old.
     pub fn check(self, shared: &Shared, peer: MemberId, theirs: Self) -> Result<(), Mismatch> {
         if let (Some(own), Some(theirs)) = (self.origin, theirs.origin)
             && own.differs_from(theirs)
@@ -91,6 +95,11 @@ impl Greeting {
         if self.peer_has_run && theirs.is_blank {
             return Err(Mismatch::LostDisk(peer));
         }
+        let acknowledged = theirs.peer_acknowledged;
+        if acknowledged > shared.status.commit() {
+            // The inbox of a member that has just started has room.
+            shared.inbox.try_send(Input::Remembered { peer, acknowledged }).ok();
+        }
         Ok(())
     }
 
@@ -103,8 +112,7 @@ impl Greeting {
             Some(Origin::Restored(Some(hash))) => (3, hash),
         };
         let flags = [u8::from(self.is_blank), u8::from(self.peer_has_run), kind];
-        // The last byte only makes the greeting longer than `ONE_LEARNER_BYTES`.
-        [&flags[..], &hash.to_le_bytes(), &[0]].concat()
+        [&flags[..], &hash.to_le_bytes(), &self.peer_acknowledged.0.to_le_bytes()].concat()
     }
 
     /// Returns `None` for the empty payload of a released version.
@@ -116,7 +124,13 @@ impl Greeting {
             3 => Some(Origin::Restored(Some(u64::from_le_bytes(*rest.first_chunk()?)))),
             _ => None,
         };
-        Some(Self { origin, is_blank: *is_blank == 1, peer_has_run: *peer_has_run == 1 })
+        let acknowledged = rest.get(8..).and_then(<[u8]>::first_chunk);
+        Some(Self {
+            origin,
+            is_blank: *is_blank == 1,
+            peer_has_run: *peer_has_run == 1,
+            peer_acknowledged: Index(acknowledged.map_or(0, |bytes| u64::from_le_bytes(*bytes))),
+        })
     }
 }
 
@@ -128,7 +142,12 @@ mod tests {
     fn a_greeting_is_decoded_also_with_more_bytes() {
         let origins = [Origin::Empty, Origin::Restored(None), Origin::Restored(Some(7 << 40))];
         for (n, origin) in origins.map(Some).into_iter().chain([None]).enumerate() {
-            let greeting = Greeting { origin, is_blank: n % 2 == 0, peer_has_run: n > 1 };
+            let greeting = Greeting {
+                origin,
+                is_blank: n % 2 == 0,
+                peer_has_run: n > 1,
+                peer_acknowledged: Index(n as u64),
+            };
             assert_eq!(Greeting::decode(&[greeting.encode(), vec![9]].concat()), Some(greeting));
         }
         assert_eq!(Greeting::decode(&[]), None);

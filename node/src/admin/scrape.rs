@@ -52,6 +52,11 @@ fn add_consensus(factory: &MetricFactory<'_>, api: &ApiState) {
         ("etcd_server_has_leader", "Whether there is a leader.", leader.is_some()),
         ("etcd_server_is_leader", "Whether this member leads.", leader == Some(shared.member)),
         ("etcd_server_is_learner", "Whether this member is a learner.", status.is_learner()),
+        (
+            "raftlab_is_healing",
+            "Whether this member counts for no quorum yet.",
+            status.is_healing(),
+        ),
     ] {
         gauge(factory, name, help, value);
     }

@@ -254,6 +254,10 @@ impl Disk for FaultDisk {
         self.inner.lock(path)
     }
 
+    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
+        self.inner.birth_time(dir)
+    }
+
     fn exists(&self, path: &Path) -> io::Result<bool> {
         self.inner.exists(path)
     }

@@ -11,6 +11,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -99,6 +100,10 @@ impl Disk for OverlayDisk {
         };
         file.try_lock_shared()?;
         Ok(Box::new(file))
+    }
+
+    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
+        RealDisk.birth_time(dir)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

@@ -27,6 +27,7 @@ use std::{
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::{Mutex, RwLock};
@@ -330,6 +331,10 @@ impl Disk for PowerDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send + Sync>> {
         RealDisk.lock(path)
+    }
+
+    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
+        RealDisk.birth_time(dir)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

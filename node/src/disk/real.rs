@@ -9,6 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -88,6 +89,23 @@ impl Disk for RealDisk {
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         path.try_exists()
+    }
+
+    /// The standard library does not ask for the birth time if it is built with musl.
+    #[cfg(target_os = "linux")]
+    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        // An old kernel or a container's filter refuses the call.
+        let found = statx(CWD, dir, AtFlags::empty(), StatxFlags::BTIME).ok();
+        let found = found.filter(|found| found.stx_mask & StatxFlags::BTIME.bits() != 0);
+        let time = found.map(|found| found.stx_btime);
+        Ok(time.map(|time| Duration::new(time.tv_sec.cast_unsigned(), time.tv_nsec)))
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
+        let time = fs::metadata(dir)?.created().ok();
+        Ok(time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok()))
     }
 }
 

@@ -44,7 +44,7 @@ const ZERO_WHILE_HEALTHY: &str = "
     etcd_server_heartbeat_send_failures_total etcd_server_is_leader etcd_server_is_learner
     etcd_server_proposals_failed_total etcd_server_proposals_pending
     etcd_server_read_indexes_failed_total etcd_server_slow_apply_total
-    etcd_server_slow_read_indexes_total";
+    etcd_server_slow_read_indexes_total raftlab_is_healing";
 
 /// By how much [`send_traffic`] changes each sum, in etcd and here.
 const INCREASES: &[(&str, f64)] = &[

@@ -138,7 +138,7 @@ impl Plan {
     }
 
     /// Sorts the actions, and leaves out those that would come too late.
-    fn put_in_order(&mut self) {
+    pub(super) fn put_in_order(&mut self) {
         self.actions.retain(|(at, _)| *at < LAST_MICROS);
         self.actions.sort_by_key(|(at, _)| *at);
     }

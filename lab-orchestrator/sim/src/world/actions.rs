@@ -123,6 +123,13 @@ impl World {
             }
             Action::RollBack(member_index) => self.roll_back(member_index)?,
             Action::PutBack(member_index) => self.put_back(member_index)?,
+            Action::PutBackCopy(member_index) => self.put_back_copy(member_index)?,
+            Action::PutBackImage(member_index) => self.put_back_image(member_index)?,
+            Action::MoveFiles(member_index) => self.move_files(member_index)?,
+            Action::LeaderFreezesAtChange(groups) => {
+                self.freeze_at_change = Some(groups);
+                false
+            }
             Action::LoseLogEnd(member_index) => self.lose_log_end(member_index)?,
             Action::ReuseLease => {
                 self.reuse_lease();

@@ -57,7 +57,7 @@ impl Member {
 }
 
 /// Why no process answers at a URL.
-enum DialError {
+pub(super) enum DialError {
     Refused,
     /// A link is cut, or the process is paused.
     Silent,
@@ -173,7 +173,7 @@ impl World {
     }
 
     /// Returns the process of `to`, if a handshake between the two members is possible.
-    fn reach(&self, from: usize, to: usize) -> Result<&Running, DialError> {
+    pub(super) fn reach(&self, from: usize, to: usize) -> Result<&Running, DialError> {
         let links = [(from, to), (to, from)];
         if links.iter().any(|link| self.cut_links.contains(link)) {
             return Err(DialError::Silent);

@@ -24,6 +24,7 @@ impl World {
             "The plan is done: everything is healed, and the members must become equal.",
         );
         self.planned_falls.clear();
+        self.freeze_at_change = None;
         for action in [Action::HealNetwork, Action::SlowNetwork(0), Action::Lossy(0)] {
             self.perform(&action)?;
         }

@@ -26,9 +26,11 @@ impl World {
         let Some(parts) = self.parts(member_index) else { return };
         let (member, driver) = (&self.members[member_index], parts.replica.driver());
         let Promises { commit, vote, healing_in_life } = member.promises;
+        let has_healed = !driver.is_healing() && healing_in_life == Some(member.life);
         let fault = if driver.is_healing() {
-            (!member.was_rolled_back).then(|| "heals, but has lost nothing".to_owned())
-        } else if healing_in_life == Some(member.life) {
+            (!member.was_rolled_back && !member.was_moved)
+                .then(|| "heals, but has lost nothing".to_owned())
+        } else if has_healed {
             self.find_broken_promise(member, driver)
         } else {
             None
@@ -39,6 +41,8 @@ impl World {
             vote: vote.max(state.vote.map(|candidate| (state.term, candidate))),
             healing_in_life: driver.is_healing().then_some(member.life),
         };
+        self.members[member_index].has_unhealed_loss &= !has_healed;
+        self.had_only_voter |= self.members[member_index].last_status.voters.len() == 1;
         if let Some(fault) = fault {
             self.note_violation(format!("healing: {} {fault}", member_no(member_index)));
         }
@@ -92,7 +96,15 @@ impl World {
 
     /// Whether healing members leave no majority, by the list of any member. That includes the lists
     /// that they have lost, because a voter can be the last one that knew of its vote.
+    ///
+    /// Copies need no such majority, unless the members change or one is known to have gone back.
     pub(super) fn lacks_intact_majority(&self) -> bool {
+        let can_change = self.members.len() > self.common.membership.members().count();
+        let has_forgotten =
+            |index| self.parts(index).is_some_and(|parts| parts.replica.driver().has_forgotten());
+        if !can_change && !(0..self.members.len()).any(has_forgotten) {
+            return false;
+        }
         let running = (0..self.members.len()).filter_map(|member_index| self.parts(member_index));
         let lists = running.map(|parts| parts.replica.driver().conf_state().voters);
         let healing = self.members.iter().filter(|member| member.is_healing());

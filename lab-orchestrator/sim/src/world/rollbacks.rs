@@ -6,7 +6,7 @@
 //! No member can keep Raft's promises after a loss that it does not notice. So a rollback either waits
 //! until all other members have everything that this one has, or it comes at any time and leaves
 //! evidence: the mark that the book asks an operator for, or a state that is ahead of the log.
-//! [`super::healing`] checks how the member heals.
+//! [`super::slips`] has the other kinds of evidence, and [`super::healing`] checks how the member heals.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,9 +28,9 @@ const RETRY_MICROS: u64 = 5_000;
 
 /// A saved machine.
 pub(super) struct SavedMachine {
-    disk: MemoryDisk,
+    pub(super) disk: MemoryDisk,
     /// The last entry of its log.
-    last: Index,
+    pub(super) last: Index,
     /// The frozen process and its clock, if the memory was saved too.
     memory: Option<(Running, Arc<MemberClock>)>,
     /// Whether its rollback waits for a safe moment.
@@ -118,9 +118,20 @@ impl World {
         let member_dir = DataDirectory::member_dir_of(Path::new(DIRECTORY));
         disk.put(&member_dir.join(Mark::WentBack.file_name()), Vec::new());
         self.record_note(format!("An old disk of {} is put back.", member_no(member_index)));
+        self.restart_on_old_disk(member_index, disk).map(|()| true)
+    }
+
+    /// Starts a member on a disk that can lack entries which no other member has.
+    pub(super) fn restart_on_old_disk(
+        &mut self,
+        member_index: usize,
+        disk: MemoryDisk,
+    ) -> Result<(), Violation> {
         self.stop(member_index, false)?;
-        self.members[member_index].go_back_to(disk);
-        self.start(member_index).map(|()| true)
+        let member = &mut self.members[member_index];
+        member.go_back_to(disk);
+        member.has_unhealed_loss = true;
+        self.start(member_index)
     }
 
     /// Starts a member with its saved log and its present state, if that state shows the loss.
@@ -140,9 +151,7 @@ impl World {
         let state = member_dir.join("state.redb");
         disk.put(&state, member.disk.durable_copy().bytes(&state).expect("it has a state"));
         self.record_note(format!("The log of {} loses its end.", member_no(member_index)));
-        self.stop(member_index, false)?;
-        self.members[member_index].go_back_to(disk);
-        self.start(member_index)?;
+        self.restart_on_old_disk(member_index, disk)?;
         self.expect_healing(member_index);
         Ok(true)
     }

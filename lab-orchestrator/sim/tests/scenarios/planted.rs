@@ -92,6 +92,13 @@ const SEARCHES: &[Search] = &[
         simulate: lose_log_end,
         ..search(LostLogEndOverlooked, "healed without entry", 3, 60)
     },
+    Search {
+        simulate: forget_after_a_change,
+        ..search(ReleaseAfterChange, "healed without entry", 1, 60)
+    },
+    Search { simulate: copy_back, ..search(CopyOverlooked, "leader_completeness", 1, 60) },
+    Search { simulate: copy_back, ..search(CopyElectsByMajority, "leader_completeness", 1, 60) },
+    Search { simulate: put_image_back, ..search(PeerMemoryIgnored, "leader_completeness", 1, 60) },
     // From another first seed this search takes minutes: the window is a few milliseconds long.
     Search {
         simulate: shrink_to_one_voter,
@@ -119,6 +126,7 @@ const RARE: &[Search] = &[
     search(OldLeaderRevokes, "lease_not_early", 1, 3000),
     search(RevokeRepeated, "reused lease", 1, 5000),
     search(RollbackOverlooked, "progress:", 1, 2000),
+    search(ReleaseAfterChange, "healed without entry", 1, 2000),
     search(LeaseBasedReads, "linearizable", 1, 3000),
     // This was a real bug: the member list could be durable without its Raft configuration. After a
     // crash the member skipped the change and voted by the old configuration.
@@ -268,6 +276,27 @@ fn heal_in_a_minority(seed: u64, settings: Settings) -> Outcome {
 fn forget(seed: u64, settings: Settings) -> Outcome {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     run_plan(seed, Plan::of_forgetful_member(&mut random, settings.members), settings)
+}
+
+/// The same with a copy of the files, and without the mark.
+fn copy_back(seed: u64, settings: Settings) -> Outcome {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let mut plan = Plan::of_forgetful_member(&mut random, settings.members);
+    plan.leave_marks_out(true);
+    run_plan(seed, plan, settings)
+}
+
+/// Simulates a rollback right after a change of the voters. One of 64 random lifetimes is of this kind.
+fn forget_after_a_change(seed: u64, settings: Settings) -> Outcome {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    run_plan(seed, Plan::of_rollback_after_change(&mut random, settings.members), settings)
+}
+
+/// Simulates a disk image that is put back without the mark. One of 64 random lifetimes is of this
+/// kind.
+fn put_image_back(seed: u64, settings: Settings) -> Outcome {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    run_plan(seed, Plan::of_remembered_image(&mut random, settings.members), settings)
 }
 
 /// Simulates five members. A candidate reaches only one of them, which then forgets its vote.

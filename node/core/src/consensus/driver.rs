@@ -21,6 +21,7 @@
 //! election at the same time get new, different timeouts. Short timeouts are more likely than long
 //! ones: see [`TIMEOUT_DRAWS`].
 
+pub mod copies;
 #[cfg(test)]
 mod fixture;
 mod healers;
@@ -38,6 +39,7 @@ use raft::{Config, ProgressState as RaftProgress, RawNode, SnapshotStatus, State
 
 use super::log::Log;
 use super::trace::{self, ElectionState};
+use copies::Ballot;
 use healers::Healer;
 use healing::HealingId;
 use retention::CatchUp;
@@ -129,10 +131,16 @@ pub struct Driver {
     probe_pauses: probe::ProbePauses,
     /// Present while this member is healing.
     healing: Option<HealingId>,
+    /// Whether it is healing only because its directory is a copy.
+    is_copy: bool,
+    /// The votes of copies for this member.
+    ballot: Ballot,
     /// The last attempt from which this process was released.
     pub(super) released: Option<HealingId>,
     /// The followers of this leader that are healing, by their ids.
     pub(super) healers: BTreeMap<u64, Healer>,
+    /// This leader's last entry when it last changed the voters; 0 if it has not in this term.
+    pub(super) last_at_change: Index,
 }
 
 impl Driver {
@@ -172,8 +180,11 @@ impl Driver {
             delays_acks: false,
             probe_pauses: probe::ProbePauses::default(),
             healing: None,
+            is_copy: false,
+            ballot: Ballot::default(),
             released: None,
             healers: BTreeMap::new(),
+            last_at_change: Index(0),
         };
         driver.state = driver.election_state();
         driver.override_timeout();
@@ -185,7 +196,7 @@ impl Driver {
         let elapsed = self.raw.raft.election_elapsed;
         let was_leader = self.raw.raft.state == StateRole::Leader;
         let queued = self.raw.raft.msgs.len();
-        if self.is_healing() {
+        if self.has_forgotten() {
             // raft-rs would campaign at the timeout.
             self.raw.raft.election_elapsed += 1;
         } else {
@@ -209,6 +220,11 @@ impl Driver {
     pub fn receive(&mut self, mut message: Message) -> Result<(), MessageError> {
         let healing_id = healing::unseal(&mut message);
         self.check(&message)?;
+        if copies::is_grant(&message) {
+            self.events.extend(trace::received(&message, false));
+            let result = self.receive_grant(message, healing_id);
+            return result.map_err(|error| MessageError::Raft(error.to_string()));
+        }
         let is_sealed = healing_id.is_some();
         if !is_sealed && self.asks_for_receipt(&message) {
             return Ok(());
@@ -318,7 +334,7 @@ impl Driver {
         // acknowledged. So the disk has lost entries if this log ends before that index.
         let last = self.raw.raft.raft_log.last_index();
         let is_current = message.term >= self.raw.raft.term;
-        if kind == T::MsgHeartbeat && is_current && message.commit > last && !self.is_healing() {
+        if kind == T::MsgHeartbeat && is_current && message.commit > last && !self.has_forgotten() {
             return Err(MessageError::LostEntries {
                 acknowledged: Index(message.commit),
                 last: Index(last),
@@ -357,6 +373,12 @@ impl Driver {
     /// Whether a configuration change is in progress.
     pub fn has_pending_change(&self) -> bool {
         self.raw.raft.has_pending_conf()
+    }
+
+    /// Whether the log has a configuration change that is not applied. Unlike
+    /// [`Self::has_pending_change`], this does not suspect all entries of a new leader.
+    pub fn has_unapplied_change(&self) -> bool {
+        self.unapplied().any(|entry| entry.get_entry_type() != EntryType::EntryNormal)
     }
 
     /// Starts a ReadIndex request. `context` must never have been used before.
@@ -435,13 +457,13 @@ impl Driver {
         self.raw.raft.prs().get(peer.0).is_some_and(|progress| progress.recent_active)
     }
 
-    /// Whether this member cannot campaign (it is a learner, is healing or was removed) and has not
+    /// Whether this member cannot campaign (it is a learner, went back or was removed) and has not
     /// heard from a leader for an election timeout. While the silence lasts, this is true for only
     /// one tick in [`RECONNECT_TIMEOUTS`] election timeouts.
     pub fn has_lost_contact(&self) -> bool {
         let raft = &self.raw.raft;
         let timeout = self.settings.election_ticks as usize;
-        (!raft.promotable() || self.is_healing())
+        (!raft.promotable() || self.has_forgotten())
             && raft.state != StateRole::Leader
             && raft.election_elapsed % (RECONNECT_TIMEOUTS * timeout) == timeout
     }
@@ -470,7 +492,11 @@ impl Driver {
 
     /// Applies a committed configuration change and returns the new configuration.
     pub fn configure(&mut self, change: &ConfChangeV2) -> raft::Result<ConfState> {
+        let old_voters = self.conf_state().voters;
         let conf_state = self.raw.apply_conf_change(change)?;
+        if self.conf_state().voters != old_voters {
+            self.last_at_change = self.last();
+        }
         self.raw.mut_store().set_conf_state(conf_state.clone());
         self.update_state();
         Ok(conf_state)
@@ -605,6 +631,8 @@ impl Driver {
             self.state = now;
             self.early_acks.clear();
             self.healers.clear();
+            self.last_at_change = Index(0);
+            self.end_campaign();
         }
         self.override_timeout();
     }

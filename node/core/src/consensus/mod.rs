@@ -14,7 +14,8 @@
 //!
 //! - [`log`]: the Raft log in RAM, as read by raft-rs.
 //! - [`driver`]: the Raft node and the order of its effects (thesis §10.2.1). Its part
-//!   [`healing`](driver::healing) has the rules for a member that has gone back in time.
+//!   [`healing`](driver::healing) has the rules for a member that has gone back in time, and
+//!   [`copies`](driver::copies) those for a member that may have.
 //! - [`reads`]: linearizable reads, which wait for a round of heartbeats (thesis §6.4).
 //! - `split`: splits append messages that are too large for a frame.
 //! - [`pending`]: commands that wait for their result.

@@ -112,6 +112,16 @@ impl Driver {
         }
     }
 
+    /// Acts as if no candidate could use the voters from before the last change.
+    pub(crate) fn forget_last_change(&mut self) {
+        self.last_at_change.0 = 0;
+    }
+
+    /// Counts the votes of copies without waiting for all voters.
+    pub(crate) fn count_copies_at_once(&mut self) {
+        self.count_held_votes().ok();
+    }
+
     /// Acts as if no healer needed any entry.
     pub(crate) fn assume_caught_up(&mut self) {
         self.healers.values_mut().for_each(|healer| healer.needed.0 = 0);

@@ -489,6 +489,19 @@ problems! {
             quorum until it has caught up with a leader that the other members confirm.",
         next: "Keep the other members running until it logs that it votes again.",
     }
+    Copied: Warn, see ROLLBACKS {
+        says: ["the data directory is a copy, and may be old: this member heals"],
+        cause: "The directory was moved to another disk, or put back from a backup. The member counts \
+            for no quorum until all voters have answered.",
+        next: "Start all members. It then logs that it votes again.",
+    }
+    CopyWaits: Warn, see ROLLBACKS {
+        says: ["has no leader: its data directory is a copy, so an election needs all voters"],
+        cause: "A voter is down or went back in time, or the members were being changed. It may have \
+            writes that this copy lacks.",
+        next: "Start the members in `unreachable`. If that is impossible, or the copy is known to be \
+            up to date, run `raft-node accept --data-dir DIR` and restart this member.",
+    }
     NotHealed: Warn, see ROLLBACKS {
         says: ["has not healed yet"],
         cause: "A voter does not answer the leader, the leader has an older version, or this member \
@@ -499,14 +512,14 @@ problems! {
         says: ["cannot heal without a leader"],
         cause: "Other members are down, or half of the voters or more have gone back in time.",
         next: "Start the other members. If they elect no leader, stop all and follow `raft-ctl \
-            recover plan`. It deletes the file member/went-back. If more than half went back, \
-            acknowledged writes can be lost.",
+            recover plan`. Or run `raft-node accept --data-dir DIR` and restart this member: \
+            acknowledged writes can then be lost.",
     }
     HealsAlone: Warn, see ROLLBACKS {
         says: ["cannot heal: it is the only voter"],
         cause: "It may have lost acknowledged writes, and knows no member that has them.",
         next: "If the cluster has grown since, start the other members. To go on with the keys that it \
-            has, stop it, delete the file member/went-back and start it. Otherwise restore a backup.",
+            has, run `raft-node accept --data-dir DIR` and restart it. Otherwise restore a backup.",
     }
     ForgottenCommands: Warn, see ROLLBACKS {
         says: ["this member has gone back in time: the cluster has commands of it that it does not \

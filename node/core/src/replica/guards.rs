@@ -11,6 +11,7 @@
 //! | append | `commit_term` | the last entry that the receiver has acknowledged |
 //! | heartbeat | `reject_hint` | the index of the first entry of the leader's term |
 //! | heartbeat | `log_term` | the term of the entry at its commit index |
+//! | heartbeat | `request_snapshot`, `commit_term` | a member, and its [last acknowledged entry](crate::acknowledged) |
 //! | response to a vote or pre-vote | `reject_hint` | [`HAS_NO_DATA`] |
 //!
 //! A guard turns the stranger away. If this member is the one at fault, it [heals](super::healing).
@@ -19,11 +20,13 @@ use node_protocol::{Index, MemberId, Term};
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::{Replica, planted};
+use crate::acknowledged::ShortId;
 use crate::consensus::Log;
 use crate::kv::BootstrapMark;
 use crate::packet::Packet;
 use crate::problem::Problem;
 use crate::recover::WentBack;
+use crate::settings::MemberSettings;
 use crate::warning;
 
 /// Marks the vote of a member that has joined and has not received any data yet.
@@ -31,6 +34,10 @@ const HAS_NO_DATA: u64 = 1;
 
 /// Length of the part of an entry that its checksum covers. This part has the id of the command.
 const CHECKED_BYTES: usize = 64;
+
+/// Heartbeat intervals for which a member that has started does not vote while a call to a voter has
+/// no result. A call takes up to three round trips, and a heartbeat interval is about one.
+const GREETING_HEARTBEATS: u64 = 3;
 
 /// The state of the guards.
 #[derive(Debug, Default)]
@@ -43,6 +50,8 @@ pub(super) struct Guards {
     /// The last term in which this member has led, and the index of its first entry; 0 if the log
     /// did not show it.
     own_term: (Term, Index),
+    /// The member of which this leader's heartbeats tell at present, and its acknowledged entry.
+    announced: Option<(ShortId, Index)>,
 }
 
 /// The member that a message shows to be at fault.
@@ -92,8 +101,30 @@ impl Replica {
             } else if is_heartbeat(message) && message.term == own_term.0 {
                 message.reject_hint = first_index.0;
                 message.log_term = log.term_at(Index(message.commit)).map_or(0, |term| term.0);
+                // A release uses the first field for the id of the healing.
+                if let (0, Some((member, index))) =
+                    (message.request_snapshot, self.guards.announced)
+                {
+                    message.request_snapshot = member.0;
+                    message.commit_term = index.0;
+                }
             } else if is_vote_response(message) && log.last() == Index(0) {
                 message.reject_hint = HAS_NO_DATA;
+            }
+        }
+    }
+
+    /// Lets a leader remember how far the voters have acknowledged the committed log. Its heartbeats
+    /// tell of another voter in each interval.
+    pub(super) fn remember_acknowledged(&mut self) {
+        let voters = self.driver.conf_state().voters;
+        let turn = self.ticks / u64::from(self.settings.heartbeat_ticks.max(1));
+        for (position, voter) in (0..).zip(voters.iter().copied().map(MemberId)) {
+            let matched = self.driver.match_index(voter).unwrap_or_default();
+            let index = matched.min(self.driver.commit());
+            self.shared.acknowledged.record(voter.into(), index);
+            if position == turn % voters.len() as u64 {
+                self.guards.announced = Some((voter.into(), index));
             }
         }
     }
@@ -107,7 +138,8 @@ impl Replica {
         }
         let from = MemberId(message.from);
         if self.guards.distrusted == Some((from, Term(message.term)))
-            || self.waits_for_first_members() && is_part_of_an_election(message)
+            || is_part_of_an_election(message)
+                && (self.waits_for_first_members() || self.waits_for_greetings())
         {
             return false;
         }
@@ -157,6 +189,17 @@ impl Replica {
             && !self.driver.conf_state().voters.iter().all(is_connected)
     }
 
+    /// Whether this member has just started, and a voter that may remember more of it can still
+    /// answer its first call.
+    fn waits_for_greetings(&self) -> bool {
+        let MemberSettings { heartbeat_ticks, tick_micros, .. } = self.settings;
+        let limit_micros =
+            GREETING_HEARTBEATS * u64::from(heartbeat_ticks) * u64::from(tick_micros);
+        self.shared.clock.real_micros() < self.started_at_micros + limit_micros
+            && !self.driver.log().is_blank()
+            && !self.driver.conf_state().voters.iter().all(|id| self.has_called(MemberId(*id)))
+    }
+
     /// Whether another member leads, in this term or a later one, while this member leads as the
     /// only voter. Another member needs this member's vote to become the leader. So a second leader
     /// means that this member has lost the entry that added a voter.
@@ -201,6 +244,10 @@ impl Replica {
         let first_index = heartbeat.reject_hint;
         if first_index != 0 && self.has_committed_older(Index(first_index), Term(heartbeat.term)) {
             return Some(self.distrust(heartbeat));
+        }
+        if heartbeat.commit_term != 0 {
+            let member = ShortId(heartbeat.request_snapshot);
+            self.shared.acknowledged.record(member, Index(heartbeat.commit_term));
         }
         if self.driver.lacks_release(heartbeat) {
             return Some(Finding::OwnLoss(WentBack::NotReleased));

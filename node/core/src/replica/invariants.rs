@@ -49,10 +49,11 @@ impl Replica {
             "the log is compacted only up to applied entries"
         );
         debug_assert!(
-            !driver.is_healing() || matches!(state.role, Role::Follower | Role::Learner),
-            "a healing member does not campaign"
+            !driver.has_forgotten() || matches!(state.role, Role::Follower | Role::Learner),
+            "a member that went back in time does not campaign"
         );
         if driver.is_leader() {
+            debug_assert!(!driver.is_healing(), "a healing member does not lead");
             debug_assert!(state.vote == Some(self.shared.member), "a leader has voted for itself");
             debug_assert!(
                 !driver.can_read() || commit <= driver.persisted(),

@@ -169,6 +169,8 @@ pub struct Parts {
     pub is_new_cluster: bool,
     /// Present if the member must heal before it votes.
     pub went_back: Option<WentBack>,
+    /// Whether the operator has accepted the data directory for this start.
+    pub is_accepted: bool,
 }
 
 /// Owns the Raft node and its log; see the module comment.
@@ -207,6 +209,8 @@ pub struct Replica {
     connected: BTreeSet<MemberId>,
     routing: Routing,
     guards: Guards,
+    /// Whether the operator has accepted the data directory, whatever the peers remember.
+    is_accepted: bool,
     last_checked: LastChecked,
     /// The received snapshot that raft-rs has accepted, and its index. Present until its
     /// installation starts.
@@ -221,6 +225,8 @@ pub struct Replica {
     slowness: Slowness,
     stall: Stall,
     broken_rules: planted::Hook,
+    /// Real time of the start.
+    started_at_micros: u64,
     /// Number of ticks since the process started.
     ticks: u64,
     /// The status that was published last.
@@ -231,11 +237,21 @@ pub struct Replica {
 impl Replica {
     /// Creates a replica.
     pub fn new(shared: Arc<Shared>, settings: MemberSettings, parts: Parts) -> Self {
-        let Parts { driver, log, links, snapshots, apply_queue, is_new_cluster, went_back } = parts;
+        let Parts {
+            driver,
+            log,
+            links,
+            snapshots,
+            apply_queue,
+            is_new_cluster,
+            went_back,
+            is_accepted,
+        } = parts;
         let reads = Reads::new(shared.member, shared.pending.boot());
         let resend_in_ticks = settings.election_ticks;
         let first_election = FirstElection::new(is_new_cluster, driver.state().term, &settings);
         let mut replica = Self {
+            started_at_micros: shared.clock.real_micros(),
             shared,
             settings,
             writes: Writes::new(log, driver.commit().0),
@@ -258,6 +274,7 @@ impl Replica {
             connected: BTreeSet::new(),
             routing: Routing::default(),
             guards: Guards::default(),
+            is_accepted,
             last_checked: LastChecked::default(),
             received_snapshot: None,
             installing: None,
@@ -310,6 +327,7 @@ impl Replica {
             self.ticks += 1;
         }
         self.campaign_early(tick);
+        self.end_healing_if_released();
         self.handle_leader_change();
         self.propose();
         self.continue_handover();
@@ -446,6 +464,7 @@ impl Replica {
             Input::IncomingConnection { from, opener, connected } => {
                 self.handle_incoming(from, opener, connected)
             }
+            Input::Remembered { peer, acknowledged } => self.compare_memory(peer, acknowledged),
             Input::Link(status) => self.handle_link_status(status)?,
             Input::SnapshotReceived { message, received } => {
                 self.handle_snapshot(*message, received)?
@@ -546,6 +565,7 @@ impl Replica {
             self.resend_lease_requests();
         }
         if self.driver.is_leader() {
+            self.remember_acknowledged();
             self.expire_leases();
             self.hand_over_if_not_callable();
         } else {

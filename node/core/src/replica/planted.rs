@@ -96,12 +96,15 @@ pub(super) fn switches_guards_off(replica: &Replica) -> bool {
     replica.shared.planted.chosen().is_some_and(|bug| !bug.is_in_healing())
 }
 
-/// Whether a member starts as if it had not gone back in time.
+/// Whether a member goes on as if it had not gone back in time.
 pub(super) fn ignores_loss(replica: &Replica, evidence: WentBack) -> bool {
     let planted = replica.shared.planted;
     switches_guards_off(replica)
         || planted.has(PlantedBug::HealingForgotten)
         || planted.has(PlantedBug::LostLogEndOverlooked) && evidence != WentBack::Marked
+        || planted.has(PlantedBug::CopyOverlooked) && evidence == WentBack::Copied
+        || planted.has(PlantedBug::PeerMemoryIgnored)
+            && matches!(evidence, WentBack::Remembered { .. })
 }
 
 /// Whether reads wait because a voter cannot be reached.

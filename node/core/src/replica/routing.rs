@@ -115,6 +115,11 @@ impl Replica {
         member == self.shared.member || self.connected.contains(&member)
     }
 
+    /// Whether a call of this member to `member` has succeeded or failed.
+    pub(super) fn has_called(&self, member: MemberId) -> bool {
+        self.is_reachable(member) || self.routing.errors.contains_key(&member)
+    }
+
     /// Whether `member` is this member, or connected to it in both directions.
     pub(super) fn is_fully_connected(&self, member: MemberId) -> bool {
         member == self.shared.member

@@ -12,7 +12,7 @@
 //! are durable after [`Disk::sync_dir`]. Nothing else is guaranteed. An open file stays readable
 //! after its name is removed or replaced.
 
-use std::{any::Any, fmt, io, ops::Range, path::Path, sync::Arc};
+use std::{any::Any, fmt, io, ops::Range, path::Path, sync::Arc, time::Duration};
 
 /// A file system.
 pub trait Disk: fmt::Debug + Send + Sync + 'static {
@@ -47,6 +47,10 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
 
     /// Whether the file exists.
     fn exists(&self, path: &Path) -> io::Result<bool>;
+
+    /// Returns the time since 1970 at which a directory was created; `None` if the file system does
+    /// not keep it.
+    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>>;
 }
 
 /// How to open a file.

@@ -4,17 +4,25 @@
 //! so that an operator can create and delete them. A mark counts even if it is empty.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::directory::DataDirectory;
 use super::disk::{Disk, OpenMode};
 use super::wal::WalError;
+
+/// Beginning of the name of an empty file. The rest is the birth time of the log's folder.
+const LOG_FOLDER_PREFIX: &str = "log-folder-";
 
 /// A fact that must survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
     /// The member may have forgotten entries or votes, and has not healed yet.
     WentBack,
+    /// The data directory is a copy, which may be old, and the member has not healed yet.
+    Copied,
+    /// The operator has decided that the next start uses the directory as it is.
+    Accepted,
     /// A snapshot replaces the state, so the state can be ahead of the log without any loss.
     Installing,
 }
@@ -24,6 +32,8 @@ impl Mark {
     pub const fn file_name(self) -> &'static str {
         match self {
             Self::WentBack => "went-back",
+            Self::Copied => "copied",
+            Self::Accepted => "accepted",
             Self::Installing => "installing",
         }
     }
@@ -37,6 +47,16 @@ pub struct Marks {
 }
 
 impl Marks {
+    /// Returns the marks in a data directory.
+    pub fn of(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
+        Self { disk, dir: DataDirectory::member_dir_of(data_dir) }
+    }
+
+    /// The data directory.
+    pub fn data_dir(&self) -> &Path {
+        self.dir.parent().unwrap_or(&self.dir)
+    }
+
     /// Path of a mark's file.
     pub fn path(&self, mark: Mark) -> PathBuf {
         self.dir.join(mark.file_name())
@@ -52,13 +72,13 @@ impl Marks {
     }
 
     /// Whether a mark is set.
-    pub(crate) fn has(&self, mark: Mark) -> io::Result<bool> {
+    pub fn has(&self, mark: Mark) -> io::Result<bool> {
         self.disk.exists(&self.path(mark))
     }
 
     /// Sets a mark, durably. `why` is a text for people; without one, the mark needs no block of a
     /// full disk. An existing file stays as it is, because it can belong to another account.
-    pub(crate) fn set(&self, mark: Mark, why: &str) -> io::Result<()> {
+    pub fn set(&self, mark: Mark, why: &str) -> io::Result<()> {
         if !self.has(mark)? {
             let file = self.disk.open(&self.path(mark), OpenMode::New)?;
             if !why.is_empty() {
@@ -70,11 +90,41 @@ impl Marks {
     }
 
     /// Removes a mark, durably, if it is set.
-    pub(crate) fn clear(&self, mark: Mark) -> io::Result<()> {
+    pub fn clear(&self, mark: Mark) -> io::Result<()> {
         if !self.has(mark)? {
             return Ok(());
         }
         self.disk.remove(&self.path(mark))?;
         self.disk.sync_dir(&self.dir)
+    }
+
+    /// Whether the log is in another folder than at the last start. No tool that copies files keeps
+    /// the birth time of a folder. Without birth times, no directory counts as a copy.
+    pub fn is_copy(&self) -> io::Result<bool> {
+        let Some(present) = self.name_of_log_folder()? else { return Ok(false) };
+        Ok(self.recorded_log_folders()?.iter().any(|name| *name != present))
+    }
+
+    /// Records the present folder of the log. This need not be durable: a record that is lost makes
+    /// the next start repeat the work of this one.
+    pub(crate) fn record_log_folder(&self) -> io::Result<()> {
+        let Some(present) = self.name_of_log_folder()? else { return Ok(()) };
+        let recorded = self.recorded_log_folders()?;
+        if !recorded.contains(&present) {
+            self.disk.open(&self.dir.join(&present), OpenMode::New)?;
+        }
+        let mut outdated = recorded.iter().filter(|name| **name != present);
+        outdated.try_for_each(|name| self.disk.remove(&self.dir.join(name)))
+    }
+
+    fn name_of_log_folder(&self) -> io::Result<Option<String>> {
+        let born_at = self.disk.birth_time(&DataDirectory::wal_dir_of(self.data_dir()))?;
+        Ok(born_at.map(|born_at| format!("{LOG_FOLDER_PREFIX}{}", born_at.as_nanos())))
+    }
+
+    fn recorded_log_folders(&self) -> io::Result<Vec<String>> {
+        let mut names = self.disk.list(&self.dir)?;
+        names.retain(|name| name.starts_with(LOG_FOLDER_PREFIX));
+        Ok(names)
     }
 }

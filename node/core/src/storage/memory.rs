@@ -22,6 +22,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -64,6 +65,8 @@ impl WriteLimits {
 #[derive(Debug, Default)]
 struct DiskState {
     dirs: BTreeSet<PathBuf>,
+    /// Birth time of all directories.
+    born_at: Duration,
     /// File names as programs see them.
     names: BTreeMap<PathBuf, FileRef>,
     durable_names: BTreeMap<PathBuf, FileRef>,
@@ -317,10 +320,19 @@ impl MemoryDisk {
         self.insert(path.to_path_buf(), Arc::new(Mutex::new(content)));
     }
 
-    /// Returns a disk with the same files, all of them durable.
+    /// Returns a disk to which the files were copied at this time, as by `cp -a`.
+    #[must_use]
+    pub fn copy_of_files(&self, now: Duration) -> Self {
+        let copy = self.durable_copy();
+        copy.state.lock().born_at = now;
+        copy
+    }
+
+    /// Returns an image of the disk: the same files and directories, all of them durable.
     #[must_use]
     pub fn durable_copy(&self) -> Self {
         let copy = Self::new();
+        copy.state.lock().born_at = self.state.lock().born_at;
         for (path, _) in self.paths() {
             match self.bytes(&path) {
                 Some(bytes) => copy.put(&path, bytes),
@@ -466,6 +478,10 @@ impl Disk for MemoryDisk {
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         Ok(self.state.lock().names.contains_key(path))
+    }
+
+    fn birth_time(&self, _: &Path) -> io::Result<Option<Duration>> {
+        Ok(Some(self.state.lock().born_at))
     }
 }
 

@@ -2,6 +2,7 @@
 //! broken rule loses a write.
 
 use std::path::Path;
+use std::time::Duration;
 
 use node_cluster::Cluster;
 use node_core::storage::MemoryDisk;
@@ -196,4 +197,80 @@ fn the_only_voter_waits_if_its_log_has_lost_its_end() {
     cluster.restart_on(only, cluster.copy_disk(only));
     cluster.run_millis(10_000);
     assert!(cluster.is_healing(only) && !cluster.believes_it_leads(only));
+}
+
+/// Restarts a member on a copy of these files.
+fn restart_on_copy(cluster: &mut Cluster, member: usize, disk: &MemoryDisk) {
+    cluster.restart_on(member, disk.copy_of_files(Duration::from_secs(1)));
+}
+
+#[test]
+fn a_cluster_whose_directories_have_all_moved_starts_without_help() {
+    for members in 1..=5 {
+        let (mut cluster, ..) = cluster_with_old_copies(members, 10_000);
+        (0..members).for_each(|member| cluster.crash(member));
+        for member in 0..members {
+            let disk = cluster.copy_disk(member);
+            restart_on_copy(&mut cluster, member, &disk);
+        }
+        let leader = cluster.await_leader();
+        cluster.put(leader, "key", "new");
+        cluster.run_millis(1_000);
+        assert!((0..members).all(|member| !cluster.is_healing(member)), "{members}");
+
+        // The next start is an ordinary one.
+        cluster.restart_on(leader, cluster.copy_disk(leader));
+        assert!(!cluster.is_healing(leader), "{members}");
+    }
+}
+
+/// Returns a cluster without its leader, and that leader. Of the others, the first has an old copy
+/// of its files, and the second is behind.
+fn copy_beside_a_member_that_is_behind() -> (Cluster, usize, [usize; 2]) {
+    let (mut cluster, leader, copies) = cluster_with_old_copies(3, 10_000);
+    let [copied, behind] = [1, 2].map(|offset| (leader + offset) % 3);
+    cluster.crash(behind);
+    cluster.put(leader, "key", "new");
+    cluster.crash(leader);
+    restart_on_copy(&mut cluster, copied, &copies[copied]);
+    cluster.restart(behind);
+    cluster.run_millis(10_000);
+    assert!(!cluster.believes_it_leads(copied) && !cluster.believes_it_leads(behind));
+    (cluster, leader, [copied, behind])
+}
+
+/// The copy elected the member that was behind, and the write was lost.
+#[test]
+fn an_old_copy_elects_no_leader_until_all_voters_have_answered() {
+    let (mut cluster, old_leader, [copied, _]) = copy_beside_a_member_that_is_behind();
+    cluster.restart_on(copied, cluster.copy_disk(copied));
+    assert!(cluster.is_healing(copied), "a restart does not end the doubt");
+    cluster.restart(old_leader);
+    cluster.await_leader();
+    cluster.run_millis(1_000);
+    assert!(!cluster.is_healing(copied));
+    assert_eq!(cluster.get(copied, "key").0, "new");
+}
+
+#[test]
+fn an_accepted_copy_votes_and_the_decision_covers_no_later_copy() {
+    let (mut cluster, _, [copied, behind]) = copy_beside_a_member_that_is_behind();
+    let disk = cluster.copy_disk(copied);
+    disk.put(Path::new("/m/member/accepted"), Vec::new());
+    cluster.restart_on(copied, disk);
+    assert_eq!(cluster.await_leader(), behind);
+
+    let again = cluster.copy_disk(copied).copy_of_files(Duration::from_secs(2));
+    cluster.restart_on(copied, again);
+    assert!(cluster.is_healing(copied));
+}
+
+#[test]
+fn every_member_remembers_what_the_others_have_acknowledged() {
+    let (mut cluster, leader, _) = cluster_with_old_copies(3, 10_000);
+    cluster.run_millis(1_000);
+    for (member, peer) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        let remembered = cluster.parts(member).shared().acknowledged.by(cluster.id(peer));
+        assert_eq!(remembered, cluster.last_index(leader), "{member} of {peer}");
+    }
 }

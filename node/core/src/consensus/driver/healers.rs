@@ -158,19 +158,32 @@ impl Driver {
     /// Releases a healer that has all it needs. Each heartbeat causes a probe and so an
     /// acknowledgement, which repeats a lost release.
     fn release_if_healed(&mut self, peer: u64, stored: Index) {
-        let voters = self.conf_state().voters;
-        // Before a change is applied, the voters can be others than this leader believes.
-        let knows_voters = !self.has_pending_change();
         let Some(healer) = self.healers.get_mut(&peer) else { return };
         healer.stored = healer.stored.max(stored);
-        let others = || voters.iter().filter(|voter| **voter != peer);
-        let is_confirmed = others().all(|voter| healer.answered.contains(voter))
-            && 2 * others().filter(|voter| healer.intact.contains(voter)).count() >= voters.len();
-        if knows_voters && is_confirmed && stored >= healer.needed {
+        let healer = &self.healers[&peer];
+        if stored >= healer.needed && self.is_confirmed_for(peer, healer) {
             let (request_snapshot, context) = (healer.id.0, healer.id.receipt());
             let release = Message { request_snapshot, context, ..self.heartbeat_to(peer) };
             self.raw.raft.msgs.push(release);
         }
+    }
+
+    /// Whether the voters have confirmed this leader for a healer: the first two rules of
+    /// [`healing`](super::healing).
+    fn is_confirmed_for(&self, peer: u64, healer: &Healer) -> bool {
+        // Before a change is applied, the voters can be others than this leader believes.
+        if self.has_unapplied_change() {
+            return false;
+        }
+        let voters = self.conf_state().voters;
+        let others = || voters.iter().filter(|voter| **voter != peer);
+        let intact = others().filter(|voter| healer.intact.contains(voter)).count();
+        let has_left_old_voters =
+            self.raw.raft.commit_to_current_term() && self.commit() > self.last_at_change;
+        let has_no_successor = 2 * intact > voters.len()
+            || 2 * intact == voters.len() && has_left_old_voters
+            || self.was_elected_by_all_with(peer, healer.id);
+        has_no_successor && others().all(|voter| healer.answered.contains(voter))
     }
 
     /// Asks the voters that have not confirmed this leader yet, once in a heartbeat interval.

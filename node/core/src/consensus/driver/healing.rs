@@ -2,7 +2,8 @@
 //!
 //! Raft assumes that a member keeps its entries, its term and its vote (Raft thesis §3.8). A member
 //! that is known to have lost some of them is *healing*. This file has its side, and
-//! [`healers`](super::healers) has the side of its leader.
+//! [`healers`](super::healers) has the side of its leader. A member that is only suspected heals too,
+//! but takes part in the elections of [`copies`](super::copies).
 //!
 //! ```text
 //!   healing member                leader                          other voters
@@ -20,8 +21,14 @@
 //! **Why the release is safe.** The id is new, so every confirmation is younger than the loss. Let
 //! `T` be the leader's term.
 //!
-//! 1. *No later term has a leader.* At least half of the voters are in `T` and are not healing.
-//!    Every quorum that included the member has one of them too, and terms do not fall.
+//! 1. *No later term has a leader.* Enough voters are in `T` and are not healing that every quorum
+//!    has one of them, and terms do not fall. The leader has applied all changes of its log, so a
+//!    quorum is one of its `n` voters, or of the voters before the last change. The first kind has
+//!    more than `n / 2` of its voters, so half of them are enough. The second kind can have exactly
+//!    `n / 2`: after a removal from three voters, the removed one and one of the other two. So the
+//!    leader needs more than half, until it has committed an entry that it appended after it applied
+//!    the change. Every later leader has this entry, which came with the commit of the change, and
+//!    raft-rs applies a committed change before it campaigns.
 //! 2. *No forgotten vote counts later.* A candidate may hold such a vote and still wait for others.
 //!    So a majority is not enough: all other voters must answer in `T`. No member remembers a campaign
 //!    of a later term then. The member gives its vote of `T` to the leader, so it votes next in
@@ -45,12 +52,13 @@
 //!
 //! **Not covered.**
 //!
-//! - A loss that no member notices. The member then looks like a slow one, and it votes. Only the
-//!   leader to which it has acknowledged the entries knows better, and no member knows of a vote.
+//! - A loss that no member notices: a disk image is rolled back while no member runs that
+//!   [remembers](crate::acknowledged) the lost entries. The member then looks like a slow one, and
+//!   it votes. No member remembers a vote.
 //! - More than half of the voters are healing. They can have elected a leader and committed entries
 //!   of which no trace is left, even if the old leader still runs. They wait for an operator.
-//! - Exactly half of the voters are healing, and the leader leaves office before their release. The
-//!   other half has every committed entry, but is no quorum. They wait for an operator too.
+//! - Exactly half of the voters are healing, and the leader leaves office before their release, or
+//!   has committed nothing since the last change of the voters. They wait for an operator too.
 //! - A disk from before `--force-new-cluster`. It belongs to the old cluster, which has the same id,
 //!   and heals into that one if it runs.
 //! - A vote request from before the loss that is delivered only after the release.
@@ -60,6 +68,7 @@ use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{GetEntriesContext, INVALID_ID};
 
+use super::copies::is_grant;
 use super::{Driver, MAX_TERM_OR_INDEX, hash_numbers};
 
 /// The term that a sealed response shows. No leader has it, so raft-rs ignores the response.
@@ -91,18 +100,25 @@ impl HealingId {
 impl Driver {
     /// Whether a heartbeat asks for the receipt of a release that this member does not remember.
     pub fn lacks_release(&self, heartbeat: &Message) -> bool {
-        HealingId::asked_by(heartbeat).is_some_and(|id| self.released != Some(id))
+        !self.is_healing()
+            && HealingId::asked_by(heartbeat).is_some_and(|id| self.released != Some(id))
     }
 
-    /// Whether this member has gone back in time, and has not been released yet.
+    /// Whether this member has or may have gone back in time, and has not been released yet.
     pub fn is_healing(&self) -> bool {
         self.healing.is_some()
+    }
+
+    /// Whether this member is healing, and is known to have gone back in time.
+    pub fn has_forgotten(&self) -> bool {
+        self.is_healing() && !self.is_copy
     }
 
     /// Takes this member out of all quorums. `now_micros` makes the id of the attempt unique.
     pub fn begin_healing(&mut self, now_micros: u64) {
         let random = hash_numbers(&[self.settings.seed, self.settings.member.0, now_micros]);
         self.healing = Some(HealingId(random % MAX_TERM_OR_INDEX + 1));
+        self.is_copy = false;
         let raft = &mut self.raw.raft;
         if raft.state != raft::StateRole::Follower {
             raft.become_follower(raft.term, INVALID_ID);
@@ -132,7 +148,9 @@ impl Driver {
         let is_current = message.term >= self.raw.raft.term;
         let mut is_release = false;
         match message.get_msg_type() {
-            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => return Ok(()),
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if !self.is_copy => {
+                return Ok(());
+            }
             MessageType::MsgHeartbeat => {
                 // A release is a heartbeat with the id in a field that heartbeats do not use.
                 is_release =
@@ -155,6 +173,7 @@ impl Driver {
         self.raw.raft.pending_request_snapshot = raft::INVALID_INDEX;
         if is_release {
             self.released = self.healing.take();
+            self.is_copy = false;
             if self.raw.raft.vote == INVALID_ID {
                 self.raw.raft.vote = leader;
             }
@@ -190,7 +209,7 @@ pub(super) fn is_response(message: &Message) -> bool {
 /// Hides a response from raft-rs, also from that of a released version. The real term and the id go
 /// to the beginning of its context.
 pub(super) fn seal(message: &mut Message, id: HealingId) {
-    if is_response(message) {
+    if is_response(message) || is_grant(message) {
         let term = std::mem::replace(&mut message.term, SEALED_TERM);
         let parts = [SEAL, &term.to_le_bytes(), &id.0.to_le_bytes(), &message.context];
         message.context = parts.concat().into();
@@ -199,7 +218,7 @@ pub(super) fn seal(message: &mut Message, id: HealingId) {
 
 /// Reverses [`seal`]. Returns `None` if the message is not sealed.
 pub(in crate::consensus) fn unseal(message: &mut Message) -> Option<HealingId> {
-    if message.term != SEALED_TERM || !is_response(message) {
+    if message.term != SEALED_TERM || !(is_response(message) || is_grant(message)) {
         return None;
     }
     let (term, rest) = message.context.strip_prefix(SEAL)?.split_first_chunk()?;

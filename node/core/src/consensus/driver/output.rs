@@ -57,11 +57,14 @@ impl Driver {
             use MessageType::{MsgHeartbeatResponse, MsgReadIndex};
             matches!(message.get_msg_type(), MsgHeartbeatResponse | MsgReadIndex)
         }));
-        if let Some(id) = self.healing {
-            send_first.iter_mut().chain(&mut send_after).for_each(|sent| healing::seal(sent, id));
-        }
         let state = self.state;
         self.events.extend(send_after.iter().filter_map(|m| trace::sent(m, &state)));
+        if let Some(id) = self.healing {
+            for message in send_first.iter_mut().chain(&mut send_after) {
+                self.add_voters_to_grant(message);
+                healing::seal(message, id);
+            }
+        }
         let snapshot = raft_ready.snapshot();
         let install = (snapshot.get_metadata().index > 0).then(|| snapshot.clone());
         let (apply, reads) = (raft_ready.take_committed_entries(), raft_ready.take_read_states());
@@ -141,9 +144,9 @@ impl Driver {
     }
 
     /// raft-rs requires that a new leader has synced its log. Vote requests wait for this, but a
-    /// single voter sends none. A healing member never campaigns.
+    /// single voter sends none. A member that went back in time never campaigns.
     pub(super) fn may_campaign(&self) -> bool {
-        !self.is_healing()
+        !self.has_forgotten()
             && (self.last() == self.persisted() || !self.raw.raft.prs().is_singleton())
     }
 

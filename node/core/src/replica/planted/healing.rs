@@ -24,6 +24,9 @@ pub(in crate::replica) fn before_message(replica: &mut Replica, message: &mut Me
     if planted.has(PlantedBug::ReleaseByMajority) {
         driver.assume_answers(false);
     }
+    if planted.has(PlantedBug::ReleaseAfterChange) {
+        driver.forget_last_change();
+    }
     if planted.has(PlantedBug::ReleaseBehind) {
         driver.assume_caught_up();
     }
@@ -39,8 +42,12 @@ pub(in crate::replica) fn before_guards(replica: &mut Replica, message: &Message
     }
 }
 
-/// Counts healing members as active, or takes back the vote that a member has recorded at its release.
+/// Counts healing members as active or as voters, or takes back the vote that a member has recorded at
+/// its release.
 pub(in crate::replica) fn after_message(replica: &mut Replica) {
+    if replica.shared.planted.has(PlantedBug::CopyElectsByMajority) {
+        replica.driver.count_copies_at_once();
+    }
     if replica.shared.planted.has(PlantedBug::HealerKeepsLeader) {
         replica.driver.count_healers_as_active();
     }
