@@ -16,6 +16,7 @@ pub mod export;
 mod foreign_files;
 pub mod host;
 pub mod logging;
+mod marking;
 pub mod offline;
 mod open_files;
 pub mod program;

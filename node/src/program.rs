@@ -17,6 +17,7 @@ use crate::disk::FaultDisk;
 use crate::foreign_files::chown_advice;
 use crate::host::Host;
 use crate::logging::Logging;
+use crate::marking;
 use crate::offline::{self, Defragmented};
 use crate::server::Server;
 use crate::transport::bind::wait_for_addresses;
@@ -64,6 +65,9 @@ pub fn run(
     let mut arguments = arguments.into_iter().peekable();
     if arguments.next_if(|first| first == "export").is_some() {
         return crate::export::run(&arguments.collect::<Vec<_>>());
+    }
+    if arguments.peek().is_some_and(|first| marking::COMMANDS.iter().any(|name| first == name)) {
+        return marking::run(arguments);
     }
     let config = match Config::read(arguments, std::env::vars_os()) {
         Ok(Invocation::Run(config)) => *config,

@@ -123,7 +123,7 @@ impl Server {
         known_cluster::prevent_bootstrap(&mut config);
         let opened = open(&config, &*clock, storage, &peers).await;
         known_cluster::update_mark(&config, opened.as_ref().err());
-        let (opened, removed_members) = opened?;
+        let (opened, force_record) = opened?;
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
         let member = assemble(&config, &dialer, planted, opened, clock.clone(), &tasks, &stop)?;
@@ -146,7 +146,7 @@ impl Server {
         let receiver: Arc<dyn SnapshotReceiver> = Arc::new(PeerSnapshotReceiver(shared.clone()));
         let hasher: Arc<dyn Hasher> =
             Arc::new(KeyHasher { handle: handle.clone(), stop: stop.clone() });
-        let callers = Arc::new(CallerCheck::new(removed_members));
+        let callers = Arc::new(CallerCheck::new(&shared, force_record));
         for port in peer_ports {
             let listener = Listener {
                 identity: identity(&shared),

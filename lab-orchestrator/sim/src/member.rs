@@ -18,7 +18,6 @@ use node_core::shared::Shared;
 use node_core::storage::{DataDirectory, Disk, Identity, MemoryDisk, StateOptions, WalOptions};
 use node_core::telemetry::Subscription;
 use node_protocol::{ClusterId, MemberId};
-use node_service::force_new_cluster::ForceRemovedMembers;
 use node_service::rejection::CallerCheck;
 use parking_lot::Mutex;
 use raft::eraftpb::Message;
@@ -174,7 +173,7 @@ impl Common {
             last_recorded: 0,
             subscription: None,
             service: None,
-            callers: CallerCheck::new(ForceRemovedMembers::default()),
+            callers: CallerCheck::default(),
             new_peers,
             handover: None,
         })

@@ -65,6 +65,9 @@ impl Handle {
         if status.commit().0 > status.applied().0 + self.max_unapplied {
             return Err(Refusal::TooManyRequests);
         }
+        if status.is_cluster_paused() && op.is_write() {
+            return Err(Refusal::ClusterPaused);
+        }
         let changes_before = status.leader_changes();
         let (command, answer) = pending.register(op);
         self.send(Input::Propose { seq: command.seq() })?;
@@ -101,6 +104,9 @@ impl Handle {
 
     /// Sends a lease request to the leader and returns its response.
     pub async fn lease_request(&self, request: LeaseRequest) -> Result<LeaseResponse, Refusal> {
+        if self.status().is_cluster_paused() {
+            return Err(Refusal::ClusterPaused);
+        }
         let (sender, answer) = oneshot::channel();
         self.send(Input::LeaseRequest { request, answer: sender })?;
         match timeout(&*self.shared.clock, self.request_timeout, answer).await {

@@ -43,6 +43,9 @@ pub enum Refusal {
     /// Too many requests are waiting. The request was not started.
     #[error("too many requests")]
     TooManyRequests,
+    /// The cluster has met the other side of a forced start. The request was not started.
+    #[error("the cluster is paused")]
+    ClusterPaused,
     /// The member is stopping.
     #[error("server stopped")]
     Stopped,

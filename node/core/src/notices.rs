@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use node_protocol::{Index, Term};
+use node_protocol::{Index, MemberId, Term};
 use parking_lot::Mutex;
 use raft::eraftpb::ConfChangeV2;
 
@@ -32,6 +32,15 @@ pub enum Notice {
     },
     /// A write to the log has ended, with the duration of its fsync.
     Written(Result<Option<Duration>, WalError>),
+    /// The cluster must pause, because it has met the other side of a forced start.
+    Pause {
+        /// The member that was forced, or one of its cluster.
+        survivor: MemberId,
+        /// The writes that are at stake, for the log.
+        why: String,
+    },
+    /// The operator has given up the other side, so this survivor's cluster goes on.
+    Resume,
     /// A thread has failed, for the given reason; the process must end.
     Fatal(Stop),
 }

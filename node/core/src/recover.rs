@@ -123,6 +123,15 @@ pub struct OpenedFiles {
     pub is_accepted: bool,
 }
 
+impl OpenedFiles {
+    /// Ends the suspicion that the directory is an old copy, durably.
+    pub fn accept_copy(&mut self) -> Result<(), WalError> {
+        let marks = self.state.marks();
+        self.went_back.take_if(|evidence| *evidence == WentBack::Copied);
+        marks.clear(Mark::Copied).map_err(marks.error("remove", Mark::Copied))
+    }
+}
+
 /// Options of the storage.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {

@@ -19,7 +19,7 @@ use crate::metrics::Metrics;
 use crate::notices::{Notice, Notices};
 use crate::problem::{Problem, Stop};
 use crate::status::SharedStatus;
-use crate::storage::State;
+use crate::storage::{CompactedPoint, State};
 use crate::telemetry::Telemetry;
 use crate::tokens::Tokens;
 use crate::training::ActiveBug;
@@ -52,6 +52,9 @@ pub struct Shared {
     pub distrust: OnceLock<String>,
     /// How far each member has acknowledged the committed log.
     pub acknowledged: Acknowledged,
+    /// The last committed entry that is a [write](Op::is_write), or a later one. It can be a tick
+    /// behind the log.
+    pub last_write: Mutex<CompactedPoint>,
     /// The watches of this member's clients.
     pub hub: Arc<WatchHub>,
     /// Commands of this member's clients that wait for their answer.
@@ -111,16 +114,20 @@ impl Shared {
         self.notify(Notice::Fatal(stop));
     }
 
-    /// Stops the member, because a second cluster with its id is alive.
-    pub fn fail_beside_second_cluster(&self, why: String) {
-        let why = self.distrust.get_or_init(|| why);
-        self.fail(Stop::new(Problem::TwoClusters, why));
+    /// Pauses the cluster, because it has met the other side of a forced start.
+    pub fn pause_cluster(&self, survivor: MemberId, why: String) {
+        self.notify(Notice::Pause { survivor, why });
+    }
+
+    /// Ends the pause of this survivor's cluster.
+    pub fn resume_cluster(&self) {
+        self.notify(Notice::Resume);
     }
 
     /// Stops the only voter of its own list, because `peer` belongs to a larger cluster with its id.
     pub fn fail_as_lone_leader(&self, peer: MemberId) {
         let own = self.member;
-        self.fail_beside_second_cluster(format!(
+        let why = self.distrust.get_or_init(|| format!(
             "member {peer} has a leader and counts this member as its peer, but this member leads \
              alone: there are two clusters with one id. This member's disk is new, or older than the \
              growth of the cluster. To keep the other cluster, remove this member there with \
@@ -128,6 +135,7 @@ impl Shared {
              keep this member, stop the other cluster, and delete the file member/two-clusters in its \
              data directory"
         ));
+        self.fail(Stop::new(Problem::TwoClusters, why));
     }
 }
 

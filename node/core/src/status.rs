@@ -28,6 +28,7 @@ pub struct SharedStatus {
     blank: AtomicBool,
     stalled: AtomicBool,
     healing: AtomicBool,
+    cluster_paused: AtomicBool,
     compacting: AtomicBool,
     auth_enabled: AtomicBool,
     /// An encoded [`BootstrapMark`].
@@ -58,6 +59,7 @@ impl SharedStatus {
             blank: AtomicBool::new(driver.log().is_blank()),
             stalled: AtomicBool::new(false),
             healing: AtomicBool::new(false),
+            cluster_paused: AtomicBool::new(store.is_cluster_paused()),
             compacting: AtomicBool::new(store.is_compacting()),
             auth_enabled: AtomicBool::new(store.auth().is_enabled()),
             bootstrap_mark: AtomicU64::new(store.bootstrap_mark().encode()),
@@ -121,6 +123,12 @@ impl SharedStatus {
     /// Whether this member has gone back in time, and does not count for a quorum yet.
     pub fn is_healing(&self) -> bool {
         self.healing.load(Ordering::Relaxed)
+    }
+
+    /// Whether the cluster refuses reads and writes of keys, because it has met the other side of a
+    /// forced start. It can be a moment behind the store.
+    pub fn is_cluster_paused(&self) -> bool {
+        self.cluster_paused.load(Ordering::Relaxed)
     }
 
     /// Whether a compaction of old revisions has more rows to remove.
@@ -221,6 +229,7 @@ impl SharedStatus {
     /// Copies the facts that other threads need without the lock of the store.
     pub(crate) fn copy_from_store(&self, store: &Store) {
         self.auth_enabled.store(store.auth().is_enabled(), Ordering::Relaxed);
+        self.cluster_paused.store(store.is_cluster_paused(), Ordering::Relaxed);
         self.bootstrap_mark.store(store.bootstrap_mark().encode(), Ordering::Relaxed);
     }
 

@@ -114,7 +114,7 @@ pub enum PlantedBug {
     /// Members of two bootstraps with the same flags form one cluster. It needs no code of its own:
     /// every planted bug switches the guards off.
     BootstrapsMix,
-    /// After `--force-new-cluster`, every call of a removed member ends the survivor.
+    /// After `--force-new-cluster`, every call of a removed member pauses the survivor.
     AnyCallerEndsSurvivor,
     /// A member that went back in time has forgotten that after a restart.
     HealingForgotten,
@@ -146,6 +146,16 @@ pub enum PlantedBug {
     CopyElectsByMajority,
     /// A member does not heal although a peer remembers more of it.
     PeerMemoryIgnored,
+    /// A majority of members with empty disks begins a cluster without the others.
+    MajorityBootstraps,
+    /// A member that lists only itself begins an empty cluster although its old peers call it.
+    CallersUnheard,
+    /// `--force-new-cluster` acts at every start.
+    ForceRepeated,
+    /// `--force-new-cluster` does not raise the revision.
+    ForceKeepsRevision,
+    /// The old cluster goes on although the survivor of a force has writes that it lacks.
+    OldClusterGoesOn,
 }
 
 impl PlantedBug {

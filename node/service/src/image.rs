@@ -22,6 +22,7 @@ use node_restore::bolt::{Image, Plan, WriteError, format::PageSize};
 use prost::Message;
 use tokio::sync::mpsc;
 
+use etcd_api::etcdserverpb::AlarmType;
 use node_core::cluster::{Membership, RecordError};
 use node_core::kv::{
     ETCD_BUCKETS, LoadError, Loader, MemoryRows, RowKey, RowKind, Store, Table, etcd_row_key,
@@ -221,7 +222,9 @@ impl StateBuckets {
         };
         rows.rows().try_for_each(|(name, value)| image.pair(name, &value))?;
         image.bucket(schema::ALARM)?;
-        let mut alarms: Vec<_> = metadata.alarms().map(|alarm| alarm.encode_to_vec()).collect();
+        // A restore begins a cluster of its own.
+        let alarms = metadata.alarms().filter(|active| active.alarm() != AlarmType::TwoClusters);
+        let mut alarms: Vec<_> = alarms.map(|alarm| alarm.encode_to_vec()).collect();
         alarms.sort_unstable();
         alarms.iter().try_for_each(|alarm| image.pair(alarm, &[]))?;
         // etcd's tools expect all of these buckets, even without users.

@@ -1,10 +1,9 @@
 //! Decides whether a member accepts the connection of another member.
 //!
-//! A stranger is turned away, and this member goes on. There are two exceptions. A member that
-//! `--force-new-cluster` has left alone ends if the old cluster is alive, unless the operator has
-//! given that cluster up. The first member of a cluster that has grown ends if it leads alone after
-//! the loss of its disk.
-//! Such a member [stays down](crate::stay_down).
+//! A stranger is turned away, and this member goes on. There are two exceptions. The survivor of
+//! `--force-new-cluster` can [pause](crate::old_cluster) beside its old cluster. The first member of a
+//! cluster that has grown ends if it leads alone after the loss of its disk, and
+//! [stays down](crate::stay_down).
 //!
 //! A healing member knows that its list is old, and it does not lead. So a caller that is missing in
 //! this list is no stranger: it may be the leader that the member waits for.
@@ -12,20 +11,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node_core::kv::{BootstrapMark, OTHER_BOOTSTRAP, Origin};
+use node_core::kv::{BootstrapMark, CommandId, OTHER_BOOTSTRAP, Origin};
 use node_core::problem::Problem;
 use node_core::shared::Shared;
+use node_core::storage::CompactedPoint;
 use node_protocol::{ClusterId, FrameHeader, FrameKind, Index, MemberId, Term};
 use parking_lot::Mutex;
 
-use crate::force_new_cluster::ForceRemovedMembers;
+use crate::force_record::{ForceRecord, RemovedMember};
+use crate::old_cluster::NewWrites;
 use crate::planted;
 
 /// The beginning of the text of [`Rejection::Cluster`]. The caller recognizes it.
 pub const CLUSTER_MISMATCH: &str = "request cluster ID mismatch";
 
 /// Election timeouts for which a removed member must have a leader, so that its cluster counts as
-/// alive. A leader without a quorum steps down within two, and its followers notice it within two.
+/// alive; or have none, so that it counts as dead. A leader without a quorum steps down within two, and its followers notice it within two.
 const ALIVE_TIMEOUTS: u32 = 5;
 
 /// Longest pause between two calls of a running member, besides an election timeout.
@@ -65,12 +66,9 @@ pub enum Rejection {
     /// The caller's data descends from another bootstrap with the same flags.
     #[error("{OTHER_BOOTSTRAP}. {}", Problem::OtherBootstrap.advice())]
     OtherBootstrap,
-    /// `--force-new-cluster` has removed the caller, which still has a leader.
-    #[error(
-        "--force-new-cluster has removed the caller, but the caller still has a leader. {}",
-        Problem::OldClusterCalls.advice()
-    )]
-    OldCluster,
+    /// `--force-new-cluster` has removed the caller, whose cluster may be alive.
+    #[error("{0}. {advice}", advice = Problem::OldClusterCalls.advice())]
+    OldCluster(NewWrites),
     /// The caller is not in the list of a member that cannot have missed a change of members, or
     /// that cannot tell a new member from one of the old cluster.
     #[error("the caller is not in the list of this member. {}", Problem::UnknownCaller.advice())]
@@ -95,6 +93,8 @@ pub struct PeerCall {
     leader_term: Term,
     /// Election timeout of the caller in milliseconds; 0 if it has a released version.
     election_millis: u64,
+    /// The caller's last committed write; `None` if it has no data, or a version before 0.4.0.
+    last_write: Option<CompactedPoint>,
 }
 
 impl PeerCall {
@@ -110,14 +110,25 @@ impl PeerCall {
             mark,
             leader_term,
             election_millis,
+            last_write: (!shared.status.is_blank()).then(|| *shared.last_write.lock()),
         }
     }
 
+    /// Whether the caller has stored an entry of a leader.
+    fn has_data(self) -> bool {
+        self.mark != BootstrapMark::Unknown || self.last_write.is_some()
+    }
+
     /// Returns the header of the hello frame. Released versions accept no longer payload, so the
-    /// mark, the term and the timeout are in fields of the header that they ignore.
+    /// facts are in fields of the header that they ignore.
     pub fn header(self) -> FrameHeader {
         let header = FrameHeader::new(FrameKind::Hello, self.from, self.to);
+        let last_write =
+            self.last_write.unwrap_or(CompactedPoint { index: Index(0), term: Term(0) });
         FrameHeader {
+            log_term: Term(last_write.index.0),
+            // A wrong term only makes the write look new.
+            entries: u32::try_from(last_write.term.0).unwrap_or(0),
             term: self.leader_term,
             commit: Index(self.mark.encode()),
             index: Index(self.election_millis),
@@ -128,6 +139,8 @@ impl PeerCall {
     /// Reads the output of [`Self::header`]. `cluster` is from the payload.
     pub fn from_header(header: &FrameHeader, cluster: ClusterId) -> Self {
         let mark = BootstrapMark::decode(header.commit.0);
+        let last_write =
+            CompactedPoint { index: Index(header.log_term.0), term: Term(header.entries.into()) };
         Self {
             cluster,
             from: header.from,
@@ -135,42 +148,52 @@ impl PeerCall {
             mark,
             leader_term: header.term,
             election_millis: header.index.0,
+            last_write: Some(last_write).filter(|last_write| last_write.index > Index(0)),
         }
     }
 }
 
 /// Checks the calls of peers at one member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct CallerCheck {
-    force_removed: ForceRemovedMembers,
-    /// The members of another cluster with this id that have called with a leader.
-    with_leader: Mutex<BTreeMap<MemberId, CallSeries>>,
+    record: ForceRecord,
+    /// The calls of members of another cluster with this id.
+    series: Mutex<BTreeMap<MemberId, CallSeries>>,
 }
 
-/// Times of the first and the last of some calls without a long pause between them.
+/// Some calls of one member without a long pause between them, all with a leader or all without.
 #[derive(Clone, Copy, Debug)]
 struct CallSeries {
+    has_leader: bool,
     first: Duration,
     last: Duration,
 }
 
+/// The state of a caller's cluster, as far as its calls show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CallersCluster {
+    /// The caller has had a leader for too long to only remember one, as after a pause.
+    Alive,
+    /// It has been without a leader for as long.
+    Dead,
+    Undecided,
+}
+
 impl CallerCheck {
-    /// Creates the check for one start of a member.
-    pub fn new(force_removed: ForceRemovedMembers) -> Self {
-        Self { force_removed, with_leader: Mutex::default() }
+    /// Creates the check for one start of a member. If this start gives up the old cluster, it ends
+    /// the pause of this one.
+    pub fn new(shared: &Shared, record: ForceRecord) -> Self {
+        if record.is_give_up_spent && record.is_all_given_up() {
+            shared.resume_cluster();
+        }
+        Self { record, series: Mutex::default() }
     }
 
-    /// Checks a call. Stops this member if the call shows that the old cluster is alive.
+    /// Checks a call. Stops this member or pauses its cluster if the call shows a second cluster.
     pub fn check(&self, shared: &Shared, call: PeerCall) -> Result<(), Rejection> {
         if call.cluster != shared.cluster {
             return Err(Rejection::Cluster { theirs: call.cluster, ours: shared.cluster });
         }
-        let has_data_and_leader = call.mark != BootstrapMark::Unknown && call.leader_term > Term(0);
-        let is_old_cluster_alive = || {
-            let now = Duration::from_micros(shared.clock.real_micros());
-            let timeout = shared.election_timeout.max(Duration::from_millis(call.election_millis));
-            has_data_and_leader && self.keeps_its_leader(call.from, timeout, now)
-        };
         let membership = shared.membership.read();
         let is_removed = membership.is_removed(call.from);
         // A removed caller is told so also by a member that has taken over the address of its peer.
@@ -186,45 +209,106 @@ impl CallerCheck {
         // A restore is an operator's decision against the cluster from before it.
         let has_replaced_caller =
             || has_other_data && shared.store.read().origin() != Origin::Empty;
-        if is_unknown && is_only_voter && !has_replaced_caller() && is_old_cluster_alive() {
+        if is_unknown
+            && is_only_voter
+            && call.mark != BootstrapMark::Unknown
+            && !has_replaced_caller()
+            && self.observe(shared, call) == CallersCluster::Alive
+        {
             shared.fail_as_lone_leader(call.from);
         }
         // Before the removals: those of another bootstrap must not end the caller.
         if has_other_data {
             return Err(Rejection::OtherBootstrap);
         }
-        if self.force_removed.is_given_up(call.from) {
-            return Err(Rejection::Removed);
+        if let Some(removed) = self.record.get(call.from) {
+            return Err(self.refuse_as_survivor(shared, call, removed));
         }
-        if let Some(why) = self.force_removed.reason_to_stop(call.from) {
-            if is_old_cluster_alive() || planted::ends_for_any_caller(shared) {
-                shared.fail_beside_second_cluster(why);
-            }
-            return Err(if has_data_and_leader {
-                Rejection::OldCluster
-            } else {
-                Rejection::Removed
-            });
+        if is_removed && is_learner {
+            return Err(Rejection::RemovedAtLearner);
         }
         if is_removed {
-            return Err(if is_learner { Rejection::RemovedAtLearner } else { Rejection::Removed });
+            return Err(self.refuse_removed(shared, call));
         }
-        if is_unknown && (is_only_voter || !self.force_removed.is_empty()) {
+        if is_unknown && (is_only_voter || !self.record.is_empty()) {
             return Err(Rejection::Unknown);
         }
         Ok(())
     }
 
-    /// Records a call of a member that has a leader. Returns whether this has lasted too long for a
-    /// member that only remembers a leader, such as one that was paused. `timeout` is the longer one
-    /// of the two members' election timeouts.
-    fn keeps_its_leader(&self, caller: MemberId, timeout: Duration, now: Duration) -> bool {
-        let mut with_leader = self.with_leader.lock();
+    /// Answers a member that this one has removed by force: see [`crate::old_cluster`].
+    fn refuse_as_survivor(
+        &self,
+        shared: &Shared,
+        call: PeerCall,
+        removed: &RemovedMember,
+    ) -> Rejection {
+        if removed.is_given_up {
+            return Rejection::Removed;
+        }
+        let writes = NewWrites::of(shared, removed, call.last_write);
+        let cluster = self.observe(shared, call);
+        if call.has_data() && cluster == CallersCluster::Alive && writes.pauses_survivor()
+            || planted::pauses_for_any_caller(shared)
+        {
+            let caller = format!("{} {}", call.from, removed.description);
+            let why =
+                format!("this is the survivor, and its old member {caller} has a leader: {writes}");
+            shared.pause_cluster(shared.member, why);
+        }
+        let is_dispensable = cluster == CallersCluster::Dead
+            && writes.at_caller != Some(true)
+            && !shared.status.is_cluster_paused();
+        if is_dispensable || !call.has_data() {
+            Rejection::Removed
+        } else {
+            Rejection::OldCluster(writes)
+        }
+    }
+
+    /// Answers any other removed member. If it calls for an earlier owner of this address, and this
+    /// cluster was once forced, it can belong to the old cluster. Only the survivor can compare the two.
+    fn refuse_removed(&self, shared: &Shared, call: PeerCall) -> Rejection {
+        let was_forced =
+            || shared.store.read().sessions().newest_of(CommandId::NO_MEMBER).is_some();
+        if call.to == shared.member || !call.has_data() || !was_forced() {
+            return Rejection::Removed;
+        }
+        match self.observe(shared, call) {
+            CallersCluster::Alive => Rejection::OldCluster(NewWrites::UNKNOWN),
+            CallersCluster::Dead => Rejection::Removed,
+            CallersCluster::Undecided => {
+                Rejection::WrongMember { wanted: call.to, this: shared.member }
+            }
+        }
+    }
+
+    /// Records a call of a member of another cluster with this id.
+    fn observe(&self, shared: &Shared, call: PeerCall) -> CallersCluster {
+        let now = Duration::from_micros(shared.clock.real_micros());
+        let timeout = shared.election_timeout.max(Duration::from_millis(call.election_millis));
+        self.observe_at(now, call.from, call.leader_term > Term(0), timeout)
+    }
+
+    /// `timeout` is the longer one of the two members' election timeouts.
+    fn observe_at(
+        &self,
+        now: Duration,
+        caller: MemberId,
+        has_leader: bool,
+        timeout: Duration,
+    ) -> CallersCluster {
+        let mut all = self.series.lock();
         let longest_pause = LONGEST_CALL_PAUSE.saturating_add(timeout);
-        with_leader.retain(|_, series| now.saturating_sub(series.last) <= longest_pause);
-        let series = with_leader.entry(caller).or_insert(CallSeries { first: now, last: now });
-        series.last = now;
-        now.saturating_sub(series.first) >= timeout.saturating_mul(ALIVE_TIMEOUTS)
+        all.retain(|_, series| now.saturating_sub(series.last) <= longest_pause);
+        let earlier = all.get(&caller).filter(|series| series.has_leader == has_leader);
+        let first = earlier.map_or(now, |series| series.first);
+        all.insert(caller, CallSeries { has_leader, first, last: now });
+        match (now.saturating_sub(first) >= timeout.saturating_mul(ALIVE_TIMEOUTS), has_leader) {
+            (true, true) => CallersCluster::Alive,
+            (true, false) => CallersCluster::Dead,
+            (false, _) => CallersCluster::Undecided,
+        }
     }
 }
 
@@ -244,6 +328,7 @@ mod tests {
             mark: BootstrapMark::of_newest_boot(4),
             leader_term: Term(5),
             election_millis: 6,
+            last_write: Some(CompactedPoint { index: Index(7), term: Term(8) }),
         };
         assert_eq!(PeerCall::from_header(&call.header(), call.cluster), call);
     }
@@ -252,7 +337,7 @@ mod tests {
     fn only_a_voter_tells_a_caller_that_it_is_removed() {
         let cluster = Cluster::new(1, 3);
         let (called, caller) = (cluster.parts(0).shared(), cluster.parts(1).shared());
-        let check = CallerCheck::new(ForceRemovedMembers::default());
+        let check = CallerCheck::default();
         let members: Vec<Member> = called.membership.read().members().cloned().collect();
         for (learner, expected) in
             [(false, Rejection::Removed), (true, Rejection::RemovedAtLearner)]
@@ -282,7 +367,7 @@ mod tests {
                 election_millis,
                 ..PeerCall::of(&called, called.member)
             };
-            let check = CallerCheck::new(ForceRemovedMembers::default());
+            let check = CallerCheck::default();
             let check_call = || assert_eq!(check.check(&called, stranger), Err(Rejection::Unknown));
             check_call();
             for _ in 0..ALIVE_TIMEOUTS {
@@ -307,7 +392,7 @@ mod tests {
         disk.put(std::path::Path::new("/m/member/went-back"), Vec::new());
         cluster.restart_on(only, disk);
         let called = cluster.parts(only).shared().clone();
-        let check = CallerCheck::new(ForceRemovedMembers::default());
+        let check = CallerCheck::default();
         for _ in 0..=ALIVE_TIMEOUTS {
             cluster.run_millis(1_000);
             assert_eq!(check.check(&called, leader), Ok(()));
@@ -317,13 +402,13 @@ mod tests {
 
     #[test]
     fn an_old_cluster_is_alive_only_after_calls_without_a_pause() {
-        let check = CallerCheck::new(ForceRemovedMembers::default());
+        let check = CallerCheck::default();
         for (seconds, is_alive) in
             [(0, false), (2, false), (60, false), (62, false), (64, false), (65, true)]
         {
             let now = Duration::from_secs(seconds);
-            let found = check.keeps_its_leader(MemberId(2), Duration::from_secs(1), now);
-            assert_eq!(found, is_alive, "at {seconds} s");
+            let found = check.observe_at(now, MemberId(2), true, Duration::from_secs(1));
+            assert_eq!(found == CallersCluster::Alive, is_alive, "at {seconds} s");
         }
     }
 }

@@ -357,6 +357,7 @@ fn assemble(
         recovered,
         is_new_cluster: false,
         went_back: None,
+        is_accepted: false,
     };
     let metrics = Arc::new(Metrics::new(member_id, cluster_id));
     let surroundings =

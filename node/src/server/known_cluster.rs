@@ -20,11 +20,14 @@ fn mark_of(config: &Config) -> (PathBuf, String) {
     (path, format!("{}\n{}\n", config.initial_cluster, config.initial_cluster_token))
 }
 
-/// Changes `--initial-cluster-state` to `existing` if the data directory has the mark.
+/// Changes `--initial-cluster-state` to `existing` if the data directory has the mark. Only a member
+/// that lists no peer can override it: its callers may have had an earlier owner of the address.
 pub(super) fn prevent_bootstrap(config: &mut Config) {
     let (path, flags) = mark_of(config);
     let is_marked = fs::read_to_string(path).is_ok_and(|marked| marked == flags);
-    if is_marked && config.initial_cluster_state == InitialState::New {
+    let is_alone = config.initial_members().is_ok_and(|members| members.len() == 1);
+    let overrides_mark = is_alone && !config.strict_bootstrap;
+    if is_marked && !overrides_mark && config.initial_cluster_state == InitialState::New {
         warning!(JoinsInstead, data_dir = %config.data_dir.display());
         config.initial_cluster_state = InitialState::Existing;
     }
@@ -35,7 +38,7 @@ pub(super) fn prevent_bootstrap(config: &mut Config) {
 pub(super) fn update_mark(config: &Config, failure: Option<&OpenError>) {
     let (path, flags) = mark_of(config);
     match failure {
-        Some(OpenError::AlreadyBootstrapped { .. }) => {
+        Some(OpenError::AlreadyBootstrapped { .. } | OpenError::Called(_)) => {
             // A directory in which this fails cannot take a log either.
             fs::write(&path, flags).ok();
             node_restore::inherit_owner(&RealFiles, &path);

@@ -9,14 +9,14 @@ use tokio::task::JoinSet;
 
 use super::ports::PeerSockets;
 use crate::tls::TlsContext;
-use crate::transport::bulk;
 use crate::transport::contacts::Contacts;
 use crate::transport::handshake::Dialer;
 use crate::transport::timeouts::PeerTimeouts;
+use crate::transport::{bulk, first_caller};
 use node_core::cluster::Member;
 use node_core::warning;
 use node_service::config::Config;
-use node_service::open::{PeerAnswer, Peers};
+use node_service::open::{Caller, PeerAnswer, Peers};
 
 /// The peers of this member, over TCP.
 pub(super) struct TcpPeers<'a> {
@@ -52,6 +52,10 @@ impl Peers for TcpPeers<'_> {
             })
         });
         finding.await.ok().flatten()
+    }
+
+    async fn listen_for_caller(&self) -> Option<Caller> {
+        first_caller::listen(self.sockets.listen_early()).await
     }
 
     fn report_data(&self) {

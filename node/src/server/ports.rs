@@ -4,9 +4,10 @@
 //! The peer ports refuse connections while this member waits for the answers of its peers.
 //! Otherwise members that start at the same time would wait for each other until a timeout.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use node_identity::urls::Url;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::error::{ServerError, system_error};
@@ -36,7 +37,9 @@ pub(super) struct ClientPorts {
 
 /// The sockets for peers, before they listen.
 pub(super) struct PeerSockets {
-    sockets: Vec<(BoundSocket, Arc<Acceptor>)>,
+    sockets: Mutex<Vec<(BoundSocket, Arc<Acceptor>)>>,
+    /// The result of [`Self::listen_early`].
+    ports: OnceLock<Result<Vec<Port>, ServerError>>,
     slots: Arc<Semaphore>,
     /// Whether the member asks its peers for their hashes after it has opened its data.
     compares_keys: bool,
@@ -86,7 +89,8 @@ impl Ports {
             telemetry: telemetry.collect::<Result<_, _>>()?,
         };
         let peers = PeerSockets {
-            sockets: with_acceptors(peers, Callers::Peers, &peer_tls),
+            sockets: Mutex::new(with_acceptors(peers, Callers::Peers, &peer_tls)),
+            ports: OnceLock::new(),
             slots: slots.peers,
             compares_keys: config.initial_corrupt_check,
         };
@@ -98,13 +102,22 @@ impl PeerSockets {
     /// Lets peers connect and wait while this member opens its data, unless it asks them afterwards.
     pub(super) fn queue_connections(&self) {
         if !self.compares_keys {
-            self.sockets.iter().for_each(|(socket, _)| socket.queue_connections());
+            self.sockets.lock().iter().for_each(|(socket, _)| socket.queue_connections());
         }
+    }
+
+    /// Listens before the member has any data. If that fails, [`Self::listen`] reports it.
+    pub(super) fn listen_early(&self) -> &[Port] {
+        let ports = || listen(std::mem::take(&mut self.sockets.lock()), &self.slots);
+        self.ports.get_or_init(ports).as_deref().unwrap_or_default()
     }
 
     /// Returns the listening ports.
     pub(super) fn listen(self) -> Result<Vec<Port>, ServerError> {
-        listen(self.sockets, &self.slots)
+        match self.ports.into_inner() {
+            Some(ports) => ports,
+            None => listen(self.sockets.into_inner(), &self.slots),
+        }
     }
 }
 

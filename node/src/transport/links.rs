@@ -36,13 +36,14 @@ use node_core::packet::Packet;
 use node_core::shared::Shared;
 use node_core::warning;
 use node_service::greeting::{Greeting, Mismatch, note_learner_support};
+use node_service::old_cluster;
 
 /// Size of one write from which the urgent packets get their own connection, in bytes. At 5 Mbit/s
 /// it takes a fifth of the default election timeout.
 const LARGE_WRITE_BYTES: usize = 128 << 10;
 
 /// Longest pause between two attempts to connect. A connection that ends sooner counts as a failure.
-const LONGEST_DIAL_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const LONGEST_DIAL_PAUSE: Duration = Duration::from_millis(500);
 
 /// Pauses between the attempts to connect.
 const DIAL_PAUSES: Backoff = Backoff::new(Duration::from_millis(10), LONGEST_DIAL_PAUSE);
@@ -283,6 +284,9 @@ async fn maintain_connection(
                 (Some(error), why)
             }
         };
+        if let Some(CallError::Rejected(refusal)) = &error {
+            old_cluster::note_refusal(&identity.shared, peer, refusal);
+        }
         // A removed member must stop, so report the removal after every attempt.
         let removed = matches!(error, Some(CallError::Removed));
         if let Some(error) = error.filter(|_| removed || last_error.as_ref() != Some(&why)) {

@@ -29,6 +29,7 @@ pub mod bind;
 pub mod bulk;
 mod caller_address;
 pub mod contacts;
+pub mod first_caller;
 pub mod handshake;
 mod keepalive;
 mod lane;

@@ -1,12 +1,15 @@
 //! `--force-new-cluster`: a surviving member continues alone, but only if no other member is
-//! running.
+//! running, and only once. When the old members return, a side goes on only with all writes.
 
 use etcd_api::etcdserverpb::cluster_client::ClusterClient;
-use etcd_api::etcdserverpb::{Member as Listed, MemberAddRequest, MemberListRequest};
+use etcd_api::etcdserverpb::{Member as Listed, MemberAddRequest, MemberListRequest, PutRequest};
 use testkit::{Member, eventually};
 
-use super::member::Urls;
+use super::member::{Urls, change_members};
 use super::recovery_pages::block_after;
+use super::tools::{raft_ctl, succeed};
+
+const FORCE: &[&str] = &["--force-new-cluster"];
 
 /// Requests the cluster id and the members from one member.
 async fn list_members(member: &Member) -> (u64, Vec<Listed>) {
@@ -25,6 +28,8 @@ async fn start_and_crash_three(urls: &Urls, folders: &[tempfile::TempDir; 3]) ->
     }
     let (cluster, listed) = list_members(&members[0]).await;
     assert_eq!(listed.len(), 3);
+    // After this read the first member has all writes.
+    members[0].read("key19").await;
     members.iter_mut().for_each(Member::crash);
     cluster
 }
@@ -93,6 +98,7 @@ async fn a_lone_machine_that_returns_is_turned_away_with_or_without_its_disk() {
     for disk in [folders[2].path(), empty.path()] {
         let (_, log) = urls.start(2, disk).wait_for_exit();
         assert!(log.contains("permanently removed"), "{log}");
+        assert!(log.contains("can have the only copy of some writes"), "{log}");
         assert_eq!(forced.read("after").await, b"forced");
         forced.crash();
         forced = urls.start(0, folders[0].path());
@@ -128,60 +134,126 @@ async fn a_learner_without_voters_is_not_an_old_cluster_that_is_alive() {
     assert_eq!(forced.read("key").await, b"value");
 }
 
-/// Lets the first member write alone with these flags, and crashes it. Returns the two other
-/// members, which have written another value.
+/// Forces the first member with these flags, and crashes it. Returns the two other members. Each side
+/// writes its value, if it has one.
 async fn split_in_two(
     urls: &Urls,
     folders: &[tempfile::TempDir; 3],
     flags: &[&str],
+    [of_survivor, of_old]: [Option<&str>; 2],
 ) -> [Member; 2] {
+    let write = async |member: &Member, value: Option<&str>| match value {
+        Some(value) => member.put("after", value.into()).await,
+        None => drop(member.read("after").await),
+    };
     start_and_crash_three(urls, folders).await;
     let mut forced = urls.start_with(0, folders[0].path(), flags);
-    forced.put("after", "forced".into()).await;
+    write(&forced, of_survivor).await;
     forced.crash();
     // Long timers, so that the old cluster keeps its leader on a busy machine.
-    let old = [1, 2].map(|n| urls.start_with(n, folders[n].path(), &["--election-timeout=3000"]));
+    let old = [1, 2].map(|n| urls.start_with(n, folders[n].path(), &["--election-timeout=2000"]));
     for member in &old {
-        member.put("after", "old".into()).await;
+        write(member, of_old).await;
     }
     old
+}
+
+/// Waits until a member refuses reads because its cluster is paused.
+async fn await_pause(member: &Member) {
+    eventually("the pause", async || {
+        member.get("after").await.is_err_and(|status| status.message().contains("is paused"))
+    })
+    .await;
 }
 
 /// The site with the new writes ended, and the idle old one went on.
 #[tokio::test]
 async fn an_old_cluster_that_is_given_up_exits_and_the_survivor_continues() {
-    let alone = ["--give-up-old-cluster"];
-    for (first, later) in [(&failover_flags()[..], &[][..]), (&["--force-new-cluster"], &alone)] {
-        let (urls, folders) = (Urls::of(3), folders());
-        let old = split_in_two(&urls, &folders, first).await;
-        let survivor = urls.start_with(0, folders[0].path(), later);
-        for mut member in old {
-            let (code, log) = member.wait_for_exit();
-            assert_eq!(code, Some(0), "{log}");
-            assert!(log.contains("permanently removed"), "{log}");
-        }
-        assert_eq!(survivor.read("after").await, b"forced");
+    let (urls, folders) = (Urls::of(3), folders());
+    let old = split_in_two(&urls, &folders, &failover_flags(), [Some("forced"), Some("old")]).await;
+    let survivor = urls.start(0, folders[0].path());
+    for mut member in old {
+        let (code, log) = member.wait_for_exit();
+        assert_eq!(code, Some(0), "{log}");
+        assert!(log.contains("permanently removed"), "{log}");
     }
+    assert_eq!(survivor.read("after").await, b"forced");
+}
+
+/// The survivor ended, and the old cluster served without its writes.
+#[tokio::test]
+async fn an_old_cluster_without_new_writes_pauses_until_one_command() {
+    let (urls, folders) = (Urls::of(3), folders());
+    let mut old = split_in_two(&urls, &folders, FORCE, [Some("forced"), None]).await;
+    let survivor = urls.start(0, folders[0].path());
+    for member in &old {
+        await_pause(member).await;
+    }
+    survivor.put("after", "goes on".into()).await;
+
+    // The survivor was only a copy for a test. The pause outlasts it, and a restart.
+    drop(survivor);
+    old.iter_mut().for_each(Member::restart);
+    await_pause(&old[0]).await;
+    let put = PutRequest { key: "after".into(), ..PutRequest::default() };
+    let refusal = old[0].kv().put(put).await.expect_err("the cluster is paused");
+    assert!(refusal.message().contains("is paused"), "{refusal}");
+    old[0].wait_for_log("`etcdctl alarm disarm`").await;
+    succeed(raft_ctl().args(["--endpoints", urls.client(1), "alarm", "disarm"]));
+    assert_eq!(old[1].read("key19").await, b"value");
 }
 
 #[tokio::test]
-async fn an_old_cluster_that_is_alive_stops_the_survivor() {
+async fn a_survivor_without_new_writes_pauses_and_the_old_cluster_goes_on() {
     let (urls, folders) = (Urls::of(3), folders());
-    let old = split_in_two(&urls, &folders, &["--force-new-cluster"]).await;
-    let (code, log) = urls.start(0, folders[0].path()).wait_for_exit();
-    assert_eq!(code, Some(1), "{log}");
-    assert!(log.contains("has a leader, but --force-new-cluster has removed it"), "{log}");
-    assert!(log.contains("start it with --give-up-old-cluster"), "{log}");
+    let old = split_in_two(&urls, &folders, FORCE, [None, Some("old")]).await;
+    let survivor = urls.start(0, folders[0].path());
+    await_pause(&survivor).await;
+    survivor.wait_for_log("the survivor has no new write; the old member has writes").await;
     assert_eq!(old[0].read("after").await, b"old");
+}
 
-    // A supervisor starts it again, perhaps still with the flag. It would send the others away as
-    // removed as soon as they have no leader.
-    drop(old);
-    for flags in [&[][..], &["--force-new-cluster"]] {
-        let (code, log) = urls.start_with(0, folders[0].path(), flags).wait_for_exit();
-        assert_eq!(code, Some(1), "{log}");
-        assert!(log.contains("does not start until you delete"), "{log}");
+#[tokio::test]
+async fn two_sides_with_new_writes_both_pause_until_the_old_one_is_given_up() {
+    let (urls, folders) = (Urls::of(3), folders());
+    let mut old = split_in_two(&urls, &folders, FORCE, [Some("forced"), Some("old")]).await;
+    let survivor = urls.start(0, folders[0].path());
+    for member in [&survivor, &old[0], &old[1]] {
+        await_pause(member).await;
+        member.wait_for_log("the old member has writes that the survivor lacks").await;
     }
-    std::fs::remove_file(folders[0].path().join("member/two-clusters")).expect("the file exists");
-    assert_eq!(urls.start(0, folders[0].path()).read("after").await, b"forced");
+
+    drop(survivor);
+    let survivor = urls.start_with(0, folders[0].path(), &["--give-up-old-cluster"]);
+    assert_eq!(survivor.read("after").await, b"forced");
+    for member in &mut old {
+        assert_eq!(member.exit_code().await, Some(0), "{}", member.log());
+    }
+}
+
+/// The member removed the grown cluster too, and served without the writes that it had missed.
+#[tokio::test]
+async fn flags_that_stay_act_again_only_after_a_start_without_them() {
+    let (urls, folders) = (Urls::of(4), folders());
+    start_and_crash_three(&urls.first(3), &folders).await;
+    let start = |flags: &[&str]| urls.first(3).start_with(0, folders[0].path(), flags);
+    let forced = start(&failover_flags());
+    let peer_urls = vec![format!("http://{}", urls.peer(3))];
+    let mut cluster = ClusterClient::new(forced.channel().await);
+    let request = MemberAddRequest { peer_urls, is_learner: false };
+    change_members(async || cluster.member_add(request.clone()).await).await;
+    let new_disk = tempfile::tempdir().expect("a directory");
+    let start_new =
+        || urls.only(&[0, 3]).start_with(1, new_disk.path(), &["--initial-cluster-state=existing"]);
+    start_new().put("after", "grown".into()).await;
+    drop(forced);
+
+    let again = start(&failover_flags());
+    again.wait_for_log("a flag is ignored, because it has acted").await;
+    let new = start_new();
+    assert_eq!(list_members(&again).await.1.len(), 2);
+
+    drop((again, new));
+    start(&[]).wait_for_log("listens for clients").await;
+    assert_eq!(list_members(&start(FORCE)).await.1.len(), 1);
 }

@@ -7,6 +7,7 @@ mod auto_compaction;
 mod backoff;
 mod bad_bytes;
 mod client_connections;
+mod copied;
 mod copies;
 mod corruption;
 mod ctl_bytes;

@@ -16,6 +16,9 @@ use testkit::{Member, eventually};
 use super::member::{Urls, change_members, find_leader};
 use super::tools::{raft_ctl, save_directory, succeed};
 
+/// Lets a majority of empty disks begin a cluster, as etcd does.
+const LENIENT: &[&str] = &["--strict-bootstrap=false"];
+
 fn folders<const N: usize>() -> [TempDir; N] {
     [(); N].map(|()| tempfile::tempdir().expect("a directory"))
 }
@@ -237,7 +240,14 @@ async fn the_first_member_of_a_grown_cluster_ends_after_the_loss_of_its_disk() {
     let (code, log) = urls.first(1).start_with(0, folders[3].path(), &existing).wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     assert!(!log.contains("leader elected"), "{log}");
+    // Its peer calls it. The refusal is remembered, but the flag overrides it.
     let (code, log) = urls.first(1).start(0, folders[3].path()).wait_for_exit();
+    assert_eq!(code, Some(1), "{log}");
+    assert!(
+        log.contains("calls this member as its peer") && !log.contains("leader elected"),
+        "{log}"
+    );
+    let (code, log) = urls.first(1).start_with(0, folders[3].path(), LENIENT).wait_for_exit();
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("but this member leads alone"), "{log}");
     assert_eq!(second.read("owner").await, b"alice");
@@ -360,7 +370,7 @@ async fn lose_two_disks(urls: &Urls, folders: &[TempDir; 5], flags: &[&str]) -> 
 async fn a_second_bootstrap_with_the_same_flags_never_mixes_with_the_first() {
     let urls = Urls::of(3);
     let folders = folders();
-    let new = lose_two_disks(&urls, &folders, &[]).await;
+    let new = lose_two_disks(&urls, &folders, LENIENT).await;
     for _ in 0..10 {
         new[0].put("owner", "bob".into()).await;
     }
@@ -377,17 +387,14 @@ async fn a_second_bootstrap_with_the_same_flags_never_mixes_with_the_first() {
 }
 
 #[tokio::test]
-async fn with_strict_bootstrap_two_empty_disks_form_no_cluster() {
+async fn two_empty_disks_form_no_cluster() {
     let urls = Urls::of(3);
     let folders = folders();
-    let flags = ["--strict-bootstrap"];
-    let mut empty = lose_two_disks(&urls, &folders, &flags).await;
+    let mut empty = lose_two_disks(&urls, &folders, &[]).await;
     for member in &empty {
-        member
-            .process
-            .wait_for_output("with --strict-bootstrap the first election needs all members");
+        member.process.wait_for_output("the first election needs all members");
     }
-    let _old = urls.start_with(0, folders[0].path(), &flags);
+    let _old = urls.start(0, folders[0].path());
     for member in &mut empty {
         let (code, log) = member.wait_for_exit();
         assert_eq!(code, Some(1), "{log}");

@@ -93,6 +93,9 @@ impl Linearizable {
         if let Some(revision) = recorded.first_hidden() {
             return Some(Finding::describe_hidden_revision(revision));
         }
+        if recorded.has_unknown_write_before_raise() {
+            return Some("or a forced start committed a write of unknown outcome".into());
+        }
         let is_explained = !self.only_the_lab && recorded.with_copies_written_back().is_some();
         is_explained.then(|| "or another client read that value and wrote it back".into())
     }

@@ -7,7 +7,7 @@
 //! 1. No two operations made the same revision, and some operation made each revision from 2 to the
 //!    highest one that was reported. If no known operation made a revision (a *gap*), an operation
 //!    of unknown outcome or the end of a lease must have made it. A failed operation makes no
-//!    revision.
+//!    revision. A recovery that raises the revision skips some.
 //! 2. *Real time.* After an answer with revision r, every new write makes a later revision, and
 //!    every new linearizable read sees r or a later one.
 //! 3. *Content.* The writes are replayed in the order of their revisions. Each answer must match

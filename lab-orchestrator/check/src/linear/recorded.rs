@@ -4,16 +4,19 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::node_protocol::{ClusterId, Revision};
 use lab_protocol::{Call, Event, Numbered, ReadBack};
 
 use super::order::Order;
-use super::run::{LowerBound, Run, Source};
+use super::run::{LowerBound, Run, Source, is_unknown_write};
 use super::unknown_clients::{self, Copies};
 use crate::Violation;
 use crate::history::{History, Operation, UNKNOWN_CLIENT};
 use crate::lineage::Lineage;
 use crate::other_clients::{ClusterChanges, OtherClients};
+
+/// No lab writes this many revisions. A cluster reaches them only by a raise.
+const LOWEST_FRESH_REVISION: i64 = 1_000_000_000;
 
 /// The data of a run, of one cluster in it, or of a window. A window is a part of a longer run, and
 /// is judged alone.
@@ -29,9 +32,11 @@ pub(crate) struct RecordedRun {
     read_backs: Vec<(u64, ReadBack)>,
     /// The cluster that answered each read-back; `None` if it is unknown.
     read_clusters: Vec<Option<ClusterId>>,
-    /// Revisions that no recorded operation made: a restore skipped them, or they are older than
+    /// Revisions that no recorded operation made: a recovery skipped them, or they are older than
     /// the window. In rising order.
     left_out: Vec<Range<i64>>,
+    /// Whether a forced start can have committed a write of unknown outcome before its raise.
+    has_unknown_write_before_raise: bool,
     /// All keys at the start, if this is a window of a longer run.
     beginning: Option<ReadBack>,
     other_clients: OtherClients,
@@ -50,6 +55,7 @@ impl Default for RecordedRun {
             read_backs: Vec::new(),
             read_clusters: Vec::new(),
             left_out: Vec::new(),
+            has_unknown_write_before_raise: false,
             beginning: None,
             other_clients: OtherClients::default(),
             seen: ClusterChanges::default(),
@@ -90,13 +96,33 @@ impl RecordedRun {
 
     fn record_return(&mut self, position: usize) {
         if let Some(revision) = self.history.operations()[position].revision() {
-            self.lower_bound.raise(revision, Source::Operation(position));
+            self.note_revision(revision, Source::Operation(position));
         }
     }
 
     fn record_read_back(&mut self, seq: u64, read: ReadBack) {
-        self.lower_bound.raise(read.revision, Source::ReadBack(self.read_backs.len()));
+        self.note_revision(read.revision, Source::ReadBack(self.read_backs.len()));
         self.read_backs.push((seq, read));
+    }
+
+    /// Records a reported revision. If `--force-new-cluster` has raised the revision to a
+    /// [fresh one](Revision::fresh), leaves the skipped ones out.
+    fn note_revision(&mut self, revision: i64, source: Source) {
+        let known = self.lower_bound.revision;
+        let fresh = revision - revision % Revision::FRESH_STEP;
+        let is_raise = fresh >= LOWEST_FRESH_REVISION && fresh - Revision::FRESH_STEP > known;
+        if is_raise && self.left_out.last().is_none_or(|skipped| skipped.end <= known + 1) {
+            self.left_out.push(known + 1..fresh + 1);
+            let has_ended = |operation: &&Operation| operation.returned.is_some();
+            self.has_unknown_write_before_raise |=
+                self.history.iter().filter(has_ended).any(is_unknown_write);
+        }
+        self.lower_bound.raise(revision, source);
+    }
+
+    /// Whether a write of unknown outcome can have made one of the revisions that a raise hides.
+    pub(crate) fn has_unknown_write_before_raise(&self) -> bool {
+        self.has_unknown_write_before_raise
     }
 
     pub(crate) fn run(&self) -> Run<'_> {

@@ -13,9 +13,9 @@ use node_core::inbox::Input;
 use node_core::links::{LinkStatus, Opener};
 use node_protocol::MemberId;
 use node_service::greeting::Greeting;
-use node_service::open::{PeerAnswer, Peers};
-use node_service::planted;
+use node_service::open::{Caller, PeerAnswer, Peers};
 use node_service::rejection::{PeerCall, Rejection};
+use node_service::{old_cluster, planted};
 
 use super::{Member, Running, ScheduledEvent, World};
 use crate::machine::REFUSED;
@@ -138,6 +138,7 @@ impl World {
         let shared = called.shared();
         let checked = called.callers.check(shared, PeerCall::of(caller.shared(), peer));
         if let Err(rejection) = checked {
+            old_cluster::note_refusal(caller.shared(), peer, &rejection.to_string());
             // The check may have stopped the called member.
             self.wake(to);
             let why = format!("refused: {rejection}");
@@ -274,5 +275,17 @@ impl Peers for SimulatedPeers<'_> {
             (peer, answer)
         };
         peers.into_iter().map(ask).collect()
+    }
+
+    async fn listen_for_caller(&self) -> Option<Caller> {
+        let Self { world, from } = *self;
+        let calls_here = |connection: &Connection| {
+            connection.urls.iter().any(|url| world.member_at(url) == Some(from))
+        };
+        (0..world.members.len()).find_map(|other| {
+            let shared = world.reach(from, other).ok()?.shared();
+            let calls = world.members[other].connections.values().any(calls_here);
+            calls.then_some(Caller { cluster: shared.cluster, member: shared.member })
+        })
     }
 }

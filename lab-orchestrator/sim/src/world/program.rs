@@ -62,7 +62,7 @@ impl World {
         files.mount(member_index, &dir, disk);
         let storage = MemberStorage { disk: disk.shared(), files, options: self.common.options() };
         let peers = SimulatedPeers { world: self, from: member_index };
-        let (opened, force_removed) = open(config, &**clock, storage, &peers)
+        let (opened, force_record) = open(config, &**clock, storage, &peers)
             .now_or_never()
             .expect("simulated peers answer at once")
             .map_err(|error| Stop::of(&error).to_string())?;
@@ -70,7 +70,7 @@ impl World {
         let MemberSettings { planted, check_quorum, .. } = self.common.settings;
         let settings = MemberSettings { planted, check_quorum, ..config.member_settings() };
         let mut running = self.common.start(opened, clock.clone(), &settings)?;
-        running.callers = CallerCheck::new(force_removed);
+        running.callers = CallerCheck::new(running.shared(), force_record);
         running.subscription = Some(running.shared().telemetry.subscribe());
         running.service =
             Some(Box::new(Service::start(&running.member, config, files, self.now())));

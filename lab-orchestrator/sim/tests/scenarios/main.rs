@@ -40,7 +40,7 @@ fn main() -> ExitCode {
     tests.extend(emptied::tests());
     tests.extend(planted::tests());
     // The story of seed 12 bumps the revision in two restores.
-    tests.extend([1, 2, 3, 4, 12].map(stories::test));
+    tests.extend([1, 2, 3, 4, 5, 6, 7, 9, 12, 21].map(stories::test));
     if std::env::var_os("RAFTLAB_LONG").is_some() {
         tests.extend(runs::long_tests());
         tests.extend(planted::long_tests());

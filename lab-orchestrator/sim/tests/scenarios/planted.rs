@@ -115,7 +115,12 @@ const IN_STORIES: &[(PlantedBug, &str, u64)] = &[
     (RestoreLowersRevision, "went back", 17),
     (WipedMemberJoins, "acked_not_lost is", 6),
     (BootstrapsMix, "lost and", 3),
-    (AnyCallerEndsSurvivor, "m3 up and m1 down", 2),
+    (AnyCallerEndsSurvivor, "get key", 2),
+    (MajorityBootstraps, "no leader", 12),
+    (CallersUnheard, "down", 3),
+    (ForceRepeated, "no leader", 6),
+    (ForceKeepsRevision, "--rev 2", 6),
+    (OldClusterGoesOn, "get key", 9),
 ];
 
 /// Bugs that `cargo sim` must find too, although only few random lifetimes show them.

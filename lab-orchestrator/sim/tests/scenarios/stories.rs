@@ -5,6 +5,8 @@
 //! The exception is a second bootstrap on a majority of empty disks: it must only keep apart from the
 //! old data.
 
+mod slips;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -58,6 +60,10 @@ struct Story {
 impl Story {
     fn draw(seed: u64) -> String {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
+        // These seeds take the kinds of slips in turn.
+        if seed.is_multiple_of(3) {
+            return Self::draw_slip(random, seed / 3);
+        }
         let is_strict = random.random_bool(0.5);
         let loses_majority = random.random_bool(0.25);
         let checks = if loses_majority && !is_strict { MEMBERS_ARE_EQUAL } else { NOTHING_IS_LOST };
@@ -179,8 +185,8 @@ impl Story {
             }
             let flags = "--initial-cluster $CLUSTER --initial-cluster-token $TOKEN";
             self.step(&format!("type raft-node --name m{lost} {flags}"), "hold = \"10ET\"");
-            let turned_away = format!("m{survivor} up and m{lost} down");
-            self.step("wait 1ET", &format!("wait_until = {turned_away:?}\nwithin = \"1ET\""));
+            self.until("wait 1ET", &format!("m{survivor} up and m{lost} down"));
+            self.step(&format!("type raft-ctl --endpoints $M{survivor} get key"), "");
             self.step(&format!("wipe m{lost}"), "");
         }
         self.add_member(

@@ -1138,6 +1138,8 @@ pub enum AlarmType {
     Nospace = 1,
     /// The data of the members differs.
     Corrupt = 2,
+    /// Another cluster with this id has writes that this one lacks. etcd does not have this alarm.
+    TwoClusters = 100,
 }
 impl AlarmType {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1149,6 +1151,7 @@ impl AlarmType {
             Self::None => "NONE",
             Self::Nospace => "NOSPACE",
             Self::Corrupt => "CORRUPT",
+            Self::TwoClusters => "TWO_CLUSTERS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1157,6 +1160,7 @@ impl AlarmType {
             "NONE" => Some(Self::None),
             "NOSPACE" => Some(Self::Nospace),
             "CORRUPT" => Some(Self::Corrupt),
+            "TWO_CLUSTERS" => Some(Self::TwoClusters),
             _ => None,
         }
     }

@@ -124,6 +124,25 @@ impl Op {
         }
     }
 
+    /// Whether it can change keys, leases, users or roles.
+    pub fn is_write(&self) -> bool {
+        match self {
+            Self::Compact(_)
+            | Self::RaiseRevision { .. }
+            | Self::Publish { .. }
+            | Self::ChangeMembers(_)
+            | Self::Alarm(_)
+            | Self::Auth(AuthChange::LogIn { .. }) => false,
+            Self::Put(_)
+            | Self::DeleteRange(_)
+            | Self::Txn(_)
+            | Self::LeaseGrant { .. }
+            | Self::LeaseRevoke { .. }
+            | Self::Auth(_) => true,
+            Self::As(_, op) => op.is_write(),
+        }
+    }
+
     /// Adds the user who has sent the operation, if there is one.
     pub fn by(self, user: Option<User>) -> Self {
         match user {

@@ -15,6 +15,7 @@ macro_rules! replace {
 const REPLACING: &str = "replacing.md";
 const ROLLBACKS: &str = "lost-disks.md#when-a-machine-is-rolled-back";
 const TWO_CLUSTERS: &str = "lost-disks.md#two-clusters-with-one-id";
+const SIDES: &str = "restore-reference.md#when-the-old-members-return";
 const ADDRESSES: &str = "addresses.md";
 const RESTORING: &str = "disaster-recovery.md";
 const SETTINGS: &str = "configuration.md";
@@ -105,6 +106,13 @@ problems! {
             "Check the mount and the path. Only if the data is lost, replace the member: ",
             replace!(), " If a majority has lost its data, run `raft-ctl recover plan`."
         ),
+    }
+    CalledWithoutData: Retry, see "lost-disks.md#when-a-disk-is-lost" {
+        says: ["the data directory is empty, but member … calls this member as its peer"],
+        cause: "This member has run before, and its disk is not mounted yet or --data-dir is wrong. Or \
+            its address belonged to a member of another cluster.",
+        next: "Check the mount and the path. If the data is lost, replace the member. Only for a new \
+            cluster at this address, start it with --strict-bootstrap=false.",
     }
     NoLog: Retry, see REPLACING {
         says: ["has a state but no log", "but no log in --wal-dir"],
@@ -222,21 +230,22 @@ problems! {
     }
     Removed: Leave, see REPLACING {
         says: ["the member has been permanently removed from the cluster"],
-        cause: "A removed member cannot return.",
-        next: "To use this machine again, move its data directory elsewhere, add it as a new \
+        cause: "A removed member cannot return. If --force-new-cluster has removed it, its data \
+            directory can have the only copy of some writes.",
+        next: "To keep them, run `raft-ctl snapshot save --data-dir DIR FILE`. To use this machine again, move its data directory elsewhere, add it as a new \
             member, and start it with --initial-cluster-state=existing.",
     }
     TwoClusters: StayDown, see TWO_CLUSTERS {
         says: ["there are two clusters with one id"],
-        cause: "--force-new-cluster was used, or the first member of a grown cluster has lost its \
-            disk. The old cluster is alive.",
+        cause: "The only voter has a new or an old disk, and its cluster has grown since. Or it was \
+            forced, and its old cluster has a new member.",
         next: "Both can have acknowledged writes, so save a snapshot of each before you stop one.",
     }
     StaysDown: StayDown, see TWO_CLUSTERS {
         says: ["this member has ended …, and does not start until you delete"],
         cause: "An earlier start has met the other cluster. Both can have acknowledged writes.",
         next: "To keep the other cluster, replace this member there. To keep this member, stop the \
-            other cluster for good. After --force-new-cluster, --give-up-old-cluster does that.",
+            other cluster for good, and delete the file.",
     }
     ForcedWhileHealing: StayDown, see ROLLBACKS {
         says: ["this member has gone back in time, and needs a leader"],
@@ -308,14 +317,31 @@ problems! {
         says: ["begins no new cluster, because an earlier start has found that the cluster exists"],
         cause: "The data directory is empty, but this member has run before.",
         next: "Check the mount and --data-dir. Only if the old cluster is gone for good, begin \
-            another one with a new --initial-cluster-token.",
+            another one with a new --initial-cluster-token, or as the only member with \
+            --strict-bootstrap=false.",
     }
     ContinuesAlone: Warn, see "disaster-recovery.md#--force-new-cluster" {
         says: ["continues as the only member"],
         cause: "--force-new-cluster has removed all other members.",
-        next: "Remove the flag before the next start. Then add new members, one at a time. If the old \
-            cluster returns alive, this member ends, unless it was started with \
-            --give-up-old-cluster.",
+        next: "Add new members, one at a time.",
+    }
+    FlagSpent: Warn, see "disaster-recovery.md#--force-new-cluster" {
+        says: ["a flag is ignored, because it has acted at an earlier start"],
+        cause: "The flag has stayed in the member's settings.",
+        next: "Remove it. To use it for a second disaster, start the member once without it.",
+    }
+    MeetsOtherSide: Warn, see SIDES {
+        says: ["pauses the cluster, which has met the other side of --force-new-cluster"],
+        cause: "A side goes on only if it has every write of the other.",
+        next: "The field `why` says which side has writes that the other lacks.",
+    }
+    ClusterPaused: Warn, see SIDES {
+        says: ["the cluster is paused: it refuses reads and writes of keys"],
+        cause: "--force-new-cluster has split the cluster, and the other side can have writes that this \
+            one lacks. No data was changed.",
+        next: "Save a snapshot of each side. To keep the survivor, restart it with \
+            --give-up-old-cluster. To keep the old cluster, stop the survivor's members, and run \
+            `etcdctl alarm disarm` in the old cluster.",
     }
     AddressMissing: Warn, see ADDRESSES {
         says: ["waits for a listen address that this machine does not have yet"],
@@ -359,11 +385,11 @@ problems! {
             in the book.",
     }
     WaitsForFirstMembers: Warn, see REPLACING {
-        says: ["has no leader: with --strict-bootstrap the first election needs all members"],
+        says: ["has no leader: the first election needs all members"],
         cause: "Not all first members run yet, or this member has run before and does not find \
             its data.",
-        next: "Start all first members. If the cluster has run before, keep the flag, and check \
-            the mount and --data-dir.",
+        next: "If the cluster has run before, check the mount and --data-dir. Otherwise start all \
+            first members, or begin without the others by --strict-bootstrap=false.",
     }
     FollowsNoLeader: Warn, see ROLLBACKS {
         says: ["follows no leader"],
@@ -569,10 +595,11 @@ problems! {
         next: "If `etcdctl member list` shows the caller, let another member lead for a moment. \
             Otherwise there are two clusters: stop the one that you do not keep.",
     }
-    OldClusterCalls: Warn, see TWO_CLUSTERS {
-        says: ["has removed the caller, but the caller still has a leader"],
-        cause: "There may be two clusters with one id. If so, the called member ends.",
-        next: "To keep it and end the caller's cluster instead, start it with --give-up-old-cluster.",
+    OldClusterCalls: Warn, see SIDES {
+        says: ["the survivor has …; the old member"],
+        cause: "--force-new-cluster has removed the old member from the survivor's list.",
+        next: "To keep the survivor and end the old members, restart it with --give-up-old-cluster. To \
+            keep the old cluster, stop the survivor.",
     }
     LeftBehind: Warn, see ADDRESSES {
         says: ["the cluster has new peer URLs for the caller"],

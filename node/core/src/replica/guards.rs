@@ -22,7 +22,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use super::{Replica, planted};
 use crate::acknowledged::ShortId;
 use crate::consensus::Log;
-use crate::kv::BootstrapMark;
+use crate::kv::{BootstrapMark, Origin};
 use crate::packet::Packet;
 use crate::problem::Problem;
 use crate::recover::WentBack;
@@ -181,12 +181,14 @@ impl Replica {
 
     /// Whether `--strict-bootstrap` keeps this member out of elections. A peer that knows that this
     /// member has run before ends it when they connect, so it must have reached them all.
+    /// A restored member has its data, so it needs only a majority.
     pub(super) fn waits_for_first_members(&self) -> bool {
         let log = self.driver.log();
         let is_connected = |id: &u64| self.is_reachable(MemberId(*id));
         self.settings.strict_bootstrap
             && log.is_blank()
             && !self.driver.conf_state().voters.iter().all(is_connected)
+            && self.shared.store.read().origin() == Origin::Empty
     }
 
     /// Whether this member has just started, and a voter that may remember more of it can still

@@ -228,7 +228,7 @@ impl Replica {
             return;
         }
         self.leases_checked_at_micros = now;
-        if !self.shared.lessor.lock().any_expired(now) {
+        if self.shared.status.is_cluster_paused() || !self.shared.lessor.lock().any_expired(now) {
             return;
         }
         if planted::revokes_unconfirmed(self, now) {

@@ -26,6 +26,7 @@ mod handover;
 mod healing;
 mod invariants;
 mod leases;
+mod pause;
 // Deliberate bugs for tests (see `crate::training`). In `raft-node` these functions do nothing, and
 // the program does not contain the code of the bugs.
 mod planted;
@@ -67,6 +68,7 @@ use first_election::FirstElection;
 use guards::Guards;
 use invariants::LastChecked;
 use leases::LeaseRequests;
+use pause::Pause;
 use routing::Routing;
 use slowness::Slowness;
 use stall::Stall;
@@ -211,6 +213,7 @@ pub struct Replica {
     guards: Guards,
     /// Whether the operator has accepted the data directory, whatever the peers remember.
     is_accepted: bool,
+    pause: Pause,
     last_checked: LastChecked,
     /// The received snapshot that raft-rs has accepted, and its index. Present until its
     /// installation starts.
@@ -275,6 +278,7 @@ impl Replica {
             routing: Routing::default(),
             guards: Guards::default(),
             is_accepted,
+            pause: Pause::default(),
             last_checked: LastChecked::default(),
             received_snapshot: None,
             installing: None,
@@ -291,6 +295,7 @@ impl Replica {
         if let Some(evidence) = went_back.filter(|loss| !planted::ignores_loss(&replica, *loss)) {
             replica.begin_healing(evidence);
         }
+        replica.find_last_write();
         replica.update_peers();
         replica
     }
@@ -418,6 +423,8 @@ impl Replica {
                 Notice::Configure { index, change } => self.configure(index, change)?,
                 Notice::Installed { index, term } => self.continue_after_install(index, term)?,
                 Notice::Written(synced) => self.end_write(synced)?,
+                Notice::Pause { survivor, why } => self.pause_cluster(survivor, &why),
+                Notice::Resume => self.resume_cluster(),
                 Notice::Fatal(stop) => return Err(Fatal::OtherThread(stop)),
             }
         }
@@ -555,6 +562,7 @@ impl Replica {
         }
         self.check_disk();
         self.check_stall();
+        self.follow_pause();
         // With the default timers this is 500 ms, as in etcd.
         self.reads.tick(self.settings.election_ticks / 2);
         planted::forget_late_reads(self);

@@ -366,6 +366,7 @@ pub(crate) fn alarm_name(alarm: &AlarmMember) -> &'static str {
         AlarmType::None => "NONE",
         AlarmType::Nospace => "NOSPACE",
         AlarmType::Corrupt => "CORRUPT",
+        AlarmType::TwoClusters => "TWO_CLUSTERS",
     }
 }
 

@@ -138,6 +138,11 @@ fn refusal_error(refusal: &Refusal) -> (Code, &'static str) {
             (Code::from_i32(code), text)
         }
         Refusal::Cluster(error) => change_error(*error),
+        Refusal::ClusterPaused => (
+            Code::Unavailable,
+            "raft-node: the cluster is paused, because there are two clusters with its id: see the \
+             member's log",
+        ),
         Refusal::NoLeader => (Code::Unavailable, "etcdserver: no leader"),
         Refusal::LeaderChanged => (Code::Unavailable, "etcdserver: leader changed"),
         Refusal::NotLeader => (Code::FailedPrecondition, "etcdserver: not leader"),

@@ -49,7 +49,7 @@ impl Kv for ApiState {
         // too. It is always false in `raft-node`.
         if !request.serializable || planted::serializable_reads_need_leader(self.shared().planted) {
             self.refuse_learner()?;
-            self.refuse_while_healing()?;
+            self.refuse_while_in_doubt()?;
             self.read_barrier().await?;
         }
         let read = self.read_in_steps(&from, |store, access| {
@@ -106,9 +106,13 @@ impl Kv for ApiState {
 }
 
 impl ApiState {
-    /// Refuses a linearizable read of keys at a healing member. Its answer would be right, but
-    /// `etcdctl endpoint health` takes it as proof that the member counts for a quorum.
-    fn refuse_while_healing(&self) -> Result<(), ClientError> {
+    /// Refuses a linearizable read of keys in a paused cluster, and at a healing member. The answer of
+    /// that member would be right, but `etcdctl endpoint health` takes it as proof that the member
+    /// counts for a quorum.
+    fn refuse_while_in_doubt(&self) -> Result<(), ClientError> {
+        if self.handle.status().is_cluster_paused() {
+            return Err(node_core::handle::Refusal::ClusterPaused.into());
+        }
         if self.handle.status().is_healing() { Err(ClientError::Healing) } else { Ok(()) }
     }
 
@@ -126,7 +130,7 @@ impl ApiState {
             (expect_answer!(answer, Txn), reservation)
         } else {
             if !kv::txn_is_serializable(&request) {
-                self.refuse_while_healing()?;
+                self.refuse_while_in_doubt()?;
                 self.read_barrier().await?;
             }
             self.check_txn_cost(from, &request).await?;

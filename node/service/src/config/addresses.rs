@@ -7,7 +7,7 @@ use node_identity::urls::{Url, join};
 use super::{ConfigError, flags::Flags};
 
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
-const DEFAULT_PEER_URL: &str = "http://localhost:2380";
+pub(super) const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 /// The validated addresses. [`Config`](super::Config) has the same fields, and describes them.
 pub(super) struct Addresses {

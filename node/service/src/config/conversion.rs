@@ -81,6 +81,8 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// URLs on which other members are served.
     pub listen_peer_urls: Vec<Url>,
+    /// Whether those are the default, at which no other machine can call.
+    pub has_default_peer_urls: bool,
     /// URLs under which other members reach this one, published at its first start.
     pub initial_advertise_peer_urls: Vec<Url>,
     /// URLs for telemetry, loopback only; empty if disabled.
@@ -130,7 +132,7 @@ pub struct Config {
     pub strict_reconfig_check: bool,
     /// Maximum number of learners at a time.
     pub max_learners: usize,
-    /// Whether the first election needs all first members.
+    /// Whether an empty cluster begins only with all first members, and only if no old peer calls.
     pub strict_bootstrap: bool,
     /// Whether this member stops if its keys differ from those of a majority.
     pub compare_keys: bool,
@@ -229,6 +231,10 @@ impl Config {
             listen_client_http_urls: addresses.listen_client_http_urls,
             advertise_client_urls: addresses.advertise_client_urls,
             listen_peer_urls: addresses.listen_peer_urls,
+            has_default_peer_urls: flags
+                .listen_peer_urls
+                .as_deref()
+                .is_none_or(|urls| urls == super::addresses::DEFAULT_PEER_URL),
             initial_advertise_peer_urls: addresses.initial_advertise_peer_urls,
             listen_telemetry_urls: addresses.listen_telemetry_urls,
             listen_metrics_urls: addresses.listen_metrics_urls,

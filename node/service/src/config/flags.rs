@@ -51,7 +51,10 @@ To defragment a running member, use `etcdctl defrag` or `raft-ctl defrag`.
         --initial-advertise-peer-urls http://127.0.0.1:2380 \\\n    \
         --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.1:22380,m3=http://127.0.0.1:32380\n\n\
         While no member runs on a data directory:\n\n  \
-        raft-node defrag --data-dir DIR     free the disk space of removed rows\n"
+        raft-node defrag --data-dir DIR     free the disk space of removed rows\n\n\
+        For the next start on a data directory:\n\n  \
+        raft-node went-back --data-dir DIR  say that its disk image was rolled back\n  \
+        raft-node accept --data-dir DIR     use it as it is, although it may lack writes\n"
 )]
 pub(super) struct Flags {
     /// Name of this member, as used in --initial-cluster.
@@ -110,9 +113,10 @@ pub(super) struct Flags {
     /// Maximum number of learners at a time. The value of the leader counts.
     #[arg(long, value_name = "COUNT", default_value = "1", help_heading = "Clustering")]
     pub(super) max_learners: String,
-    /// Hold the first election only when all first members run. Then members that have lost their
-    /// disks cannot form an empty cluster while a member with data is down. etcd has no such flag.
-    #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
+    /// Begin an empty cluster only when all first members run, and not while members of an old
+    /// cluster call this one. So a disk that is not mounted hides no data. With false a majority is
+    /// enough, as in etcd.
+    #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", help_heading = "Clustering")]
     pub(super) strict_bootstrap: String,
     /// Ask for votes before starting an election (pre-vote), so that a member that was disconnected
@@ -120,14 +124,14 @@ pub(super) struct Flags {
     #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", help_heading = "Clustering")]
     pub(super) pre_vote: String,
-    /// Keep the data but remove all other members. Last resort after a permanent loss of the
-    /// quorum.
+    /// Keep the data but remove all other members, and raise the revision. Last resort after a
+    /// permanent loss of the quorum. It acts again only after a start without it.
     #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", help_heading = "Clustering")]
     pub(super) force_new_cluster: String,
     /// Give up the members that --force-new-cluster removes or has removed, with their newer writes.
-    /// They exit when they return, and this member continues. etcd has no such flag: it always does
-    /// this.
+    /// They exit when they return, and this member continues. It acts again only after a start
+    /// without it. etcd has no such flag: it always does this.
     #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", help_heading = "Clustering")]
     pub(super) give_up_old_cluster: String,

@@ -42,6 +42,15 @@ async fn bootstrap(
     let member_id = own.expect("`urls` has found this member").id;
     refuse_second_bootstrap(peers, &members, (cluster_id, member_id), config.election_timeout)
         .await?;
+    // A member without a list can ask no peer. But if it has run before, its peers call it.
+    if members.len() == 1
+        && config.strict_bootstrap
+        && !config.has_default_peer_urls
+        && !planted::begins_without_listening(config.planted)
+        && let Some(caller) = peers.listen_for_caller().await
+    {
+        return Err(OpenError::Called(caller));
+    }
     let members = Membership::bootstrap(members);
     Ok((Identity { cluster_id, member_id }, Beginning::New { members }))
 }

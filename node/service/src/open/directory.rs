@@ -5,11 +5,12 @@ use std::sync::Arc;
 use node_restore::files::Files;
 
 use super::beginning::determine_beginning;
+use super::decisions::follow_decisions;
 use super::error::OpenError;
-use super::peers::{Peers, refuse_while_other_members_run};
+use super::peers::Peers;
 use crate::config::{Config, InitialState};
-use crate::force_new_cluster::{self, ForceRemovedMembers};
-use crate::{copy, import, stay_down};
+use crate::force_record::ForceRecord;
+use crate::{copy, force_new_cluster, import, stay_down};
 use node_core::clock::Clock;
 use node_core::cluster::cluster_id;
 use node_core::recover::{self, OpenedFiles, Options, RecoverError};
@@ -28,14 +29,14 @@ pub struct MemberStorage<'a> {
 }
 
 /// Locks the data directory and opens its files. If it contains a restored snapshot, imports this
-/// snapshot first. If it is empty, creates the files first. Also returns the members that
-/// `--force-new-cluster` has removed.
+/// snapshot first. If it is empty, creates the files first. Also returns the record of
+/// `--force-new-cluster`.
 pub async fn open(
     config: &Config,
     clock: &dyn Clock,
     storage: MemberStorage<'_>,
     peers: &impl Peers,
-) -> Result<(OpenedFiles, ForceRemovedMembers), OpenError> {
+) -> Result<(OpenedFiles, ForceRecord), OpenError> {
     let MemberStorage { disk, files, options } = storage;
     import::refuse_foreign_data(&*disk, files, &config.data_dir)?;
     let directory = DataDirectory::lock(&*disk, &config.data_dir).map_err(RecoverError::from)?;
@@ -55,22 +56,12 @@ pub async fn open(
         recover::create_files(&disk, &directory, identity, &beginning, options)?;
     }
     let mut opened = recover::open(&disk, &directory, clock.wall_millis(), options)?;
-    let mut removed_members = if config.force_new_cluster && was_used {
-        stay_down::check_healed(files, directory.member_dir())
-            .map_err(OpenError::ForcedWhileHealing)?;
-        refuse_while_other_members_run(peers, &opened).await?;
-        force_new_cluster::remove_other_members(&mut opened, files, directory.member_dir())?
-    } else {
-        ForceRemovedMembers::read(files, directory.member_dir())?
-            .without_members_of(&opened.recovered.membership)
-    };
-    if config.give_up_old_cluster {
-        removed_members.give_up(files, directory.member_dir())?;
-    }
+    let place = (files, directory.member_dir());
+    let record = follow_decisions(config, &mut opened, was_used, place, peers).await?;
     // Keep the lock until the process ends.
     std::mem::forget(directory);
     warn_if_flags_describe_another_cluster(config, &opened);
-    Ok((opened, removed_members))
+    Ok((opened, record))
 }
 
 /// Logs a warning if the flags do not describe the cluster on the disk. These flags are

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use node_protocol::MemberId;
 
+use super::peers::Caller;
 use crate::force_new_cluster::ForceNewClusterError;
 use crate::import::ImportError;
 use crate::stay_down::StayDownError;
@@ -75,6 +76,12 @@ pub enum OpenError {
         /// A peer that knows it.
         peer: Box<Member>,
     },
+    /// The member would begin a cluster of its own, but belongs to another one.
+    #[error(
+        "the data directory is empty, but member {} of cluster {} calls this member as its peer",
+        .0.member, .0.cluster
+    )]
+    Called(Caller),
     /// `--initial-cluster` names more or fewer members than the running cluster has.
     #[error(
         "member count is unequal: --initial-cluster names {named} members, the running cluster has \

@@ -3,10 +3,11 @@
 //! Some starts are unsafe while other members run. The member asks its [`Peers`] to detect them.
 
 mod beginning;
+mod decisions;
 mod directory;
 mod error;
 mod peers;
 
 pub use directory::{MemberStorage, open};
 pub use error::OpenError;
-pub use peers::{PeerAnswer, Peers};
+pub use peers::{Caller, PeerAnswer, Peers};

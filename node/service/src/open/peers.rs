@@ -17,6 +17,15 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 /// A peer with its cluster and member list, or with the reason why it gave no answer.
 pub type PeerAnswer = (Member, Result<(ClusterId, Membership), String>);
 
+/// A member that calls this one as its peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// Its cluster.
+    pub cluster: ClusterId,
+    /// Its id.
+    pub member: MemberId,
+}
+
 /// The network of a member that is starting.
 pub trait Peers {
     /// Asks all `peers` at the same time for their member lists. Returns all answers, in the order
@@ -26,6 +35,10 @@ pub trait Peers {
         peers: Vec<Member>,
         limit: Option<Duration>,
     ) -> impl Future<Output = Vec<PeerAnswer>>;
+
+    /// Listens until every running member that has this address in its list must have called.
+    /// Returns the first one.
+    fn listen_for_caller(&self) -> impl Future<Output = Option<Caller>>;
 
     /// Returns the position of the first of `lists` that means the same addresses as `urls`. The
     /// default is for a network in which each address has only one spelling.

@@ -4,6 +4,7 @@
 
 mod alerts;
 mod limits;
+mod slips;
 mod upgrade;
 
 use std::str::FromStr;
@@ -48,6 +49,12 @@ fn last_disk() {
 async fn replace() {
     let stop = crate::replaced::replace(size("RAFTLAB_REPLACED_MEGABYTES", 300, 1_000)).await;
     assert!(stop <= Duration::from_secs(5), "a clean stop took {stop:?}");
+}
+
+/// The table of slips in the book is what both programs do.
+#[tokio::test]
+async fn slips() {
+    slips::compare_with_book().await;
 }
 
 /// etcd's alerts fire in trouble only.

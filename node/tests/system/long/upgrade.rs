@@ -35,6 +35,11 @@ async fn from_664011ec() {
     upgrade_from("664011ec", WayBack::Direct).await;
 }
 
+#[tokio::test]
+async fn from_878c8a65() {
+    upgrade_from("878c8a65", WayBack::Direct).await;
+}
+
 async fn upgrade_from(commit: &str, way_back: WayBack) {
     let program = std::env::var("RAFTLAB_OLD_NODE").unwrap_or_else(|_| build(commit));
     let longest = upgrade(Some(&Released { program, way_back }), length(2, 4)).await;

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `NOSPACE` | a member whose state is larger than its quota | puts, transactions with a put and lease grants are refused |
 //! | `CORRUPT` | the leader, if its checks find different keys on two members; or a client | every write is refused |
+//! | `TWO_CLUSTERS` | a member that has met the other side of a forced start | the store refuses nothing, but the member [proposes no write](crate::handle) |
 //!
 //! Alarms are part of the replicated state, so all members refuse the same requests. An alarm stays
 //! active until an operator disarms it. Alarm kinds unknown to this version are not raised.
@@ -71,7 +72,7 @@ impl Alarms {
 }
 
 fn is_known(kind: i32) -> bool {
-    matches!(AlarmType::try_from(kind), Ok(AlarmType::Nospace | AlarmType::Corrupt))
+    AlarmType::try_from(kind).is_ok_and(|kind| kind != AlarmType::None)
 }
 
 /// Returns the change that stores a raised alarm, or `None` for an unknown kind.
@@ -94,6 +95,11 @@ impl Store {
     pub fn alarms(&self) -> impl Iterator<Item = AlarmMember> + '_ {
         let active = self.alarms.0.iter();
         active.map(|(member, alarm)| AlarmMember { member_id: member.0, alarm: *alarm })
+    }
+
+    /// Whether the alarm `TWO_CLUSTERS` is active.
+    pub fn is_cluster_paused(&self) -> bool {
+        self.alarms.is_active(AlarmType::TwoClusters)
     }
 
     /// Whether this member has raised this alarm.
