@@ -73,8 +73,6 @@ spec:
             - --initial-advertise-peer-urls=http://$(POD).raft-node-peers.$(NAMESPACE).svc:2380
             - --initial-cluster=raft-node-0=http://raft-node-0.raft-node-peers.$(NAMESPACE).svc:2380,raft-node-1=http://raft-node-1.raft-node-peers.$(NAMESPACE).svc:2380,raft-node-2=http://raft-node-2.raft-node-peers.$(NAMESPACE).svc:2380
             - --initial-cluster-token=raft-node-$(NAMESPACE)
-            # Two pods that have lost their volumes must not form a new, empty cluster.
-            - --strict-bootstrap
             - --auto-compaction-retention=1h
           ports:
             - {name: client, containerPort: 2379}
