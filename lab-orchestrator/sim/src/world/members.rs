@@ -165,10 +165,11 @@ impl World {
             }
         }
         // Ignore the list of a member that is no longer in it: this member may have applied its
-        // removal before the others.
+        // removal before the others. A paused member shows no list.
         let lists: Vec<Membership> = self
             .members
             .iter()
+            .filter(|member| !member.paused)
             .filter_map(|member| {
                 let list = member.running.as_ref()?.shared().membership.read().clone();
                 list.get(member.id).is_some().then_some(list)

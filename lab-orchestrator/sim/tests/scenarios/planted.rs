@@ -44,7 +44,7 @@ const SEARCHES: &[Search] = &[
     search(AcknowledgeAtOnce, "acked_not_lost", 1, 200),
     search(AcknowledgeAtOnce, "linearizable", 1, 20),
     search(NothingPersisted, "election_safety", 1, 20),
-    search(NothingPersisted, "acked_not_lost", 33, 200),
+    search(NothingPersisted, "acked_not_lost", 76, 200),
     search(NothingPersisted, "linearizable", 7, 200),
     // raft-rs panics when its term decreases.
     search(VoteNotPersisted, "ended by itself", 9, 20),
@@ -60,16 +60,16 @@ const SEARCHES: &[Search] = &[
     search(LeaseEarly, "lease_not_early", 1, 20),
     // A command is refused, and is applied later.
     search(NoQueue, "linearizable", 3, 60),
-    search(ResendAppliedTwice, "linearizable", 9, 200),
+    search(ResendAppliedTwice, "linearizable", 18, 200),
     search(PromiseBeforeFsync, "ended by itself", 4, 200),
-    search(AppliedIndexApart, "acked_not_lost", 172, 200),
-    search(ReadContextReused, "linearizable", 97, 200),
+    search(AppliedIndexApart, "acked_not_lost", 181, 200),
+    search(ReadContextReused, "linearizable", 99, 200),
     search(SnapshotKeepsLog, "ended by itself", 2, 200),
     search(LeaderForgetsTail, "leader_append_only", 1, 200),
     search(WatchSkipsCompacted, "watch_guarantees", 8, 60),
     search(ProgressGoesBack, "watch bookmarkable", 7, 100),
     search(CompactionCancelsWatches, "watch had caught up", 4, 60),
-    search(AppliedForgotten, "restart:", 96, 200),
+    search(AppliedForgotten, "restart:", 145, 200),
     search(TokensKept, "allowed a forbidden call", 25, 60),
     search(SnapshotCheckedEarly, "gave out a snapshot", 9, 200),
     search(OldUsersTrusted, "without a user", 17, 200),
@@ -77,7 +77,7 @@ const SEARCHES: &[Search] = &[
     search(UnknownLeaderUnanswered, "convergence", 10, 200),
     search(NoWayBack, "convergence", 4, 200),
     Search { simulate: be_far_apart, ..search(RevokeRepeated, "reused lease", 62, 200) },
-    Search { simulate: roll_back, ..search(RollbackOverlooked, "progress:", 6, 200) },
+    Search { simulate: roll_back, ..search(RollbackOverlooked, "progress:", 17, 200) },
     Search { simulate: forget, ..search(HealingForgotten, "leader_completeness", 1, 60) },
     Search { simulate: forget, ..search(HealerVotes, "leader_completeness", 1, 60) },
     Search { simulate: forget, ..search(HealerCommits, "state-machine safety", 2, 60) },
@@ -94,10 +94,10 @@ const SEARCHES: &[Search] = &[
     },
     Search {
         simulate: forget_after_a_change,
-        ..search(ReleaseAfterChange, "healed without entry", 1, 60)
+        ..search(ReleaseAfterChange, "healed without entry", 3, 60)
     },
-    Search { simulate: copy_back, ..search(CopyOverlooked, "leader_completeness", 1, 60) },
-    Search { simulate: copy_back, ..search(CopyElectsByMajority, "leader_completeness", 1, 60) },
+    Search { simulate: copy_back, ..search(CopyOverlooked, "leader_completeness", 3, 60) },
+    Search { simulate: copy_back, ..search(CopyElectsByMajority, "leader_completeness", 3, 60) },
     Search { simulate: put_image_back, ..search(PeerMemoryIgnored, "leader_completeness", 1, 60) },
     // From another first seed this search takes minutes: the window is a few milliseconds long.
     Search {
@@ -113,14 +113,14 @@ const SEARCHES: &[Search] = &[
 /// A bug, the rule that it breaks in a random story of an operator, and the first seed.
 const IN_STORIES: &[(PlantedBug, &str, u64)] = &[
     (RestoreLowersRevision, "went back", 17),
-    (WipedMemberJoins, "acked_not_lost is", 6),
-    (BootstrapsMix, "lost and", 3),
-    (AnyCallerEndsSurvivor, "get key", 2),
+    (WipedMemberJoins, "acked_not_lost is", 7),
+    (BootstrapsMix, "lost and", 4),
+    (AnyCallerEndsSurvivor, "get key", 5),
     (MajorityBootstraps, "no leader", 12),
     (CallersUnheard, "down", 3),
     (ForceRepeated, "no leader", 6),
     (ForceKeepsRevision, "--rev 2", 6),
-    (OldClusterGoesOn, "get key", 9),
+    (OldClusterGoesOn, "get key", 33),
 ];
 
 /// Bugs that `cargo sim` must find too, although only few random lifetimes show them.

@@ -11,6 +11,12 @@ pub(in crate::replica) fn before_message(replica: &mut Replica, message: &mut Me
     let kind = message.get_msg_type();
     if planted.has(PlantedBug::HealerVotes) {
         driver.vote_while_healing(message);
+        if matches!(
+            kind,
+            MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse
+        ) {
+            driver.break_seal(message);
+        }
     }
     if planted.has(PlantedBug::HealerCommits) && kind == MessageType::MsgAppendResponse {
         driver.break_seal(message);
