@@ -67,9 +67,7 @@ fn perform(command: &Command, data_dir: &Path) -> std::io::Result<&'static str> 
             marks.set(Mark::WentBack, "")?;
             Ok("marked. Start the member, or restart it if it runs: it then heals.")
         }
-        Command::Accept(_)
-            if marks.is_copy()? || marks.has(Mark::Copied)? || marks.has(Mark::WentBack)? =>
-        {
+        Command::Accept(_) if marks.examine_log_folder()? || marks.has(Mark::WentBack)? => {
             marks.set(Mark::Accepted, "")?;
             Ok("accepted. Start the member, or restart it if it runs: it then votes.")
         }

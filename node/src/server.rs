@@ -129,6 +129,7 @@ impl Server {
         let member = assemble(&config, &dialer, planted, opened, clock.clone(), &tasks, &stop)?;
         let (handle, flush) = (member.handle.clone(), member.flush_queue.clone());
         let shared = handle.shared().clone();
+        let callers = Arc::new(CallerCheck::new(&shared, force_record, config.strict_bootstrap));
         let has_run = !shared.status.is_blank();
         if config.initial_corrupt_check {
             compare_with_peers(&shared, &dialer).await?;
@@ -146,7 +147,6 @@ impl Server {
         let receiver: Arc<dyn SnapshotReceiver> = Arc::new(PeerSnapshotReceiver(shared.clone()));
         let hasher: Arc<dyn Hasher> =
             Arc::new(KeyHasher { handle: handle.clone(), stop: stop.clone() });
-        let callers = Arc::new(CallerCheck::new(&shared, force_record));
         for port in peer_ports {
             let listener = Listener {
                 identity: identity(&shared),

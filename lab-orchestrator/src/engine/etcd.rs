@@ -23,7 +23,7 @@ use crate::supervisor::Launch;
 const VERSION_LINE: &str = "etcd Version:";
 
 /// Flags with which `raft-node` behaves as etcd does. etcd does not know them, and needs none.
-const AS_IN_ETCD: [&str; 1] = ["--compare-keys=false"];
+const AS_IN_ETCD: [&str; 2] = ["--compare-keys=false", "--strict-bootstrap=false"];
 
 fn is_as_in_etcd(flag: &OsString) -> bool {
     AS_IN_ETCD.iter().any(|known| flag == known)

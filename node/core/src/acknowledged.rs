@@ -2,16 +2,17 @@
 //!
 //! ```text
 //!   leader: match indexes ─► heartbeats, one member in each ─► followers
-//!   any member ─► greeting of a peer that connects ─► the peer heals if its log is shorter
+//!   any member ─► greeting of a peer that connects ─► the peer heals if its log is older
 //! ```
 //!
-//! A committed entry is never overwritten, so a sound log never gets shorter than this index. raft-rs
+//! A committed entry is never overwritten, so a sound log is never older than this entry. The index
+//! alone would not show that: an old log can end with many entries that were never committed. raft-rs
 //! forgets the match indexes when a leader leaves office, which is just what happens while a disk is
 //! put back. This memory lasts as long as the process.
 
 use std::collections::BTreeMap;
 
-use node_protocol::{Index, MemberId};
+use node_protocol::{Index, MemberId, Term};
 use parking_lot::Mutex;
 
 /// Maximum number of remembered members, so that invented ids cannot fill the memory.
@@ -27,23 +28,33 @@ impl From<MemberId> for ShortId {
     }
 }
 
+/// The term and the index of an entry. Of two logs, the newer one has the greater last position (Raft
+/// paper §5.4.1).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// Term of the entry.
+    pub term: Term,
+    /// Index of the entry.
+    pub index: Index,
+}
+
 /// The highest committed entry that each member is known to have stored.
 #[derive(Debug, Default)]
-pub struct Acknowledged(Mutex<BTreeMap<ShortId, Index>>);
+pub struct Acknowledged(Mutex<BTreeMap<ShortId, Position>>);
 
 impl Acknowledged {
     /// Returns the entry of a member; 0 if none is known.
-    pub fn by(&self, member: MemberId) -> Index {
+    pub fn by(&self, member: MemberId) -> Position {
         self.0.lock().get(&member.into()).copied().unwrap_or_default()
     }
 
     /// Records that a member has stored a committed entry.
-    pub(crate) fn record(&self, member: ShortId, index: Index) {
+    pub(crate) fn record(&self, member: ShortId, entry: Position) {
         let mut members = self.0.lock();
         if members.len() >= MAX_MEMBERS {
             members.clear();
         }
         let known = members.entry(member).or_default();
-        *known = index.max(*known);
+        *known = entry.max(*known);
     }
 }

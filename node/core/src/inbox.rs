@@ -1,9 +1,10 @@
 //! The messages of the replica's inbox, and the errors with which the replica refuses them.
 
-use node_protocol::{Index, MemberId};
+use node_protocol::MemberId;
 use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
+use crate::acknowledged::Position;
 use crate::lease::{LeaseRequest, LeaseResponse};
 use crate::links::{LinkStatus, Opener};
 use crate::packet::Packet;
@@ -102,7 +103,7 @@ pub enum Input {
         /// The peer.
         peer: MemberId,
         /// See [`crate::acknowledged`].
-        acknowledged: Index,
+        acknowledged: Position,
     },
     /// This member's connection to a peer was opened, was closed, or failed.
     Link(LinkStatus),

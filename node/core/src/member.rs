@@ -164,7 +164,7 @@ impl MemberParts {
             peers_without_users: Mutex::default(),
             peers_with_one_learner: Mutex::default(),
             distrust: OnceLock::new(),
-            last_write: Mutex::new(CompactedPoint { index: Index(0), term: Term(0) }),
+            last_write: Mutex::default(),
             acknowledged: Acknowledged::default(),
             hub: WatchHub::new(recovered.store.revision()),
             store: Arc::new(RwLock::new(recovered.store)),

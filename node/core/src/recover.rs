@@ -17,8 +17,8 @@ use crate::failpoint::{Failpoint, hit};
 use crate::kv::{Loader, Store, Table};
 use crate::storage::wal::{self, Wal, WalError, WalOptions};
 use crate::storage::{
-    Applied, CompactedPoint, DataDirectory, DirectoryError, Disk, Identity, Mark, Metadata, Put,
-    State, StateError, StateOptions,
+    Applied, CompactedPoint, DataDirectory, DirectoryError, Disk, Identity, Mark, Marks, Metadata,
+    Put, State, StateError, StateOptions,
 };
 
 pub use loss::WentBack;
@@ -293,6 +293,9 @@ pub fn open(
     wall_millis: u64,
     options: Options,
 ) -> Result<OpenedFiles, RecoverError> {
+    let marks = Marks::of(disk.clone(), directory.data_dir());
+    // First, because opening the log can modify its folder.
+    marks.examine_log_folder().map_err(marks.error("write", Mark::Copied))?;
     let (mut wal, mut log) = Wal::open(disk, directory.wal_dir(), options.wal)?;
     hit(Failpoint::LogOpened);
     let state = Arc::new(State::open(disk, directory.member_dir(), options.state)?);
@@ -308,7 +311,6 @@ pub fn open(
     }
     let recovered = load(&state)?;
     let applied = CompactedPoint { index: recovered.applied, term: recovered.applied_term };
-    let marks = state.marks();
     let is_accepted = loss::take_acceptance(&marks)?;
     let is_only_voter = recovered.conf_state.voters == [member_id.0];
     let went_back =

@@ -8,7 +8,7 @@ use std::time::Duration;
 use node_protocol::{ClusterId, MemberId, TraceEvent};
 use parking_lot::{Mutex, RwLock};
 
-use crate::acknowledged::Acknowledged;
+use crate::acknowledged::{Acknowledged, Position};
 use crate::clock::Clock;
 use crate::cluster::Membership;
 use crate::consensus::pending::PendingCommands;
@@ -19,7 +19,7 @@ use crate::metrics::Metrics;
 use crate::notices::{Notice, Notices};
 use crate::problem::{Problem, Stop};
 use crate::status::SharedStatus;
-use crate::storage::{CompactedPoint, State};
+use crate::storage::State;
 use crate::telemetry::Telemetry;
 use crate::tokens::Tokens;
 use crate::training::ActiveBug;
@@ -54,7 +54,7 @@ pub struct Shared {
     pub acknowledged: Acknowledged,
     /// The last committed entry that is a [write](Op::is_write), or a later one. It can be a tick
     /// behind the log.
-    pub last_write: Mutex<CompactedPoint>,
+    pub last_write: Mutex<Position>,
     /// The watches of this member's clients.
     pub hub: Arc<WatchHub>,
     /// Commands of this member's clients that wait for their answer.
@@ -122,6 +122,19 @@ impl Shared {
     /// Ends the pause of this survivor's cluster.
     pub fn resume_cluster(&self) {
         self.notify(Notice::Resume);
+    }
+
+    /// Stops a member that has begun an empty cluster, because `peer` has data of one with the same id.
+    pub fn fail_as_empty_cluster(&self, peer: MemberId) {
+        let why = self.distrust.get_or_init(|| {
+            format!(
+                "member {peer} has data and counts this member as its peer, but this member has begun \
+                 with an empty data directory: there are two clusters with one id. Check the mount \
+                 and --data-dir. Only to keep the empty cluster, stop the other one, and delete the \
+                 file member/two-clusters in this member's data directory"
+            )
+        });
+        self.fail(Stop::new(Problem::TwoClusters, why));
     }
 
     /// Stops the only voter of its own list, because `peer` belongs to a larger cluster with its id.

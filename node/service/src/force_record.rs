@@ -18,8 +18,8 @@ use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use node_core::acknowledged::Position;
 use node_core::cluster::{Member, Membership};
-use node_core::storage::CompactedPoint;
 use node_protocol::{Index, MemberId, Term};
 use node_restore::FileError;
 use node_restore::files::{Files, Readers};
@@ -58,7 +58,7 @@ pub struct Parting {
     /// The old cluster has the same entries up to here.
     commit: Index,
     /// The last entry of each term after `commit`.
-    tail: Vec<CompactedPoint>,
+    tail: Vec<Position>,
 }
 
 impl Parting {
@@ -66,8 +66,7 @@ impl Parting {
     pub fn of(commit: Index, entries: &[Entry]) -> Self {
         let terms = entries.chunk_by(|one, next| one.term == next.term);
         let tail = terms.filter_map(<[Entry]>::last).filter(|entry| entry.index > commit.0);
-        let point =
-            |entry: &Entry| CompactedPoint { index: Index(entry.index), term: Term(entry.term) };
+        let point = |entry: &Entry| Position { index: Index(entry.index), term: Term(entry.term) };
         Self { commit, tail: tail.map(point).collect() }
     }
 
@@ -78,7 +77,7 @@ impl Parting {
 
     /// Whether the log has a committed entry of the old cluster, and so all entries before it (Raft
     /// paper §5.3).
-    pub fn has(&self, entry: CompactedPoint) -> bool {
+    pub fn has(&self, entry: Position) -> bool {
         entry.index <= self.commit
             || self.tail.iter().any(|last| last.term == entry.term && last.index >= entry.index)
     }
@@ -87,10 +86,7 @@ impl Parting {
         let (commit, tail) = words.split_first()?;
         let point = |word: &&str| {
             let (index, term) = word.split_once(':')?;
-            Some(CompactedPoint {
-                index: Index(index.parse().ok()?),
-                term: Term(term.parse().ok()?),
-            })
+            Some(Position { index: Index(index.parse().ok()?), term: Term(term.parse().ok()?) })
         };
         let tail = tail.iter().map(point).collect::<Option<_>>()?;
         Some(Self { commit: Index(commit.parse().ok()?), tail })
@@ -226,8 +222,8 @@ impl ForceRecord {
 mod tests {
     use super::*;
 
-    fn point(index: u64, term: u64) -> CompactedPoint {
-        CompactedPoint { index: Index(index), term: Term(term) }
+    fn point(index: u64, term: u64) -> Position {
+        Position { index: Index(index), term: Term(term) }
     }
 
     /// A log with the commit index 5, and the terms 2, 2, 3, 3, 5 from index 4 on.

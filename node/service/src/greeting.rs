@@ -5,11 +5,12 @@
 //!
 //! The greeting is the payload of the welcome frame. Released versions send none and ignore it.
 
+use node_core::acknowledged::Position;
 use node_core::inbox::Input;
 use node_core::kv::Origin;
 use node_core::problem::{Problem, Stop};
 use node_core::shared::Shared;
-use node_protocol::{Index, MemberId};
+use node_protocol::{Index, MemberId, Term};
 
 use crate::planted;
 
@@ -40,7 +41,7 @@ pub struct Greeting {
     /// of a leader.
     peer_has_run: bool,
     /// How far the peer has [acknowledged](node_core::acknowledged) the committed log.
-    peer_acknowledged: Index,
+    peer_acknowledged: Position,
 }
 
 /// Why the caller does not use a connection.
@@ -96,7 +97,7 @@ impl Greeting {
             return Err(Mismatch::LostDisk(peer));
         }
         let acknowledged = theirs.peer_acknowledged;
-        if acknowledged > shared.status.commit() {
+        if acknowledged.index > shared.status.commit() {
             // The inbox of a member that has just started has room.
             shared.inbox.try_send(Input::Remembered { peer, acknowledged }).ok();
         }
@@ -112,7 +113,8 @@ impl Greeting {
             Some(Origin::Restored(Some(hash))) => (3, hash),
         };
         let flags = [u8::from(self.is_blank), u8::from(self.peer_has_run), kind];
-        [&flags[..], &hash.to_le_bytes(), &self.peer_acknowledged.0.to_le_bytes()].concat()
+        let Position { term, index } = self.peer_acknowledged;
+        [&flags[..], [hash, term.0, index.0].map(u64::to_le_bytes).as_flattened()].concat()
     }
 
     /// Returns `None` for the empty payload of a released version.
@@ -124,12 +126,18 @@ impl Greeting {
             3 => Some(Origin::Restored(Some(u64::from_le_bytes(*rest.first_chunk()?)))),
             _ => None,
         };
-        let acknowledged = rest.get(8..).and_then(<[u8]>::first_chunk);
+        let peer_acknowledged = match rest.as_chunks().0 {
+            [_, term, index, ..] => Position {
+                term: Term(u64::from_le_bytes(*term)),
+                index: Index(u64::from_le_bytes(*index)),
+            },
+            _ => Position::default(),
+        };
         Some(Self {
             origin,
             is_blank: *is_blank == 1,
             peer_has_run: *peer_has_run == 1,
-            peer_acknowledged: Index(acknowledged.map_or(0, |bytes| u64::from_le_bytes(*bytes))),
+            peer_acknowledged,
         })
     }
 }
@@ -146,7 +154,7 @@ mod tests {
                 origin,
                 is_blank: n % 2 == 0,
                 peer_has_run: n > 1,
-                peer_acknowledged: Index(n as u64),
+                peer_acknowledged: Position { term: Term(3), index: Index(n as u64) },
             };
             assert_eq!(Greeting::decode(&[greeting.encode(), vec![9]].concat()), Some(greeting));
         }

@@ -19,9 +19,9 @@
 
 use std::fmt;
 
+use node_core::acknowledged::Position;
 use node_core::problem::Problem;
 use node_core::shared::Shared;
-use node_core::storage::CompactedPoint;
 use node_protocol::MemberId;
 
 use crate::force_record::RemovedMember;
@@ -48,7 +48,7 @@ impl NewWrites {
     pub(crate) fn of(
         shared: &Shared,
         caller: &RemovedMember,
-        last_write: Option<CompactedPoint>,
+        last_write: Option<Position>,
     ) -> Self {
         let Some(parting) = &caller.parting else { return Self::UNKNOWN };
         Self {

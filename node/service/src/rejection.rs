@@ -1,8 +1,8 @@
 //! Decides whether a member accepts the connection of another member.
 //!
 //! A stranger is turned away, and this member goes on. There are two exceptions. The survivor of
-//! `--force-new-cluster` can [pause](crate::old_cluster) beside its old cluster. The first member of a
-//! cluster that has grown ends if it leads alone after the loss of its disk, and
+//! `--force-new-cluster` can [pause](crate::old_cluster) beside its old cluster. A first member of a
+//! cluster that has grown ends if it has begun an empty cluster, or leads alone on an old disk. It
 //! [stays down](crate::stay_down).
 //!
 //! A healing member knows that its list is old, and it does not lead. So a caller that is missing in
@@ -11,10 +11,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use node_core::acknowledged::Position;
 use node_core::kv::{BootstrapMark, CommandId, OTHER_BOOTSTRAP, Origin};
 use node_core::problem::Problem;
 use node_core::shared::Shared;
-use node_core::storage::CompactedPoint;
 use node_protocol::{ClusterId, FrameHeader, FrameKind, Index, MemberId, Term};
 use parking_lot::Mutex;
 
@@ -94,7 +94,7 @@ pub struct PeerCall {
     /// Election timeout of the caller in milliseconds; 0 if it has a released version.
     election_millis: u64,
     /// The caller's last committed write; `None` if it has no data, or a version before 0.4.0.
-    last_write: Option<CompactedPoint>,
+    last_write: Option<Position>,
 }
 
 impl PeerCall {
@@ -123,8 +123,7 @@ impl PeerCall {
     /// facts are in fields of the header that they ignore.
     pub fn header(self) -> FrameHeader {
         let header = FrameHeader::new(FrameKind::Hello, self.from, self.to);
-        let last_write =
-            self.last_write.unwrap_or(CompactedPoint { index: Index(0), term: Term(0) });
+        let last_write = self.last_write.unwrap_or_default();
         FrameHeader {
             log_term: Term(last_write.index.0),
             // A wrong term only makes the write look new.
@@ -140,7 +139,7 @@ impl PeerCall {
     pub fn from_header(header: &FrameHeader, cluster: ClusterId) -> Self {
         let mark = BootstrapMark::decode(header.commit.0);
         let last_write =
-            CompactedPoint { index: Index(header.log_term.0), term: Term(header.entries.into()) };
+            Position { index: Index(header.log_term.0), term: Term(header.entries.into()) };
         Self {
             cluster,
             from: header.from,
@@ -157,6 +156,8 @@ impl PeerCall {
 #[derive(Debug, Default)]
 pub struct CallerCheck {
     record: ForceRecord,
+    /// Whether this process has begun an empty cluster, under `--strict-bootstrap`.
+    has_begun_empty: bool,
     /// The calls of members of another cluster with this id.
     series: Mutex<BTreeMap<MemberId, CallSeries>>,
 }
@@ -182,11 +183,16 @@ enum CallersCluster {
 impl CallerCheck {
     /// Creates the check for one start of a member. If this start gives up the old cluster, it ends
     /// the pause of this one.
-    pub fn new(shared: &Shared, record: ForceRecord) -> Self {
+    pub fn new(shared: &Shared, record: ForceRecord, strict_bootstrap: bool) -> Self {
         if record.is_give_up_spent && record.is_all_given_up() {
             shared.resume_cluster();
         }
-        Self { record, series: Mutex::default() }
+        // A member that joins has applied nothing.
+        let has_begun_empty = strict_bootstrap
+            && shared.status.is_blank()
+            && shared.status.applied() > Index(0)
+            && shared.store.read().origin() == Origin::Empty;
+        Self { record, has_begun_empty, series: Mutex::default() }
     }
 
     /// Checks a call. Stops this member or pauses its cluster if the call shows a second cluster.
@@ -206,6 +212,15 @@ impl CallerCheck {
         let is_learner = membership.get(shared.member).is_some_and(|own| own.learner);
         drop(membership);
         let has_other_data = call.mark.differs_from(shared.bootstrap_mark());
+        // The first members of a cluster that has grown ask only each other before they begin.
+        if self.has_begun_empty
+            && is_unknown
+            && call.has_data()
+            && (has_other_data || shared.status.is_blank())
+        {
+            shared.fail_as_empty_cluster(call.from);
+            return Err(Rejection::OtherBootstrap);
+        }
         // A restore is an operator's decision against the cluster from before it.
         let has_replaced_caller =
             || has_other_data && shared.store.read().origin() != Origin::Empty;
@@ -328,7 +343,7 @@ mod tests {
             mark: BootstrapMark::of_newest_boot(4),
             leader_term: Term(5),
             election_millis: 6,
-            last_write: Some(CompactedPoint { index: Index(7), term: Term(8) }),
+            last_write: Some(Position { index: Index(7), term: Term(8) }),
         };
         assert_eq!(PeerCall::from_header(&call.header(), call.cluster), call);
     }
@@ -376,6 +391,29 @@ mod tests {
                 check_call();
             }
             assert_eq!(called.distrust.get().is_some(), is_alive);
+        }
+    }
+
+    /// The first three of five members formed an empty cluster, and served beside the other two.
+    #[test]
+    fn a_member_that_has_begun_empty_ends_at_the_call_of_a_later_member_with_data() {
+        for (strict_bootstrap, has_elected) in [(true, false), (true, true), (false, true)] {
+            let mut cluster = Cluster::new(1, 3);
+            let called = cluster.parts(0).shared().clone();
+            let check = CallerCheck::new(&called, ForceRecord::default(), strict_bootstrap);
+            if has_elected {
+                let leader = cluster.await_leader();
+                cluster.put(leader, "key", "value");
+                cluster.converge();
+            }
+            let first_command = CommandId { origin: MemberId(7), boot: 1, seq: 99 };
+            let later = PeerCall {
+                from: MemberId(7),
+                mark: BootstrapMark::of_first_command(first_command),
+                ..PeerCall::of(&called, called.member)
+            };
+            assert_eq!(check.check(&called, later), Err(Rejection::OtherBootstrap));
+            assert_eq!(called.distrust.get().is_some(), strict_bootstrap);
         }
     }
 

@@ -20,7 +20,7 @@ use std::{
 
 use parking_lot::{Condvar, Mutex};
 
-use node_core::storage::disk::{Disk, DiskFile, OpenMode};
+use node_core::storage::disk::{Disk, DiskFile, FolderTimes, OpenMode};
 
 /// The fault switches. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -254,8 +254,8 @@ impl Disk for FaultDisk {
         self.inner.lock(path)
     }
 
-    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
-        self.inner.birth_time(dir)
+    fn folder_times(&self, dir: &Path) -> io::Result<Option<FolderTimes>> {
+        self.inner.folder_times(dir)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

@@ -11,12 +11,11 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use super::RealDisk;
-use node_core::storage::disk::{Disk, DiskFile, OpenMode};
+use node_core::storage::disk::{Disk, DiskFile, FolderTimes, OpenMode};
 
 /// Unit in which changes are kept, in bytes.
 const BLOCK_BYTES: usize = 4096;
@@ -102,8 +101,8 @@ impl Disk for OverlayDisk {
         Ok(Box::new(file))
     }
 
-    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
-        RealDisk.birth_time(dir)
+    fn folder_times(&self, dir: &Path) -> io::Result<Option<FolderTimes>> {
+        RealDisk.folder_times(dir)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

@@ -27,14 +27,13 @@ use std::{
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
 use super::real::RealDisk;
-use node_core::storage::disk::{Disk, DiskFile, OpenMode};
+use node_core::storage::disk::{Disk, DiskFile, FolderTimes, OpenMode};
 use node_core::storage::memory::{ContentChange, Reached, SECTOR_BYTES, apply_surviving_changes};
 
 /// File with the changes that were unsynced when the process crashed.
@@ -333,8 +332,8 @@ impl Disk for PowerDisk {
         RealDisk.lock(path)
     }
 
-    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
-        RealDisk.birth_time(dir)
+    fn folder_times(&self, dir: &Path) -> io::Result<Option<FolderTimes>> {
+        RealDisk.folder_times(dir)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use node_core::storage::disk::{Disk, DiskFile, OpenMode};
+use node_core::storage::disk::{Disk, DiskFile, FolderTimes, OpenMode};
 use node_restore::files::RealFiles;
 use node_restore::inherit_owner;
 
@@ -93,19 +93,28 @@ impl Disk for RealDisk {
 
     /// The standard library does not ask for the birth time if it is built with musl.
     #[cfg(target_os = "linux")]
-    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
-        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+    fn folder_times(&self, dir: &Path) -> io::Result<Option<FolderTimes>> {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, StatxTimestamp, statx};
+        let wanted = StatxFlags::BTIME | StatxFlags::MTIME;
+        let time = |at: StatxTimestamp| Duration::new(at.tv_sec.cast_unsigned(), at.tv_nsec);
         // An old kernel or a container's filter refuses the call.
-        let found = statx(CWD, dir, AtFlags::empty(), StatxFlags::BTIME).ok();
-        let found = found.filter(|found| found.stx_mask & StatxFlags::BTIME.bits() != 0);
-        let time = found.map(|found| found.stx_btime);
-        Ok(time.map(|time| Duration::new(time.tv_sec.cast_unsigned(), time.tv_nsec)))
+        let found = statx(CWD, dir, AtFlags::empty(), wanted).ok();
+        let found =
+            found.filter(|found| StatxFlags::from_bits_retain(found.stx_mask).contains(wanted));
+        Ok(found.map(|found| FolderTimes {
+            born_at: time(found.stx_btime),
+            modified_at: time(found.stx_mtime),
+        }))
     }
 
     #[cfg(not(target_os = "linux"))]
-    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>> {
-        let time = fs::metadata(dir)?.created().ok();
-        Ok(time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok()))
+    fn folder_times(&self, dir: &Path) -> io::Result<Option<FolderTimes>> {
+        let metadata = fs::metadata(dir)?;
+        let time = |at: io::Result<std::time::SystemTime>| -> Option<Duration> {
+            at.ok()?.duration_since(std::time::UNIX_EPOCH).ok()
+        };
+        let times = time(metadata.created()).zip(time(metadata.modified()));
+        Ok(times.map(|(born_at, modified_at)| FolderTimes { born_at, modified_at }))
     }
 }
 

@@ -36,6 +36,8 @@ async fn a_cluster_on_three_new_disks_starts_without_help() {
     let (urls, root) = (Urls::of(3), tempfile::tempdir().expect("a directory"));
     let (members, dirs) = start_three(&urls, root.path()).await;
     drop(members);
+    // As a version before 0.4.0 leaves its directory.
+    succeed(Command::new("find").arg(&dirs[0]).args(["-name", "log-folder-*", "-delete"]));
     for member in [0, 1, 2].map(|n| urls.start(n, &copy(&dirs[n]))).iter() {
         member.wait_for_log("the data directory is a copy").await;
         assert_eq!(member.read("owner").await, b"alice");

@@ -70,7 +70,7 @@ impl World {
         let MemberSettings { planted, check_quorum, .. } = self.common.settings;
         let settings = MemberSettings { planted, check_quorum, ..config.member_settings() };
         let mut running = self.common.start(opened, clock.clone(), &settings)?;
-        running.callers = CallerCheck::new(running.shared(), force_record);
+        running.callers = CallerCheck::new(running.shared(), force_record, config.strict_bootstrap);
         running.subscription = Some(running.shared().telemetry.subscribe());
         running.service =
             Some(Box::new(Service::start(&running.member, config, files, self.now())));

@@ -55,7 +55,7 @@ impl World {
         let remembers = |other: usize| {
             let peer = self.reach(member_index, other);
             other != member_index
-                && peer.is_ok_and(|peer| peer.shared().acknowledged.by(*id) > saved.last)
+                && peer.is_ok_and(|peer| peer.shared().acknowledged.by(*id).index > saved.last)
         };
         if !(0..self.members.len()).any(remembers) {
             return self.put_back(member_index).map(|_| false);

@@ -34,11 +34,15 @@ use std::collections::BTreeMap;
 
 use node_protocol::telemetry::{Progress, ProgressState};
 use node_protocol::{Index, MemberId, Role, Status, Term, TraceEvent};
-use raft::eraftpb::{ConfChangeV2, ConfState, Entry, EntryType, Message, MessageType};
+use raft::eraftpb::{
+    ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, EntryType, Message,
+    MessageType,
+};
 use raft::{Config, ProgressState as RaftProgress, RawNode, SnapshotStatus, StateRole};
 
 use super::log::Log;
 use super::trace::{self, ElectionState};
+use crate::acknowledged::Position;
 use copies::Ballot;
 use healers::Healer;
 use healing::HealingId;
@@ -375,10 +379,17 @@ impl Driver {
         self.raw.raft.has_pending_conf()
     }
 
-    /// Whether the log has a configuration change that is not applied. Unlike
+    /// Whether the log has a change of the voters that is not applied. Unlike
     /// [`Self::has_pending_change`], this does not suspect all entries of a new leader.
     pub fn has_unapplied_change(&self) -> bool {
-        self.unapplied().any(|entry| entry.get_entry_type() != EntryType::EntryNormal)
+        let voters = self.conf_state().voters;
+        // An entry that only changes URLs adds a member that is there already.
+        let changes_voters = |single: &ConfChangeSingle| {
+            (single.get_change_type() == ConfChangeType::AddNode)
+                != voters.contains(&single.node_id)
+        };
+        let mut changes = self.unapplied().filter_map(|entry| conf_change(entry).ok().flatten());
+        changes.any(|change| change.get_changes().iter().any(changes_voters))
     }
 
     /// Starts a ReadIndex request. `context` must never have been used before.
@@ -541,6 +552,11 @@ impl Driver {
     /// Last entry of the log, durable or not.
     pub fn last(&self) -> Index {
         Index(self.raw.raft.raft_log.last_index())
+    }
+
+    /// The same with its term.
+    pub fn last_position(&self) -> Position {
+        Position { term: Term(self.raw.raft.raft_log.last_term()), index: self.last() }
     }
 
     /// Entries of the log that are not applied yet.

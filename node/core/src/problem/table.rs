@@ -237,7 +237,7 @@ problems! {
     }
     TwoClusters: StayDown, see TWO_CLUSTERS {
         says: ["there are two clusters with one id"],
-        cause: "The only voter has a new or an old disk, and its cluster has grown since. Or it was \
+        cause: "A first member has an empty or an old disk, and its cluster has grown since. Or it was \
             forced, and its old cluster has a new member.",
         next: "Both can have acknowledged writes, so save a snapshot of each before you stop one.",
     }

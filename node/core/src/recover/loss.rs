@@ -45,7 +45,6 @@ pub(super) fn take_acceptance(marks: &Marks) -> Result<bool, WalError> {
     if !marks.has(Mark::Accepted).map_err(marks.error("look for", Mark::Accepted))? {
         return Ok(false);
     }
-    marks.record_log_folder().map_err(marks.error("write beside", Mark::Accepted))?;
     for mark in [Mark::Copied, Mark::WentBack, Mark::Accepted] {
         marks.clear(mark).map_err(marks.error("remove", mark))?;
     }
@@ -62,10 +61,9 @@ pub(super) fn find(
     is_only_voter: bool,
 ) -> Result<Option<WentBack>, WalError> {
     let has = |mark| marks.has(mark).map_err(marks.error("look for", mark));
-    if !is_only_voter && marks.is_copy().map_err(marks.error("look for", Mark::Copied))? {
-        marks.set(Mark::Copied, "").map_err(marks.error("write", Mark::Copied))?;
+    if is_only_voter {
+        marks.clear(Mark::Copied).map_err(marks.error("remove", Mark::Copied))?;
     }
-    marks.record_log_folder().map_err(marks.error("write beside", Mark::Copied))?;
     if wal.is_behind(applied) && !has(Mark::Installing)? {
         let evidence = WentBack::StateAheadOfLog(applied.index);
         let written = marks.set(Mark::WentBack, &evidence.to_string());

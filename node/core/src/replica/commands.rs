@@ -8,7 +8,7 @@ use node_protocol::MemberId;
 use node_text::with_causes;
 use raft::eraftpb::EntryType;
 
-use super::{PROPOSAL_BYTES, Replica, planted};
+use super::{PROPOSAL_BYTES, Replica, pause, planted};
 use crate::cluster::{ChangeError, MemberChange};
 use crate::consensus::pending::Answer;
 use crate::kv::{Command, CommandId, Op, check_op};
@@ -111,7 +111,11 @@ impl Replica {
         if self.to_propose.is_empty() || (self.driver.is_leader() && self.collects_commands()) {
             return;
         }
-        let to_propose = std::mem::take(&mut self.to_propose);
+        let mut to_propose = std::mem::take(&mut self.to_propose);
+        if self.shared.status.is_cluster_paused() {
+            // Their members had not applied the alarm yet.
+            to_propose.retain(|forwarded| !pause::is_write(&forwarded.command));
+        }
         if !self.driver.is_leader() {
             // The senders do not know yet that this member is not the leader. When they learn it,
             // they send the commands again.

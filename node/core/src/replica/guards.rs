@@ -20,7 +20,7 @@ use node_protocol::{Index, MemberId, Term};
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::{Replica, planted};
-use crate::acknowledged::ShortId;
+use crate::acknowledged::{Position, ShortId};
 use crate::consensus::Log;
 use crate::kv::{BootstrapMark, Origin};
 use crate::packet::Packet;
@@ -51,7 +51,7 @@ pub(super) struct Guards {
     /// did not show it.
     own_term: (Term, Index),
     /// The member of which this leader's heartbeats tell at present, and its acknowledged entry.
-    announced: Option<(ShortId, Index)>,
+    announced: Option<(ShortId, Position)>,
 }
 
 /// The member that a message shows to be at fault.
@@ -102,11 +102,12 @@ impl Replica {
                 message.reject_hint = first_index.0;
                 message.log_term = log.term_at(Index(message.commit)).map_or(0, |term| term.0);
                 // A release uses the first field for the id of the healing.
-                if let (0, Some((member, index))) =
+                if let (0, Some((member, entry))) =
                     (message.request_snapshot, self.guards.announced)
+                    && entry.term == own_term
                 {
                     message.request_snapshot = member.0;
-                    message.commit_term = index.0;
+                    message.commit_term = entry.index.0;
                 }
             } else if is_vote_response(message) && log.last() == Index(0) {
                 message.reject_hint = HAS_NO_DATA;
@@ -115,16 +116,22 @@ impl Replica {
     }
 
     /// Lets a leader remember how far the voters have acknowledged the committed log. Its heartbeats
-    /// tell of another voter in each interval.
+    /// tell of another voter in each interval. They have no field for a term, so only the entries of
+    /// its own term count.
     pub(super) fn remember_acknowledged(&mut self) {
         let voters = self.driver.conf_state().voters;
+        let term = self.driver.state().term;
         let turn = self.ticks / u64::from(self.settings.heartbeat_ticks.max(1));
-        for (position, voter) in (0..).zip(voters.iter().copied().map(MemberId)) {
+        for (number, voter) in (0..).zip(voters.iter().copied().map(MemberId)) {
             let matched = self.driver.match_index(voter).unwrap_or_default();
             let index = matched.min(self.driver.commit());
-            self.shared.acknowledged.record(voter.into(), index);
-            if position == turn % voters.len() as u64 {
-                self.guards.announced = Some((voter.into(), index));
+            if self.driver.log().term_at(index) != Some(term) {
+                continue;
+            }
+            let entry = Position { term, index };
+            self.shared.acknowledged.record(voter.into(), entry);
+            if number == turn % voters.len() as u64 {
+                self.guards.announced = Some((voter.into(), entry));
             }
         }
     }
@@ -249,7 +256,9 @@ impl Replica {
         }
         if heartbeat.commit_term != 0 {
             let member = ShortId(heartbeat.request_snapshot);
-            self.shared.acknowledged.record(member, Index(heartbeat.commit_term));
+            let entry =
+                Position { term: Term(heartbeat.term), index: Index(heartbeat.commit_term) };
+            self.shared.acknowledged.record(member, entry);
         }
         if self.driver.lacks_release(heartbeat) {
             return Some(Finding::OwnLoss(WentBack::NotReleased));

@@ -5,9 +5,10 @@
 //! [`Mark::WentBack`](crate::storage::Mark::WentBack) is durable before this response is sent. It is removed after the entries and the
 //! vote are durable.
 
-use node_protocol::{Index, MemberId};
+use node_protocol::MemberId;
 
 use super::{Replica, planted};
+use crate::acknowledged::Position;
 use crate::log_writer::MarkChange;
 use crate::recover::WentBack;
 use crate::warning;
@@ -31,9 +32,9 @@ impl Replica {
     }
 
     /// Begins to heal if the log lacks an entry that `peer` remembers as acknowledged.
-    pub(super) fn compare_memory(&mut self, peer: MemberId, acknowledged: Index) {
-        let evidence = WentBack::Remembered { peer, acknowledged };
-        if acknowledged > self.driver.last()
+    pub(super) fn compare_memory(&mut self, peer: MemberId, acknowledged: Position) {
+        let evidence = WentBack::Remembered { peer, acknowledged: acknowledged.index };
+        if acknowledged > self.driver.last_position()
             && !self.is_accepted
             && !planted::ignores_loss(self, evidence)
         {

@@ -4,15 +4,17 @@
 //! alarm `TWO_CLUSTERS`. So it holds for all members, survives restarts, and ends with one command.
 //! A paused cluster keeps its leader and its data, but commits no write: no lease expires either.
 
+use bytes::Bytes;
 use etcd_api::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use node_protocol::{Index, MemberId};
 use raft::eraftpb::{Entry, EntryType};
 use tokio::sync::oneshot::{Receiver, error::TryRecvError};
 
 use super::Replica;
+use crate::acknowledged::Position;
+use crate::consensus::Log;
 use crate::consensus::pending::{Outcome, PendingCommand};
 use crate::kv::{Command, Op};
-use crate::storage::CompactedPoint;
 use crate::warning;
 
 /// The state of the pause at one member.
@@ -24,6 +26,8 @@ pub(super) struct Pause {
     was_paused: bool,
     /// Last entry that the search for the last write has examined.
     searched: Index,
+    /// The last write up to there.
+    last_write: Option<Position>,
 }
 
 impl Replica {
@@ -62,21 +66,30 @@ impl Replica {
         self.find_last_write();
     }
 
-    /// Searches the newly committed entries, from the end. A compacted entry counts as a write.
+    /// Publishes the last committed write. A member without a leader may not know of a commit, so all
+    /// entries of its log count.
     pub(super) fn find_last_write(&mut self) {
         let log = self.driver.log();
         let commit = self.driver.commit().min(log.last());
         let searched = std::mem::replace(&mut self.pause.searched, commit);
-        let mut newest_first = (searched.0 + 1..=commit.0).rev().map(Index);
-        if let Some(index) = newest_first.find(|index| log.entry(*index).is_none_or(is_write))
-            && let Some(term) = log.term_at(index)
-        {
-            *self.shared.last_write.lock() = CompactedPoint { index, term };
+        self.pause.last_write = last_write_in(log, searched, commit).or(self.pause.last_write);
+        let end = if self.leader().is_some() { commit } else { log.last() };
+        if let Some(last_write) = last_write_in(log, commit, end).or(self.pause.last_write) {
+            *self.shared.last_write.lock() = last_write;
         }
     }
 }
 
-fn is_write(entry: &Entry) -> bool {
-    entry.get_entry_type() == EntryType::EntryNormal
-        && Command::decode(&entry.data).is_ok_and(|command| command.op.is_write())
+/// Returns the last write after one entry, up to another. A compacted entry counts as a write.
+fn last_write_in(log: &Log, after: Index, up_to: Index) -> Option<Position> {
+    let has_write =
+        |entry: &Entry| entry.get_entry_type() == EntryType::EntryNormal && is_write(&entry.data);
+    let mut newest_first = (after.0 + 1..=up_to.0).rev().map(Index);
+    let index = newest_first.find(|index| log.entry(*index).is_none_or(has_write))?;
+    Some(Position { index, term: log.term_at(index)? })
+}
+
+/// Whether an encoded command is a [write](Op::is_write).
+pub(super) fn is_write(command: &Bytes) -> bool {
+    Command::decode(command).is_ok_and(|command| command.op.is_write())
 }

@@ -82,6 +82,12 @@ impl DataDirectory {
         Self::member_dir_of(data_dir).join(WAL_DIR)
     }
 
+    /// The data directory itself.
+    #[must_use]
+    pub fn data_dir(&self) -> &Path {
+        self.member.parent().expect("`lock` has joined a name to it")
+    }
+
     /// Directory of the state's database.
     #[must_use]
     pub fn member_dir(&self) -> &Path {

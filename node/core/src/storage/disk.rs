@@ -48,9 +48,17 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Whether the file exists.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
-    /// Returns the time since 1970 at which a directory was created; `None` if the file system does
-    /// not keep it.
-    fn birth_time(&self, dir: &Path) -> io::Result<Option<Duration>>;
+    /// Returns the times of a directory; `None` if the file system keeps no birth time.
+    fn folder_times(&self, dir: &Path) -> io::Result<Option<FolderTimes>>;
+}
+
+/// Two times of a directory, since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FolderTimes {
+    /// Its creation. No program can set this time.
+    pub born_at: Duration,
+    /// The last change of its names. `cp -a` and `tar` take this time from the original.
+    pub modified_at: Duration,
 }
 
 /// How to open a file.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::directory::DataDirectory;
-use super::disk::{Disk, OpenMode};
+use super::disk::{Disk, FolderTimes, OpenMode};
 use super::wal::WalError;
 
 /// Beginning of the name of an empty file. The rest is the birth time of the log's folder.
@@ -98,28 +98,29 @@ impl Marks {
         self.disk.sync_dir(&self.dir)
     }
 
-    /// Whether the log is in another folder than at the last start. No tool that copies files keeps
-    /// the birth time of a folder. Without birth times, no directory counts as a copy.
-    pub fn is_copy(&self) -> io::Result<bool> {
-        let Some(present) = self.name_of_log_folder()? else { return Ok(false) };
-        Ok(self.recorded_log_folders()?.iter().any(|name| *name != present))
-    }
-
-    /// Records the present folder of the log. This need not be durable: a record that is lost makes
-    /// the next start repeat the work of this one.
-    pub(crate) fn record_log_folder(&self) -> io::Result<()> {
-        let Some(present) = self.name_of_log_folder()? else { return Ok(()) };
-        let recorded = self.recorded_log_folders()?;
-        if !recorded.contains(&present) {
-            self.disk.open(&self.dir.join(&present), OpenMode::New)?;
+    /// Sets [`Mark::Copied`] if the log is in another folder than at the last start, and records the
+    /// present one. An acceptance was given for the other folder, so it ends. Returns whether the mark
+    /// is set.
+    ///
+    /// Without birth times, no directory counts as a copy. The record need not be durable: if it is
+    /// lost, the next start repeats this work.
+    pub fn examine_log_folder(&self) -> io::Result<bool> {
+        let wal_dir = DataDirectory::wal_dir_of(self.data_dir());
+        if let Some(FolderTimes { born_at, modified_at }) = self.disk.folder_times(&wal_dir)? {
+            let present = format!("{LOG_FOLDER_PREFIX}{}", born_at.as_nanos());
+            let recorded = self.recorded_log_folders()?;
+            let outdated: Vec<_> = recorded.iter().filter(|name| **name != present).collect();
+            // Versions before 0.4.0 record nothing. Only a copy is modified before its birth.
+            if !outdated.is_empty() || recorded.is_empty() && modified_at < born_at {
+                self.clear(Mark::Accepted)?;
+                self.set(Mark::Copied, "")?;
+            }
+            if !recorded.contains(&present) {
+                self.disk.open(&self.dir.join(&present), OpenMode::New)?;
+            }
+            outdated.iter().try_for_each(|name| self.disk.remove(&self.dir.join(name)))?;
         }
-        let mut outdated = recorded.iter().filter(|name| **name != present);
-        outdated.try_for_each(|name| self.disk.remove(&self.dir.join(name)))
-    }
-
-    fn name_of_log_folder(&self) -> io::Result<Option<String>> {
-        let born_at = self.disk.birth_time(&DataDirectory::wal_dir_of(self.data_dir()))?;
-        Ok(born_at.map(|born_at| format!("{LOG_FOLDER_PREFIX}{}", born_at.as_nanos())))
+        self.has(Mark::Copied)
     }
 
     fn recorded_log_folders(&self) -> io::Result<Vec<String>> {

@@ -27,7 +27,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::disk::{Disk, DiskFile, OpenMode};
+use super::disk::{Disk, DiskFile, FolderTimes, OpenMode};
 
 /// Smallest unit that a disk writes as a whole, in bytes.
 pub const SECTOR_BYTES: u64 = 512;
@@ -480,8 +480,9 @@ impl Disk for MemoryDisk {
         Ok(self.state.lock().names.contains_key(path))
     }
 
-    fn birth_time(&self, _: &Path) -> io::Result<Option<Duration>> {
-        Ok(Some(self.state.lock().born_at))
+    fn folder_times(&self, _: &Path) -> io::Result<Option<FolderTimes>> {
+        let born_at = self.state.lock().born_at;
+        Ok(Some(FolderTimes { born_at, modified_at: born_at }))
     }
 }
 

@@ -5,8 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use node_cluster::Cluster;
+use node_core::acknowledged::Position;
+use node_core::inbox::Input;
 use node_core::storage::MemoryDisk;
-use node_protocol::Index;
+use node_protocol::{Index, Term};
 
 const MARK: &str = "/m/member/went-back";
 
@@ -271,6 +273,31 @@ fn every_member_remembers_what_the_others_have_acknowledged() {
     cluster.run_millis(1_000);
     for (member, peer) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
         let remembered = cluster.parts(member).shared().acknowledged.by(cluster.id(peer));
-        assert_eq!(remembered, cluster.last_index(leader), "{member} of {peer}");
+        assert_eq!(remembered.index, cluster.last_index(leader), "{member} of {peer}");
+    }
+}
+
+/// The mark of the acceptance was copied with the files, and switched all doubts off again.
+#[test]
+fn an_acceptance_ends_when_the_directory_is_copied_before_its_start() {
+    let (mut cluster, _, [copied, _]) = copy_beside_a_member_that_is_behind();
+    let disk = cluster.copy_disk(copied);
+    disk.put(Path::new("/m/member/accepted"), Vec::new());
+    cluster.restart_on(copied, disk.copy_of_files(Duration::from_secs(2)));
+    assert!(cluster.is_healing(copied));
+}
+
+/// Only the indexes were compared, and the old log had a long end that was never committed.
+#[test]
+fn a_longer_log_of_an_earlier_term_is_older_than_a_remembered_entry() {
+    let (mut cluster, leader, _) = cluster_with_old_copies(3, 10_000);
+    let Position { term, index } = cluster.parts(leader).replica.driver().last_position();
+    let (follower, peer) = ((leader + 1) % 3, cluster.id(leader));
+    let later_term = Position { term: Term(term.0 + 1), index: Index(index.0 - 5) };
+    for (acknowledged, heals) in [(Position { term, index }, false), (later_term, true)] {
+        let inbox = &cluster.parts(follower).shared().inbox;
+        inbox.send(Input::Remembered { peer, acknowledged }).expect("the queue has room");
+        cluster.run_until(50, |cluster| cluster.is_healing(follower));
+        assert_eq!(cluster.is_healing(follower), heals);
     }
 }

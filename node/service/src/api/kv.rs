@@ -49,8 +49,7 @@ impl Kv for ApiState {
         // too. It is always false in `raft-node`.
         if !request.serializable || planted::serializable_reads_need_leader(self.shared().planted) {
             self.refuse_learner()?;
-            self.refuse_while_in_doubt()?;
-            self.read_barrier().await?;
+            self.barrier_for_keys().await?;
         }
         let read = self.read_in_steps(&from, |store, access| {
             access.keys(Right::Read, &request.key, &request.range_end)?;
@@ -106,6 +105,13 @@ impl Kv for ApiState {
 }
 
 impl ApiState {
+    /// Waits until a read of keys is linearizable. The wait can bring the alarm of a pause.
+    async fn barrier_for_keys(&self) -> Result<(), ClientError> {
+        self.refuse_while_in_doubt()?;
+        self.read_barrier().await?;
+        self.refuse_while_in_doubt()
+    }
+
     /// Refuses a linearizable read of keys in a paused cluster, and at a healing member. The answer of
     /// that member would be right, but `etcdctl endpoint health` takes it as proof that the member
     /// counts for a quorum.
@@ -130,8 +136,7 @@ impl ApiState {
             (expect_answer!(answer, Txn), reservation)
         } else {
             if !kv::txn_is_serializable(&request) {
-                self.refuse_while_in_doubt()?;
-                self.read_barrier().await?;
+                self.barrier_for_keys().await?;
             }
             self.check_txn_cost(from, &request).await?;
             let read = self.read_in_steps(from, |store, access| {

@@ -11,7 +11,6 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use rustix::process::Signal;
 use testkit::{Process, eventually};
 
-use crate::member::change_members;
 use crate::tools::succeed;
 use site::{Engine, Site};
 
@@ -112,7 +111,7 @@ async fn keep_the_flag(mut site: Site) -> &'static str {
         site.member(0).read("probe").await;
         let mut cluster = ClusterClient::new(site.member(0).channel().await);
         let request = MemberAddRequest { peer_urls: vec![site.peer_url(new)], is_learner: false };
-        change_members(async || cluster.member_add(request.clone()).await).await;
+        eventually("a new member", async || cluster.member_add(request.clone()).await).await;
         site.start(new, list, EXISTING);
         site.member(new).read("probe").await;
     }

@@ -16,7 +16,7 @@
 //!
 //! That holds only if the candidate knows all members that can have committed entries:
 //!
-//! - Its log has no change of the members that is not applied. Such a change can be committed
+//! - Its log has no change of the voters that is not applied. Such a change can be committed
 //!   already, and the new voters can have gone on.
 //! - A copy's vote counts only if it knows the same voters. An older copy can have formed a quorum
 //!   with a member that was removed since. Its vote still shows that it has answered.

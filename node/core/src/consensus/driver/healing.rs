@@ -40,8 +40,8 @@
 //! **Why there is a receipt.** A second rollback can remove the member's mark, and the leader has
 //! forgotten the progress that would show the loss. So the leader counts no unsealed response before
 //! the receipt, and answers each with a heartbeat that asks for it. A member that does not remember
-//! this release heals again, also if an operator has deleted its mark. That stops no cluster: a leader
-//! that has no quorum without the member steps down, and forgets its healers. The receipt is the
+//! this release heals again, also if an operator has deleted its mark. A leader that has no quorum
+//! without the member steps down, and forgets its healers. The receipt is the
 //! echo of the heartbeat's context, so a member of a released version, which cannot heal, gives it.
 //!
 //! Sources: the id and the first and third rule follow the recovery in Liskov and Cowling,
@@ -61,6 +61,8 @@
 //!   has committed nothing since the last change of the voters. They wait for an operator too.
 //! - A disk from before `--force-new-cluster`. It belongs to the old cluster, which has the same id,
 //!   and heals into that one if it runs.
+//! - A member restarts between its release and its receipt. It then counts as one that went back,
+//!   so two voters wait for an operator.
 //! - A vote request from before the loss that is delivered only after the release.
 //! - A leader of a released version ignores sealed responses, so the member waits for another one.
 
