@@ -44,4 +44,6 @@ pub use dispatch::Dispatch;
 pub use listener::serve;
 
 #[cfg(test)]
+mod telemetry_tests;
+#[cfg(test)]
 mod tests;

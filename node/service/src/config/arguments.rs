@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use super::flags::{ServedFlags, ValueKind};
 use super::ignored::can_restrict;
-use super::selection::{ONCE_IGNORED, Origin, Setting};
+use super::selection::ONCE_IGNORED;
+use super::setting::{Origin, Setting};
 use super::values::{is_off, split_once};
 use super::{ConfigError, etcd_flags};
 

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 
 use super::etcd_flags;
 use super::flags::ServedFlags;
-use super::selection::{Origin, Setting};
+use super::setting::{Origin, Setting};
 
 /// Variables that begin with `ETCD_` but set no flag. Many images name their release in
 /// `ETCD_VERSION`.

@@ -7,7 +7,8 @@
 //! Source: etcd-io/etcd `server/embed/config.go` (`configYAML`).
 
 use super::flags::{ServedFlags, ValueKind};
-use super::selection::{self, Origin, Setting};
+use super::selection;
+use super::setting::{Origin, Setting};
 use super::values::is_off;
 use super::{Config, ConfigError, IgnoredSettings, etcd_flags};
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 
-use super::selection::Setting;
+use super::setting::Setting;
 use super::values::{is_off, parse_list};
 use super::{Config, ConfigError, PortSecurity};
 

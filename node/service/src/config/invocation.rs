@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use super::arguments::{self, Parsed};
 use super::flags::{self, ServedFlags};
-use super::selection::{self, Setting};
+use super::selection;
+use super::setting::Setting;
 use super::values::parse_path;
 use super::{Config, ConfigError, IgnoredSettings, environment};
 use node_core::version::{ETCD_VERSION, OWN_VERSION};

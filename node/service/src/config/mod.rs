@@ -29,6 +29,7 @@ mod logging;
 mod selection;
 #[cfg(test)]
 mod selection_tests;
+mod setting;
 #[cfg(test)]
 mod tests;
 mod tls;

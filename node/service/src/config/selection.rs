@@ -5,10 +5,10 @@
 //! and a feature gate with the same effect, count as that flag.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 
 use super::etcd_flags::{self, Treatment};
 use super::flags::ServedFlags;
+use super::setting::{Origin, Setting};
 use super::values::{is_off, parse_list};
 use super::{Config, ConfigError, IgnoredSettings};
 
@@ -26,31 +26,6 @@ pub(super) const ONCE_IGNORED: &[&str] = &[
     "max-learners",
     "metrics",
 ];
-
-/// Where a setting was given.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
-    Flag,
-    Variable,
-    File,
-}
-
-/// One given value of a flag.
-#[derive(Clone, Debug)]
-pub(super) struct Setting {
-    /// Main name of the flag.
-    pub(super) name: String,
-    pub(super) value: OsString,
-    pub(super) origin: Origin,
-    /// The setting as the operator wrote it, for messages: `--name`, `ETCD_NAME`.
-    pub(super) label: String,
-}
-
-impl Setting {
-    pub(super) fn new(name: &str, value: OsString, origin: Origin, label: String) -> Self {
-        Self { name: etcd_flags::main_name(name).to_owned(), value, origin, label }
-    }
-}
 
 /// Builds the configuration. In `settings`, variables must come before flags.
 pub(super) fn configuration(
