@@ -12,6 +12,9 @@ use super::retry::MemberError;
 /// Revision of a cluster to which no key was ever written.
 pub(super) const EMPTY_REVISION: i64 = 1;
 
+/// A rise of the revision between two backups that writes do not explain.
+const RAISE: i64 = 1_000_000_000;
+
 /// Advice for a cluster that does not continue the backups.
 const NEW_CLUSTER_ADVICE: &str = "Check --endpoints. If the cluster has lost its data, restore a \
     backup. If you have restored or replaced it on purpose, run this command once with --once \
@@ -57,6 +60,8 @@ pub(super) enum Doubt {
     OtherCluster { last: BackupName, expected: u64, found: u64 },
     /// The cluster has or had a lower revision than the last backup.
     WentBack { last: BackupName, revision: i64 },
+    /// A recovery has raised the revision since the last backup, and so hides whether it went back.
+    Raised { last: BackupName, revision: i64 },
 }
 
 impl Position {
@@ -71,6 +76,9 @@ impl Position {
             // newest rows, and so lower the revision of a file.
             if went_back || revision < saved {
                 return Err(Doubt::WentBack { last, revision });
+            }
+            if revision.saturating_sub(saved) >= RAISE {
+                return Err(Doubt::Raised { last, revision });
             }
         }
         if revision <= EMPTY_REVISION { Err(Doubt::Empty) } else { Ok(()) }
@@ -125,6 +133,11 @@ impl fmt::Display for Doubt {
                 "the cluster's revision went back after the backup {last}, and is {revision} now. \
                  {NEW_CLUSTER_ADVICE}"
             ),
+            Self::Raised { last, revision } => write!(
+                f,
+                "a recovery has raised the revision to {revision}, so the cluster can lack writes of \
+                 the backup {last}. {NEW_CLUSTER_ADVICE}"
+            ),
         }
     }
 }
@@ -148,6 +161,7 @@ mod tests {
             (1, last(None, false), went_back(1)),
             (21, last(Some(7), true), went_back(21)),
             (21, last(Some(8), false), other_cluster),
+            (1 << 44, last(Some(7), false), Err(Doubt::Raised { last: name, revision: 1 << 44 })),
         ] {
             assert_eq!(Position { cluster: 7, revision }.check(last), expected, "{last:?}");
         }

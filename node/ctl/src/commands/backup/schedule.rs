@@ -288,9 +288,11 @@ impl Schedule<'_> {
                 self.directory.record_went_back(last);
             }
             match checked {
-                Err(Doubt::WentBack { last, .. } | Doubt::OtherCluster { last, .. })
-                    if self.args.continuous && position.check(None).is_ok() =>
-                {
+                Err(
+                    Doubt::WentBack { last, .. }
+                    | Doubt::Raised { last, .. }
+                    | Doubt::OtherCluster { last, .. },
+                ) if self.args.continuous && position.check(None).is_ok() => {
                     self.protect_old_cluster(last);
                 }
                 checked => checked.map_err(SaveError::Doubt)?,
