@@ -109,9 +109,10 @@ impl RecordedRun {
     /// [fresh one](Revision::fresh), leaves the skipped ones out.
     fn note_revision(&mut self, revision: i64, source: Source) {
         let known = self.lower_bound.revision;
-        let fresh = revision - revision % Revision::FRESH_STEP;
-        let is_raise = fresh >= LOWEST_FRESH_REVISION && fresh - Revision::FRESH_STEP > known;
-        if is_raise && self.left_out.last().is_none_or(|skipped| skipped.end <= known + 1) {
+        if let Some(Revision(fresh @ LOWEST_FRESH_REVISION..)) =
+            Revision(revision).raised_since(Revision(known))
+            && self.left_out.last().is_none_or(|skipped| skipped.end <= known + 1)
+        {
             self.left_out.push(known + 1..fresh + 1);
             let has_ended = |operation: &&Operation| operation.returned.is_some();
             self.has_unknown_write_before_raise |=
