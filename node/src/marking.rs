@@ -21,7 +21,8 @@ enum Command {
     /// Say that the disk of a member was rolled back to an image.
     ///
     /// From its next start the member counts for no quorum, until it has caught up with a leader. A
-    /// member notices a copy of its files by itself, but an image only while a peer remembers more.
+    /// member notices most copies by itself. It notices an image, an emptied and refilled folder, or
+    /// the original of a copy only while a peer remembers more.
     WentBack(Directory),
     /// Let a member that waits to heal use its data directory as it is.
     ///

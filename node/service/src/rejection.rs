@@ -263,7 +263,11 @@ impl CallerCheck {
         }
         let writes = NewWrites::of(shared, removed, call.last_write);
         let cluster = self.observe(shared, call);
-        if call.has_data() && cluster == CallersCluster::Alive && writes.pauses_survivor()
+        // Each write that the survivor takes meanwhile would pause the old cluster too.
+        let is_known_ahead = call.leader_term > Term(0) && writes.at_caller == Some(true);
+        let is_alive = call.has_data() && cluster == CallersCluster::Alive;
+        if is_known_ahead
+            || is_alive && writes.pauses_survivor()
             || planted::pauses_for_any_caller(shared)
         {
             let caller = format!("{} {}", call.from, removed.description);

@@ -19,7 +19,7 @@ use etcd_api::etcdserverpb::{
     watch_request::RequestUnion,
 };
 use etcd_api::health::{HealthCheckRequest, health_client::HealthClient};
-use node_protocol::{ClusterId, Index, MemberId, Revision, Role, Status as MemberStatus, Term};
+use node_protocol::{ClusterId, Index, MemberId, Revision, Term};
 use raft::eraftpb::Message;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -194,35 +194,6 @@ impl TestServer {
             .expect("text");
         let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
         (head.to_owned(), body.to_owned())
-    }
-}
-
-fn leader_status() -> MemberStatus {
-    MemberStatus {
-        at_micros: 0,
-        role: Role::Leader,
-        term: Term(2),
-        vote: None,
-        leader: Some(MEMBER),
-        first: Index(1),
-        last: Index(5),
-        persisted: Index(5),
-        commit: Index(5),
-        applied: Index(5),
-        terms: Vec::new(),
-        revision: Revision(1),
-        tick_micros: 10_000,
-        election_elapsed_ticks: 0,
-        election_timeout_ticks: 100,
-        promotable: true,
-        voters: vec![MEMBER],
-        learners: Vec::new(),
-        progress: Vec::new(),
-        waiting_proposals: 0,
-        waiting_reads: 0,
-        leases: 0,
-        fsync_last_micros: 0,
-        state_bytes: 0,
     }
 }
 

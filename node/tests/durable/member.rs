@@ -236,8 +236,7 @@ impl Member {
         cache_bytes: usize,
     ) -> Result<Self, Failure> {
         let opened = recover::open(disk, &directory(disk)?, boot, options(cache_bytes))?;
-        let OpenedFiles { metadata: _, wal, log, state, recovered, is_new_cluster: _, went_back } =
-            opened;
+        let OpenedFiles { wal, log, state, recovered, went_back, .. } = opened;
         let flushed = recovered.applied.0;
         let hard_state = log.hard_state;
         let store = recovered.store;

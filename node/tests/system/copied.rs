@@ -63,6 +63,20 @@ async fn a_copy_waits_for_a_lost_voter_until_the_operator_accepts_it() {
     assert_eq!(waiting.read("owner").await, b"alice");
 }
 
+/// The folder stayed the same, so the member noticed nothing, and elected one that was behind.
+#[tokio::test]
+async fn old_files_that_are_copied_over_the_directory_are_noticed() {
+    let (urls, root) = (Urls::of(3), tempfile::tempdir().expect("a directory"));
+    let (mut members, dirs) = start_three(&urls, root.path()).await;
+    members[0].crash();
+    let backup = copy(&dirs[0]);
+    members[0].restart();
+    members[0].put("owner", "bob".into()).await;
+    drop(members);
+    succeed(Command::new("cp").arg("-a").arg(backup.join(".")).arg(&dirs[0]));
+    urls.start(0, &dirs[0]).wait_for_log("the data directory is a copy").await;
+}
+
 #[tokio::test]
 async fn a_command_marks_the_directory_of_a_running_member() {
     let (urls, root) = (Urls::of(3), tempfile::tempdir().expect("a directory"));

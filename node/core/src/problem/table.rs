@@ -379,7 +379,7 @@ problems! {
     NoLeader: Warn, see "addresses.md#when-all-addresses-change" {
         says: ["reaches no leader"],
         cause: "A majority of the voters is down, cut off or at new addresses; `unreachable` names \
-            them.",
+            them. Or voters that run are healing, and their logs have the next step.",
         next: "Start them, and check the network. If a majority is lost for good, run `raft-ctl \
             recover plan`. If no member has its old address, follow \"When all addresses change\" \
             in the book.",
@@ -458,8 +458,8 @@ problems! {
     }
     RejectedPeer: Warn {
         says: ["rejected a peer", "the call is for member"],
-        cause: "The caller has a wrong URL for a member, or does not belong to this cluster.",
-        next: "Read the field `rejection`, and compare the caller with `etcdctl member list`.",
+        cause: "The field `rejection` says why.",
+        next: "If it names no step, compare the caller and its URLs with `etcdctl member list`.",
     }
     IgnoredPeer: Warn {
         says: ["ignores a peer"],

@@ -11,7 +11,8 @@ use super::directory::DataDirectory;
 use super::disk::{Disk, FolderTimes, OpenMode};
 use super::wal::WalError;
 
-/// Beginning of the name of an empty file. The rest is the birth time of the log's folder.
+/// Beginning of the name of an empty file, the *record*. The rest is the birth time of the log's folder,
+/// and the number of the start.
 const LOG_FOLDER_PREFIX: &str = "log-folder-";
 
 /// A fact that must survive a restart.
@@ -98,27 +99,38 @@ impl Marks {
         self.disk.sync_dir(&self.dir)
     }
 
-    /// Sets [`Mark::Copied`] if the log is in another folder than at the last start, and records the
-    /// present one. An acceptance was given for the other folder, so it ends. Returns whether the mark
-    /// is set.
+    /// Sets [`Mark::Copied`] if the files have been copied since the last start, and renews the record.
+    /// An acceptance was given for other files, so it ends. Returns whether the mark is set.
     ///
-    /// Without birth times, no directory counts as a copy. The record need not be durable: if it is
-    /// lost, the next start repeats this work.
+    /// A copy into a new folder has the record of another folder. A copy over the old files brings
+    /// back the record of an earlier start, beside the present one. Without birth times, no directory
+    /// counts as a copy. The record need not be durable: the old one is as good.
     pub fn examine_log_folder(&self) -> io::Result<bool> {
         let wal_dir = DataDirectory::wal_dir_of(self.data_dir());
-        if let Some(FolderTimes { born_at, modified_at }) = self.disk.folder_times(&wal_dir)? {
-            let present = format!("{LOG_FOLDER_PREFIX}{}", born_at.as_nanos());
-            let recorded = self.recorded_log_folders()?;
-            let outdated: Vec<_> = recorded.iter().filter(|name| **name != present).collect();
+        let Some(FolderTimes { born_at, modified_at }) = self.disk.folder_times(&wal_dir)? else {
+            return self.has(Mark::Copied);
+        };
+        let prefix = format!("{LOG_FOLDER_PREFIX}{}-", born_at.as_nanos());
+        let start_of = |name: &String| name.strip_prefix(&prefix)?.parse::<u64>().ok();
+        let recorded = self.recorded_log_folders()?;
+        let is_copy = match &recorded[..] {
             // Versions before 0.4.0 record nothing. Only a copy is modified before its birth.
-            if !outdated.is_empty() || recorded.is_empty() && modified_at < born_at {
-                self.clear(Mark::Accepted)?;
-                self.set(Mark::Copied, "")?;
-            }
-            if !recorded.contains(&present) {
-                self.disk.open(&self.dir.join(&present), OpenMode::New)?;
-            }
-            outdated.iter().try_for_each(|name| self.disk.remove(&self.dir.join(name)))?;
+            [] => modified_at < born_at,
+            [only] => start_of(only).is_none(),
+            [_, _, ..] => true,
+        };
+        if is_copy {
+            self.clear(Mark::Accepted)?;
+            self.set(Mark::Copied, "")?;
+        }
+        let start =
+            recorded.iter().filter_map(start_of).max().map_or(1, |last| last.wrapping_add(1));
+        let record = self.dir.join(format!("{prefix}{start}"));
+        if recorded.is_empty() {
+            self.disk.open(&record, OpenMode::New)?;
+        }
+        for name in &recorded {
+            self.disk.rename(&self.dir.join(name), &record)?;
         }
         self.has(Mark::Copied)
     }

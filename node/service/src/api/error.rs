@@ -138,8 +138,9 @@ fn refusal_error(refusal: &Refusal) -> (Code, &'static str) {
             (Code::from_i32(code), text)
         }
         Refusal::Cluster(error) => change_error(*error),
+        // With `Unavailable`, clients would repeat a read until its deadline, and hide this text.
         Refusal::ClusterPaused => (
-            Code::Unavailable,
+            Code::FailedPrecondition,
             "raft-node: the cluster is paused, because there are two clusters with its id: see the \
              member's log",
         ),

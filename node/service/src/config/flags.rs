@@ -114,7 +114,7 @@ pub(super) struct Flags {
     #[arg(long, value_name = "COUNT", default_value = "1", help_heading = "Clustering")]
     pub(super) max_learners: String,
     /// Begin an empty cluster only when all first members run, and not while members of an old
-    /// cluster call this one. So a disk that is not mounted hides no data. With false a majority is
+    /// cluster call this one. So members whose disks are not mounted wait for one that has data. With false a majority is
     /// enough, as in etcd.
     #[arg(long, value_name = "BOOL", default_value = "true", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", help_heading = "Clustering")]
