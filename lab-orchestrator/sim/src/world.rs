@@ -14,6 +14,7 @@ mod log_writes;
 mod members;
 mod moves;
 mod network;
+mod panics;
 mod processes;
 mod program;
 mod progress;
@@ -28,7 +29,6 @@ mod users;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,6 +68,7 @@ use healing::Promises;
 use links::HeldMessage;
 use members::PendingChange;
 use moves::Addresses;
+use panics::{catch_panic, drop_as_if_killed};
 use queue::Queue;
 pub(crate) use requests::{RequestId, RequestResult};
 use rollbacks::SavedMachine;
@@ -759,38 +760,6 @@ pub(crate) fn member_plan(member_index: usize) -> MemberPlan {
 
 pub(crate) fn member_no(member_index: usize) -> MemberNo {
     MemberNo(u8::try_from(member_index + 1).expect("a cluster is small"))
-}
-
-/// Runs tested code, and converts a panic to an error.
-fn catch_panic<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    match catch_unwind(AssertUnwindSafe(work)) {
-        Ok(result) => result,
-        Err(panic) => {
-            let why = panic
-                .downcast_ref::<String>()
-                .map(String::as_str)
-                .or_else(|| panic.downcast_ref::<&str>().copied())
-                .unwrap_or("no reason given");
-            Err(format!("panicked: {why}"))
-        }
-    }
-}
-
-/// Drops the parts of a process without writing their data to disk, as if it was killed. The drop
-/// happens during a panic, because redb writes nothing while its thread unwinds. The parts must not
-/// panic when they are dropped, because a second panic would end the program.
-///
-/// In WebAssembly a panic cannot be caught, so the parts are only dropped. They cannot write there
-/// either, because the disk has already invalidated their file handles.
-fn drop_as_if_killed<T>(process: T) {
-    if cfg!(target_family = "wasm") {
-        return drop(process);
-    }
-    let unwound = catch_unwind(AssertUnwindSafe(move || {
-        let _process = process;
-        resume_unwind(Box::new(()));
-    }));
-    drop(unwound);
 }
 
 /// Returns the text of an error and of its causes.

@@ -21,7 +21,7 @@ impl Diagnose for OpenError {
             Self::NoCluster { .. } => Problem::NoCluster,
             Self::NotAdded { .. } | Self::UnequalCount { .. } => Problem::NotAdded,
             Self::AlreadyBootstrapped { .. } => Problem::NoData,
-            Self::Called(_) => Problem::CalledWithoutData,
+            Self::Called { .. } => Problem::CalledWithoutData,
         }
     }
 }

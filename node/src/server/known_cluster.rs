@@ -38,7 +38,7 @@ pub(super) fn prevent_bootstrap(config: &mut Config) {
 pub(super) fn update_mark(config: &Config, failure: Option<&OpenError>) {
     let (path, flags) = mark_of(config);
     match failure {
-        Some(OpenError::AlreadyBootstrapped { .. } | OpenError::Called(_)) => {
+        Some(OpenError::AlreadyBootstrapped { .. } | OpenError::Called { .. }) => {
             // A directory in which this fails cannot take a log either.
             fs::write(&path, flags).ok();
             node_restore::inherit_owner(&RealFiles, &path);

@@ -115,7 +115,8 @@ impl StoppedMember {
 
     /// Chooses a file and a position in it.
     fn random_position(&self, random: &mut ChaCha8Rng) -> (&Path, usize) {
-        let (path, bytes) = &self.files[random.random_range(0..self.files.len())];
+        let files = Vec::from_iter(self.files.iter().filter(|(_, bytes)| !bytes.is_empty()));
+        let (path, bytes) = files[random.random_range(0..files.len())];
         // The header of the database: 64 bytes, and two commit slots of 128 bytes.
         let at = match random.random_range(0..4) {
             0 if is_state(path) => random.random_range(0..320),

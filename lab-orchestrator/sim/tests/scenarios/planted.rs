@@ -47,7 +47,7 @@ const SEARCHES: &[Search] = &[
     search(NothingPersisted, "acked_not_lost", 76, 200),
     search(NothingPersisted, "linearizable", 7, 200),
     // raft-rs panics when its term decreases.
-    search(VoteNotPersisted, "ended by itself", 9, 20),
+    search(VoteNotPersisted, "ended by itself", 15, 20),
     search(VoteNotPersisted, "leader_completeness", 1, 200),
     search(WinWithoutMajority, "election_safety", 1, 20),
     search(WinWithoutMajority, "log_matching", 1, 200),
@@ -55,21 +55,21 @@ const SEARCHES: &[Search] = &[
     search(ReadsUnchecked, "linearizable", 2, 20),
     search(ApplySkips, "acked_not_lost", 11, 20),
     search(ApplySkips, "members_equal", 2, 200),
-    search(ApplyStalls, "convergence", 2, 20),
+    search(ApplyStalls, "convergence", 5, 20),
     search(LeaseNotExtended, "lease_not_early", 1, 20),
     search(LeaseEarly, "lease_not_early", 1, 20),
     // A command is refused, and is applied later.
     search(NoQueue, "linearizable", 3, 60),
     search(ResendAppliedTwice, "linearizable", 18, 200),
     search(PromiseBeforeFsync, "ended by itself", 4, 200),
-    search(AppliedIndexApart, "acked_not_lost", 181, 200),
+    search(AppliedIndexApart, "acked_not_lost", 198, 200),
     search(ReadContextReused, "linearizable", 99, 200),
     search(SnapshotKeepsLog, "ended by itself", 2, 200),
     search(LeaderForgetsTail, "leader_append_only", 1, 200),
     search(WatchSkipsCompacted, "watch_guarantees", 8, 60),
     search(ProgressGoesBack, "watch bookmarkable", 7, 100),
     search(CompactionCancelsWatches, "watch had caught up", 4, 60),
-    search(AppliedForgotten, "restart:", 145, 200),
+    search(AppliedForgotten, "restart:", 147, 200),
     search(TokensKept, "allowed a forbidden call", 25, 60),
     search(SnapshotCheckedEarly, "gave out a snapshot", 9, 200),
     search(OldUsersTrusted, "without a user", 17, 200),
@@ -90,7 +90,7 @@ const SEARCHES: &[Search] = &[
     Search { simulate: roll_back, ..search(HealerKeepsProgress, "convergence", 7, 60) },
     Search {
         simulate: lose_log_end,
-        ..search(LostLogEndOverlooked, "healed without entry", 3, 60)
+        ..search(LostLogEndOverlooked, "healed without entry", 18, 60)
     },
     Search {
         simulate: forget_after_a_change,

@@ -171,12 +171,13 @@ fn a_member_with_another_token_is_not_part_of_the_cluster() {
     let leader = |lab: &SimulatedLab, member| {
         lab.state().members[&member].status.as_ref().and_then(|status| status.leader)
     };
-    assert!(leader(&lab, MemberNo(1)).is_some());
+    assert_eq!(leader(&lab, MemberNo(1)), None, "the first election needs all members");
     assert_eq!(leader(&lab, third), None);
     submit(&mut lab, &Command::Stop { member: third });
     submit(&mut lab, &Command::Wipe { member: third });
     submit(&mut lab, &Command::SetToken { member: third, token: String::new() });
     submit(&mut lab, &Command::Restart { member: third });
     run_seconds(&mut lab, 5);
+    assert!(leader(&lab, third).is_some());
     assert_eq!(leader(&lab, third), leader(&lab, MemberNo(1)));
 }

@@ -224,7 +224,7 @@ impl Driver {
     pub fn receive(&mut self, mut message: Message) -> Result<(), MessageError> {
         let healing_id = healing::unseal(&mut message);
         self.check(&message)?;
-        if copies::is_grant(&message) {
+        if healing::is_grant(&message) {
             self.events.extend(trace::received(&message, false));
             let result = self.receive_grant(message, healing_id);
             return result.map_err(|error| MessageError::Raft(error.to_string()));

@@ -26,7 +26,6 @@ use crate::kv::{BootstrapMark, Origin};
 use crate::packet::Packet;
 use crate::problem::Problem;
 use crate::recover::WentBack;
-use crate::settings::MemberSettings;
 use crate::warning;
 
 /// Marks the vote of a member that has joined and has not received any data yet.
@@ -201,10 +200,9 @@ impl Replica {
     /// Whether this member has just started, and a voter that may remember more of it can still
     /// answer its first call.
     fn waits_for_greetings(&self) -> bool {
-        let MemberSettings { heartbeat_ticks, tick_micros, .. } = self.settings;
-        let limit_micros =
-            GREETING_HEARTBEATS * u64::from(heartbeat_ticks) * u64::from(tick_micros);
-        self.shared.clock.real_micros() < self.started_at_micros + limit_micros
+        // With a clock that the lab has stopped, the wait would have no end.
+        self.ticks < GREETING_HEARTBEATS * u64::from(self.settings.heartbeat_ticks)
+            && self.shared.clock.speed_permille() > 0
             && !self.driver.log().is_blank()
             && !self.driver.conf_state().voters.iter().all(|id| self.has_called(MemberId(*id)))
     }

@@ -228,8 +228,6 @@ pub struct Replica {
     slowness: Slowness,
     stall: Stall,
     broken_rules: planted::Hook,
-    /// Real time of the start.
-    started_at_micros: u64,
     /// Number of ticks since the process started.
     ticks: u64,
     /// The status that was published last.
@@ -254,7 +252,6 @@ impl Replica {
         let resend_in_ticks = settings.election_ticks;
         let first_election = FirstElection::new(is_new_cluster, driver.state().term, &settings);
         let mut replica = Self {
-            started_at_micros: shared.clock.real_micros(),
             shared,
             settings,
             writes: Writes::new(log, driver.commit().0),

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::addresses::Addresses;
+use super::addresses::{Addresses, DEFAULT_PEER_URL};
 use super::flags::Flags;
 use super::values::{
     parse_bool, parse_count, parse_duration, parse_interval, parse_list, parse_number, parse_path,
@@ -81,8 +81,6 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// URLs on which other members are served.
     pub listen_peer_urls: Vec<Url>,
-    /// Whether those are the default, at which no other machine can call.
-    pub has_default_peer_urls: bool,
     /// URLs under which other members reach this one, published at its first start.
     pub initial_advertise_peer_urls: Vec<Url>,
     /// URLs for telemetry, loopback only; empty if disabled.
@@ -231,10 +229,6 @@ impl Config {
             listen_client_http_urls: addresses.listen_client_http_urls,
             advertise_client_urls: addresses.advertise_client_urls,
             listen_peer_urls: addresses.listen_peer_urls,
-            has_default_peer_urls: flags
-                .listen_peer_urls
-                .as_deref()
-                .is_none_or(|urls| urls == super::addresses::DEFAULT_PEER_URL),
             initial_advertise_peer_urls: addresses.initial_advertise_peer_urls,
             listen_telemetry_urls: addresses.listen_telemetry_urls,
             listen_metrics_urls: addresses.listen_metrics_urls,
@@ -356,6 +350,11 @@ impl Config {
             request_timeout: self.request_timeout(),
             ..MemberSettings::default()
         }
+    }
+
+    /// Whether it listens for peers only at the default URL, at which no other machine can call.
+    pub fn has_default_peer_urls(&self) -> bool {
+        self.listen_peer_urls.iter().all(|url| url.to_string() == DEFAULT_PEER_URL)
     }
 
     /// Time after which the member gives up a client's request: 5 s plus two election timeouts, as

@@ -6,7 +6,7 @@ use node_identity::urls::Url;
 use node_protocol::ClusterId;
 
 use super::error::OpenError;
-use super::peers::{Peers, refuse_second_bootstrap};
+use super::peers::{Caller, Peers, refuse_second_bootstrap};
 use crate::config::{Config, InitialState};
 use crate::planted;
 use node_core::cluster::{InitialCluster, Member, Membership, cluster_id};
@@ -45,11 +45,11 @@ async fn bootstrap(
     // A member without a list can ask no peer. But if it has run before, its peers call it.
     if members.len() == 1
         && config.strict_bootstrap
-        && !config.has_default_peer_urls
+        && !config.has_default_peer_urls()
         && !planted::begins_without_listening(config.planted)
-        && let Some(caller) = peers.listen_for_caller().await
+        && let Some(Caller { cluster, member }) = peers.listen_for_caller().await
     {
-        return Err(OpenError::Called(caller));
+        return Err(OpenError::Called { cluster, member });
     }
     let members = Membership::bootstrap(members);
     Ok((Identity { cluster_id, member_id }, Beginning::New { members }))

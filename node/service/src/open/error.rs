@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use node_protocol::MemberId;
+use node_protocol::{ClusterId, MemberId};
 
-use super::peers::Caller;
 use crate::force_new_cluster::ForceNewClusterError;
 use crate::import::ImportError;
 use crate::stay_down::StayDownError;
@@ -78,10 +77,15 @@ pub enum OpenError {
     },
     /// The member would begin a cluster of its own, but belongs to another one.
     #[error(
-        "the data directory is empty, but member {} of cluster {} calls this member as its peer",
-        .0.member, .0.cluster
+        "the data directory is empty, but member {member} of cluster {cluster} calls this member as \
+         its peer"
     )]
-    Called(Caller),
+    Called {
+        /// The caller's cluster.
+        cluster: ClusterId,
+        /// The caller.
+        member: MemberId,
+    },
     /// `--initial-cluster` names more or fewer members than the running cluster has.
     #[error(
         "member count is unequal: --initial-cluster names {named} members, the running cluster has \

@@ -26,7 +26,7 @@
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
-use super::healing::HealingId;
+use super::healing::{HealingId, is_grant};
 use super::{Driver, hash_numbers};
 
 /// The votes that a candidate may count only if all voters grant theirs.
@@ -38,13 +38,6 @@ pub(super) struct Ballot {
     unanimous_term: u64,
     /// The copies among its voters.
     copies: Vec<(u64, HealingId)>,
-}
-
-/// Whether a message grants a vote or a pre-vote.
-pub(super) fn is_grant(message: &Message) -> bool {
-    use MessageType::{MsgRequestPreVoteResponse, MsgRequestVoteResponse};
-    matches!(message.get_msg_type(), MsgRequestVoteResponse | MsgRequestPreVoteResponse)
-        && !message.reject
 }
 
 impl Driver {

@@ -70,7 +70,6 @@ use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{GetEntriesContext, INVALID_ID};
 
-use super::copies::is_grant;
 use super::{Driver, MAX_TERM_OR_INDEX, hash_numbers};
 
 /// The term that a sealed response shows. No leader has it, so raft-rs ignores the response.
@@ -206,6 +205,13 @@ impl Driver {
 pub(super) fn is_response(message: &Message) -> bool {
     use MessageType::{MsgAppendResponse, MsgHeartbeatResponse};
     matches!(message.get_msg_type(), MsgAppendResponse | MsgHeartbeatResponse)
+}
+
+/// Whether a message grants a vote or a pre-vote.
+pub(super) fn is_grant(message: &Message) -> bool {
+    use MessageType::{MsgRequestPreVoteResponse, MsgRequestVoteResponse};
+    matches!(message.get_msg_type(), MsgRequestVoteResponse | MsgRequestPreVoteResponse)
+        && !message.reject
 }
 
 /// Hides a response from raft-rs, also from that of a released version. The real term and the id go
