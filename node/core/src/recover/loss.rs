@@ -14,6 +14,9 @@ pub enum WentBack {
     /// Only a suspicion: a copy can also be up to date.
     #[error("its data directory is a copy")]
     Copied,
+    /// A copy may have formed a quorum with members that it now knows to be removed.
+    #[error("its data directory is a copy that has missed a change of the members or a snapshot")]
+    CopyMissedChange,
     /// A peer knows of more entries than the log has.
     #[error("member {peer} remembers that it had entry {acknowledged}, but its log has lost it")]
     Remembered {

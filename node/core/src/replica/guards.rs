@@ -19,9 +19,10 @@
 use node_protocol::{Index, MemberId, Term};
 use raft::eraftpb::{Entry, Message, MessageType};
 
-use super::{Replica, planted};
+use super::{Fatal, Replica, planted};
 use crate::acknowledged::{Position, ShortId};
 use crate::consensus::Log;
+use crate::consensus::driver::MessageError;
 use crate::kv::{BootstrapMark, Origin};
 use crate::packet::Packet;
 use crate::problem::Problem;
@@ -79,6 +80,38 @@ enum Warning {
 }
 
 impl Replica {
+    /// Gives a message to Raft, if it passes the guards.
+    pub(super) fn handle_message(&mut self, mut message: Message) -> Result<(), Fatal> {
+        planted::before_guards(self, &message);
+        if !self.passes_guards(&mut message) {
+            return Ok(());
+        }
+        planted::at(self, planted::Point::BeforeMessage(&mut message));
+        planted::before_message(self, &mut message);
+        let (from, kind) = (message.from, message.get_msg_type());
+        let commit = self.driver.commit();
+        match self.driver.receive(message) {
+            Ok(()) => {
+                if self.driver.is_copy_told_of_change(commit) {
+                    self.begin_healing(WentBack::CopyMissedChange);
+                }
+                planted::at(self, planted::Point::AfterMessage);
+                planted::after_message(self);
+                self.end_healing_if_released();
+            }
+            Err(lost @ MessageError::LostEntries { .. }) if planted::switches_guards_off(self) => {
+                return Err(Fatal::LostEntries(lost));
+            }
+            Err(MessageError::LostEntries { acknowledged, .. }) => {
+                self.begin_healing(WentBack::LostEntry(acknowledged));
+            }
+            Err(error) => {
+                tracing::debug!(from = format_args!("{from:x}"), ?kind, %error, "message refused");
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the evidence into the messages that are about to be sent.
     pub(super) fn add_evidence(&mut self) {
         let mark = self.shared.bootstrap_mark().encode().cast_signed();
@@ -137,7 +170,7 @@ impl Replica {
 
     /// Returns whether raft-rs may get this message. Begins to heal if the message proves that this
     /// member has gone back in time.
-    pub(super) fn passes_guards(&mut self, message: &mut Message) -> bool {
+    fn passes_guards(&mut self, message: &mut Message) -> bool {
         let mark = BootstrapMark::decode(std::mem::take(&mut message.priority).cast_unsigned());
         if planted::switches_guards_off(self) {
             return true;

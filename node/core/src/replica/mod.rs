@@ -514,33 +514,6 @@ impl Replica {
         }
     }
 
-    fn handle_message(&mut self, mut message: Message) -> Result<(), Fatal> {
-        planted::before_guards(self, &message);
-        if !self.passes_guards(&mut message) {
-            return Ok(());
-        }
-        planted::at(self, planted::Point::BeforeMessage(&mut message));
-        planted::before_message(self, &mut message);
-        let (from, kind) = (message.from, message.get_msg_type());
-        match self.driver.receive(message) {
-            Ok(()) => {
-                planted::at(self, planted::Point::AfterMessage);
-                planted::after_message(self);
-                self.end_healing_if_released();
-            }
-            Err(lost @ MessageError::LostEntries { .. }) if planted::switches_guards_off(self) => {
-                return Err(Fatal::LostEntries(lost));
-            }
-            Err(MessageError::LostEntries { acknowledged, .. }) => {
-                self.begin_healing(WentBack::LostEntry(acknowledged));
-            }
-            Err(error) => {
-                tracing::debug!(from = format_args!("{from:x}"), ?kind, %error, "message refused");
-            }
-        }
-        Ok(())
-    }
-
     fn tick(&mut self) {
         let heartbeat_micros =
             u64::from(self.settings.heartbeat_ticks) * u64::from(self.settings.tick_micros);

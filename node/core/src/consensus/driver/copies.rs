@@ -20,11 +20,14 @@
 //!   already, and the new voters can have gone on.
 //! - A copy's vote counts only if it knows the same voters. An older copy can have formed a quorum
 //!   with a member that was removed since. Its vote still shows that it has answered.
+//! - A copy that is told of a committed change would know the same voters, but not what it has done
+//!   with the earlier ones. So it counts as a member that has gone back in time, and does not vote.
 //!
 //! **Not covered:** an entry whose holders have all gone back in time.
 
+use node_protocol::Index;
 use raft::StateRole;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::{EntryType, Message, MessageType};
 
 use super::healing::{HealingId, is_grant};
 use super::{Driver, hash_numbers};
@@ -45,6 +48,18 @@ impl Driver {
     pub fn begin_healing_as_copy(&mut self, now_micros: u64) {
         self.begin_healing(now_micros);
         self.is_copy = true;
+    }
+
+    /// Whether this member is a copy, and a change of the members can be among the entries that have
+    /// been committed after `known`.
+    pub fn is_copy_told_of_change(&self, known: Index) -> bool {
+        if !self.is_copy || self.commit() == known {
+            return false;
+        }
+        let told = known.0 + 1..=self.commit().0;
+        let mut entries = self.unapplied().filter(|entry| told.contains(&entry.index));
+        self.accepted_snapshot().is_some()
+            || entries.any(|entry| entry.get_entry_type() != EntryType::EntryNormal)
     }
 
     /// Lets a vote of this copy say which voters it knows.
