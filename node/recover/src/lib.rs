@@ -26,3 +26,6 @@ mod state;
 pub use database::{SnapshotFacts, as_row};
 pub use error::{At, RecoveryError, Refusal, Result};
 pub use progress::{Meter, Metered};
+
+/// A rise of the revision that writes do not explain. It comes from a restore or a forced start.
+pub const RAISE: i64 = 1_000_000_000;

@@ -5,15 +5,13 @@
 
 use std::fmt;
 
+use node_recover::RAISE;
 use node_recover::archive::BackupName;
 
 use super::retry::MemberError;
 
 /// Revision of a cluster to which no key was ever written.
 pub(super) const EMPTY_REVISION: i64 = 1;
-
-/// A rise of the revision between two backups that writes do not explain.
-const RAISE: i64 = 1_000_000_000;
 
 /// Advice for a cluster that does not continue the backups.
 const NEW_CLUSTER_ADVICE: &str = "Check --endpoints. If the cluster has lost its data, restore a \

@@ -10,6 +10,7 @@ use node_restore::report::has_lost_page;
 
 use super::revisions::{Revisions, Span};
 use super::source::{Extent, Source};
+use crate::RAISE;
 use crate::database::as_row;
 use crate::error::Result;
 use crate::etcd::log::Log;
@@ -102,6 +103,7 @@ impl Material {
         }
         let is_foreign = match (self.compare(&mut source)?, log) {
             (Relation::OtherHistory, _) => true,
+            (_, Some(log)) if self.is_raised_after(&source, log) => true,
             (Relation::NoCommonRow, Some(log)) => {
                 self.has_other_members(&source, log) || lacks_logged_values(&mut source, log)?
             }
@@ -142,6 +144,14 @@ impl Material {
         drop(own_rows);
         self.has_other_values |= has_other_values && relation != Relation::OtherHistory;
         Ok(relation)
+    }
+
+    /// Whether a source is from after a raise of the revision that the whole log does not lead to. It
+    /// then belongs to a later cluster, and its revision is no sign of newer writes.
+    fn is_raised_after(&self, source: &Source, log: &Log) -> bool {
+        !self.sources.is_empty()
+            && self.newest_index() >= log.terms.last
+            && source.extent.revision.saturating_sub(self.revision()) >= RAISE
     }
 
     /// Whether a source has members, and neither the log nor another source knows one of them.
