@@ -78,7 +78,11 @@ pub(super) fn cure_step(directory: &Survivor, shell: &Shell) -> Option<Step> {
     }
     if let Some(file) = guard_file(directory) {
         tasks.push(format!("allow {name} to start"));
-        commands.push(format!("rm {}", path_word(&format!("{live}/{file}"))));
+        commands.push(match file.as_str() {
+            // The directory can also be a copy, which would wait for all voters.
+            "went-back" => format!("raft-node accept --data-dir {}", path_word(&site.data_dir)),
+            _ => format!("rm {}", path_word(&format!("{live}/{file}"))),
+        });
     }
     if let Some(account) = needed_account(directory) {
         tasks.push("give the files to the member's account".to_owned());

@@ -160,7 +160,7 @@ fn files_of_root_need_only_another_owner() {
 }
 
 #[test]
-fn guards_need_only_their_files_deleted() {
+fn members_that_went_back_need_only_to_be_accepted() {
     let guard = [Damage::Guard { file: "went-back".into(), why: String::new() }];
     check("guards", &[reported(1, &[]), reported(2, &guard), reported(3, &guard)], DAMAGED_WORDS);
 }
