@@ -119,8 +119,10 @@ async fn processes_that_do_not_fit_are_not_adopted() {
              eval \"exec $M3_START\" --data-dir ELSEWHERE",
             "its data directory is not on the desk",
         ),
+        // By default this member would end at once, because the peers of m3 call it.
         (
-            "eval \"exec $M3_START\" --name m7 --initial-cluster m7=$M3_PEER --data-dir ELSEWHERE7",
+            "eval \"exec $M3_START\" --name m7 --initial-cluster m7=$M3_PEER --data-dir ELSEWHERE7 \
+             --strict-bootstrap=false",
             "its name is m7",
         ),
     ];

@@ -23,15 +23,15 @@ async fn a_snapshot_that_does_not_fit_is_sent_again_only_after_pauses() {
     let (urls, folder) = (Urls::of(3), tempfile::tempdir().expect("a directory"));
     let path = |n: usize| folder.path().join(n.to_string());
     // Another leader would begin with the shortest pause.
-    let timers = ["--heartbeat-interval=20", "--election-timeout=5000"];
-    let members = [0, 1].map(|n| urls.start_with(n, &path(n), &timers));
+    let flags = ["--heartbeat-interval=20", "--election-timeout=5000", "--strict-bootstrap=false"];
+    let members = [0, 1].map(|n| urls.start_with(n, &path(n), &flags));
     for n in 0..30 {
         members[0].put(&format!("key{n}"), vec![1; 300_000]).await;
     }
     let leader = if members[0].leads().await { &members[0] } else { &members[1] };
 
     // No file can grow beyond 4 MiB.
-    let unlimited = urls.command(2, &path(2), &timers);
+    let unlimited = urls.command(2, &path(2), &flags);
     let mut limited = Command::new("/bin/sh");
     limited.args(["-c", r#"trap '' XFSZ; ulimit -f 8192; exec "$@""#, "sh"]);
     limited.arg(unlimited.get_program()).args(unlimited.get_args());

@@ -13,6 +13,9 @@ use super::member::Urls;
 /// Number of bytes that the relay passes on for each caller. It drops the rest.
 const PASSED_BYTES: u64 = 100_000;
 
+/// Lets the first two members elect a leader before the last one starts.
+const MAJORITY_BEGINS: &str = "--strict-bootstrap=false";
+
 /// Three members. The others call the last one at a relay.
 struct Relayed {
     members: Vec<Member>,
@@ -36,7 +39,8 @@ impl Relayed {
             }
         });
         let folders = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-        let members = Vec::from_iter((0..2).map(|n| urls.first(3).start(n, folders[n].path())));
+        let start = |n: usize| urls.first(3).start_with(n, folders[n].path(), &[MAJORITY_BEGINS]);
+        let members = Vec::from_iter((0..2).map(start));
         members[0].put("owner", "alice".into()).await;
         let mut cluster = Self { members, urls, folders, _relay_task: relay_task };
         cluster.members.push(cluster.start_last());

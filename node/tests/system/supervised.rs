@@ -55,7 +55,7 @@ async fn systemd_hears_that_a_member_is_ready_only_when_it_has_a_quorum() {
         assert!(next_report(&socket).await.starts_with("STATUS=waits for a quorum"));
         assert!(!member.leads().await);
         assert!(socket.try_recv(&mut [0; 256]).is_err(), "ready without a quorum");
-        let _second = urls.start(1, folders[1].path());
+        let _others = [1, 2].map(|n| urls.start(n, folders[n].path()));
         assert!(next_report(&socket).await.starts_with("READY=1\n"));
         member.put("key", "value".into()).await;
         member.terminate();
