@@ -17,7 +17,7 @@ use crate::command::{PlainCommand, is_ci, is_installed, say};
 /// These packages must stay small, because every program that uses them also gets their
 /// dependencies.
 const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
-    ("node-protocol", &["postcard", "serde", "thiserror"]),
+    ("node-protocol", &["postcard", "serde", "sha1", "thiserror"]),
     // schemars is optional. Only `raft-lab` uses it, for the schema of scenario files.
     ("lab-protocol", &["node-protocol", "postcard", "schemars", "serde", "thiserror"]),
     (

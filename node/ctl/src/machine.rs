@@ -11,7 +11,7 @@ use bytes::Bytes;
 use etcd_api::etcdserverpb as pb;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_restore::files::Files;
 use tonic::Status;
 

@@ -6,12 +6,15 @@
 //! - [`frame`]: the fixed header of every frame between two peers. A proxy on the connection can
 //!   tell a vote from a heartbeat without decoding the payload.
 //!
+//! [`identity`] computes the ids of members and clusters, which a restore needs too.
+//!
 //! The encoding of Raft messages and commands is not included, because only the node needs it.
 //!
 //! The package must keep few dependencies, and build for WebAssembly.
 
 pub mod frame;
 mod fresh;
+pub mod identity;
 mod ids;
 pub mod telemetry;
 mod texts;

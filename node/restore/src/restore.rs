@@ -4,8 +4,8 @@ use std::io::{self, SeekFrom, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use node_identity::urls::Url;
-use node_identity::{FirstMember, InitialCluster, InitialClusterError, cluster_id};
+use node_protocol::identity::urls::Url;
+use node_protocol::identity::{FirstMember, InitialCluster, InitialClusterError, cluster_id};
 use node_protocol::{ClusterId, MemberId};
 use prost::Message as _;
 

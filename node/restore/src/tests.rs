@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use etcd_api::mvccpb::KeyValue;
-use node_identity::InitialCluster;
-use node_identity::urls::Url;
+use node_protocol::identity::InitialCluster;
+use node_protocol::identity::urls::Url;
 use prost::Message as _;
 
 use crate::bolt::format::PageSize;

@@ -8,8 +8,8 @@
 use node_core::warning;
 use std::net::{IpAddr, SocketAddr};
 
-use node_identity::InitialCluster;
-use node_identity::urls::Url;
+use node_protocol::identity::InitialCluster;
+use node_protocol::identity::urls::Url;
 use node_service::config::Config;
 
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 

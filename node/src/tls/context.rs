@@ -27,7 +27,7 @@ use super::stream::{SecuredStream, Stream};
 use super::verifier::Verifier;
 use super::{explain, self_signed};
 use node_core::warning;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_service::config::{OwnCertificate, PairFiles, PortSecurity, TlsProtocol};
 
 /// Interval in which the files are checked, besides the check before each handshake.

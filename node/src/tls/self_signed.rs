@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::UnixTime;
 use super::files::{file_error, read_pair};
 use crate::disk::real::{RealDisk, open_or_create};
 use node_core::storage::Disk as _;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_service::config::PairFiles;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);

@@ -15,7 +15,7 @@ use tokio::net::{TcpSocket, UnixSocket};
 
 use crate::tls::Listening;
 use node_core::warning;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_service::config::Config;
 
 /// Maximum number of connections that wait to be accepted. The system can have a lower limit.

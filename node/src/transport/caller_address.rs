@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 
 use crate::tls::CertificateFacts;
 use node_core::cluster::Membership;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 
 /// Returns the cause if `certificate` does not name the address `from`.
 pub(super) async fn check(

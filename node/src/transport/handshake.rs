@@ -25,7 +25,7 @@ use node_core::cluster::Membership;
 use node_core::packet::{self, CodecError};
 use node_core::problem::Problem;
 use node_core::shared::Shared;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_service::greeting::Mismatch;
 use node_service::rejection::{CLUSTER_MISMATCH, PeerCall, Rejection};
 

@@ -2,7 +2,7 @@
 //! an address that is not in the member list, and offer a way back.
 
 use node_core::shared::Shared;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_protocol::{Index, MemberId};
 
 /// What a member says about its address when it offers a way back.

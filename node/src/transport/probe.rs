@@ -14,7 +14,7 @@ use hyper_util::rt::TokioIo;
 use prometheus::Histogram;
 
 use crate::tls::Stream;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 
 /// Time between two measurements. Same as in etcd.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(4);

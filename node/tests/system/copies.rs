@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::{CompactionRequest, DeleteRangeRequest};
-use node_identity::InitialCluster;
-use node_identity::urls::Url;
+use node_protocol::identity::InitialCluster;
+use node_protocol::identity::urls::Url;
 use node_restore::files::RealFiles;
 use node_restore::{Integrity, Restore, RestoreError, Status, directory};
 use node_service::copy::COPY_DELAY;

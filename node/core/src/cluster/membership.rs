@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb;
-use node_identity::FirstMember;
 use node_protocol::MemberId;
+use node_protocol::identity::FirstMember;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::kv::{Change, Table};
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 
 /// Maximum length of an encoded change, in bytes. The change is stored in a log entry.
 const MAX_RECORD_BYTES: usize = 64 * 1024;

@@ -15,6 +15,6 @@
 
 mod membership;
 
-pub use node_identity::{InitialCluster, InitialClusterError, cluster_id, member_id};
+pub use node_protocol::identity::{InitialCluster, InitialClusterError, cluster_id, member_id};
 
 pub use membership::{ChangeError, Member, MemberChange, Membership, RecordError};

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use node_identity::InitialCluster;
-use node_identity::urls::Url;
+use node_protocol::identity::InitialCluster;
+use node_protocol::identity::urls::Url;
 use node_restore::report::Alarm;
 use node_restore::{
     Bump, FileError, Integrity, Ownership, Restore, RestoreError, Restored, RowsError, Status,

@@ -1,7 +1,7 @@
 //! Finds entries that etcd accepts into its log, but cannot apply. It then ends at each start.
 
 use etcd_api::etcdserverpb::request_op::Request as Operation;
-use node_identity::urls::{Url, UrlError};
+use node_protocol::identity::urls::{Url, UrlError};
 use node_restore::report::{Damage, Report};
 
 use super::ranges::End;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use node_identity::FirstMember;
+use node_protocol::identity::FirstMember;
 use prost::Message as _;
 use serde::Serialize;
 

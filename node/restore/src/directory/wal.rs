@@ -18,7 +18,7 @@
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use node_identity::FirstMember;
+use node_protocol::identity::FirstMember;
 use node_protocol::{ClusterId, MemberId};
 use prost::Message;
 
@@ -283,7 +283,7 @@ impl Reader<'_> {
 
 #[cfg(test)]
 mod tests {
-    use node_identity::{InitialCluster, cluster_id};
+    use node_protocol::identity::{InitialCluster, cluster_id};
 
     use super::*;
 

@@ -15,7 +15,7 @@ use super::error::{Bound, ClientError, grpc_status};
 use super::state::ApiState;
 use node_core::cluster::{ChangeError, Member, MemberChange, member_id};
 use node_core::handle::Refusal;
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 
 /// Maximum length of a member's peer URLs together, in bytes. The list of all members must fit into
 /// one frame.

@@ -2,7 +2,7 @@
 //!
 //! Source: etcd-io/etcd `server/embed/config.go`, `pkg/flags/unique_urls.go`.
 
-use node_identity::urls::{Url, join};
+use node_protocol::identity::urls::{Url, join};
 
 use super::{ConfigError, flags::Flags};
 

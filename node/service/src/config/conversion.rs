@@ -14,8 +14,8 @@ use node_core::cluster::{InitialCluster, InitialClusterError, Member};
 use node_core::consensus::driver::MESSAGE_BYTES;
 use node_core::settings::MemberSettings;
 use node_core::training::ActiveBug;
-use node_identity::urls::Url;
 use node_protocol::frame::MAX_FRAME_BYTES;
+use node_protocol::identity::urls::Url;
 
 /// Maximum election timeout, in milliseconds. Same as in etcd.
 const MAX_ELECTION_MILLIS: u64 = 50_000;

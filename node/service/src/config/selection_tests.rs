@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::tests::{parse_config, parse_error, read};
 use super::*;
-use node_identity::urls::join;
+use node_protocol::identity::urls::join;
 
 /// The true-or-false flags of etcd.
 const SWITCHES: &str = "\

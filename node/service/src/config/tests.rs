@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use super::*;
-use node_identity::urls::join;
+use node_protocol::identity::urls::join;
 
 pub(super) fn read(line: &str, environment: &[(&str, &str)]) -> Result<Invocation, ConfigError> {
     let words = line.split_whitespace().map(str::to_owned);

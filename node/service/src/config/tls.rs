@@ -7,7 +7,7 @@
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 
 use super::ConfigError;
 use super::tls_flags::TlsFlags;

@@ -2,8 +2,8 @@
 //!
 //! Source: etcd-io/etcd `server/config/config.go`, `VerifyBootstrap` and `VerifyJoinExisting`.
 
-use node_identity::urls::Url;
 use node_protocol::ClusterId;
+use node_protocol::identity::urls::Url;
 
 use super::error::OpenError;
 use super::peers::{Caller, Peers, refuse_second_bootstrap};

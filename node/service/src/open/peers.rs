@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_protocol::{ClusterId, MemberId};
 
 use super::error::OpenError;

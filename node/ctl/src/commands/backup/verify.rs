@@ -7,8 +7,8 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use node_identity::InitialCluster;
-use node_identity::urls::Url;
+use node_protocol::identity::InitialCluster;
+use node_protocol::identity::urls::Url;
 use node_restore::files::RealFiles;
 use node_restore::{FileError, Integrity, Restore, RestoreError, Status, StatusError, directory};
 use node_text::with_causes;

@@ -10,7 +10,7 @@ use std::net::{IpAddr, UdpSocket};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_recover::plan::{Cause, Site};
 use node_restore::bolt::schema::Member;
 use node_restore::files::{Files as _, Owner, RealFiles};

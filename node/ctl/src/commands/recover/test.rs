@@ -13,8 +13,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use etcd_api::etcdserverpb as pb;
-use node_identity::InitialCluster;
-use node_identity::urls::Url;
+use node_protocol::identity::InitialCluster;
+use node_protocol::identity::urls::Url;
 use node_recover::At as _;
 use node_recover::archive::BackupMoment;
 use node_restore::report::Alarm;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_recover::plan::{Cause, RecoveryPlan, Survivor};
 
 use super::answer::Answer;

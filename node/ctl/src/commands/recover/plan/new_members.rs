@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_recover::plan::{RecoveryPlan, Survivor};
 use node_restore::bolt::schema::Member;
 

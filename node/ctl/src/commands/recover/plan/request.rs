@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_recover::plan::Survivor;
 
 use super::inputs;

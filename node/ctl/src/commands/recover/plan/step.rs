@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node_identity::urls::Url;
+use node_protocol::identity::urls::Url;
 use node_recover::plan::{Site, Survivor};
 use node_restore::report::Damage;
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use node_protocol::{ClusterId, MemberId};
+use crate::{ClusterId, MemberId};
 use sha1::{Digest, Sha1};
 
 /// Returns the id of a member with these peer URLs.

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_protocol::MemberId;
+use crate::MemberId;
 
-use crate::ids::member_id;
-use crate::urls::{Url, UrlError, join};
+use crate::identity::ids::member_id;
+use crate::identity::urls::{Url, UrlError, join};
 
 /// One of the first members. All are voters; their client URLs are not known yet.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //! Ids are computed, not random. A member's id depends on its peer URLs and the cluster token. The
 //! cluster's id depends on the ids of its first members. So all members with the same flags compute
 //! the same ids, and a new token gives a new cluster. A first start and a restore from a snapshot
-//! both use this package.
+//! both use this module.
 //!
 //! ```text
 //!  member id  = first 8 bytes of SHA-1(sorted peer URLs · token [· unix seconds if added later])
