@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use etcd_api::etcdserverpb::{self as wire, watch_request::RequestUnion};
-use etcd_json::Route;
+use etcd_api::json::Route;
 use lab_protocol::{Answer, Call, CallEvent, MemberNo, OpId, Outcome, WatchContent, WatchId};
 use tonic::{Code, Status};
 

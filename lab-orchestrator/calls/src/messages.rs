@@ -1,7 +1,7 @@
 //! Splits a body into the messages of etcd's API: those of gRPC, or the objects of the JSON gateway.
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use etcd_json::{Route, Splitter, read_message};
+use etcd_api::json::{Route, Splitter, read_message};
 use prost::Message as _;
 use serde_json::Value;
 use tonic::{Code, Status};

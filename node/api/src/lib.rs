@@ -31,6 +31,9 @@
     reason = "all code here is generated, and `proto/` has comments only where a name is not clear"
 )]
 
+#[cfg(feature = "json")]
+pub mod json;
+
 /// All messages and services as an encoded `FileDescriptorSet`, with the field names of etcd's JSON
 /// gateway. It is a constant, so only the programs that use it contain it.
 pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");

@@ -93,7 +93,7 @@ impl Dispatch {
         if request.method() == Method::OPTIONS {
             return ready(StatusCode::OK.into_response()).boxed();
         }
-        if !etcd_json::is_gateway_path(request.uri().path()) {
+        if !etcd_api::json::is_gateway_path(request.uri().path()) {
             return self.pages.clone().call(request).map(IntoResponse::into_response).boxed();
         }
         if !self.has_gateway {

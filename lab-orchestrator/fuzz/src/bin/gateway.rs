@@ -4,7 +4,7 @@
 
 #![no_main]
 
-use etcd_json::{Route, read_message, write_message};
+use etcd_api::json::{Route, read_message, write_message};
 use prost::Message;
 use prost_reflect::DynamicMessage;
 

@@ -5,7 +5,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use etcd_json::Splitter;
+use etcd_api::json::Splitter;
 use serde_json::{Deserializer, Value};
 
 const MAX_BYTES: usize = 200;

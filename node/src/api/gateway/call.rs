@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
-use etcd_json::{Route, Splitter, read_message, write_message};
+use etcd_api::json::{Route, Splitter, read_message, write_message};
 use futures_util::{
     FutureExt, StreamExt, TryFutureExt, TryStreamExt,
     stream::{self, BoxStream, PollNext, select_with_strategy},

@@ -7,7 +7,7 @@ use axum::{
     extract::{FromRequestParts, WebSocketUpgrade},
     response::{IntoResponse, Response},
 };
-use etcd_json::Route;
+use etcd_api::json::Route;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::{
     Method, Request, StatusCode,

@@ -11,7 +11,7 @@
 //! The gateway is a gRPC client inside the member. So permissions, limits, refusals and metrics are
 //! the same as for gRPC. It passes on a client's token, but never the name in its certificate.
 //!
-//! The package `etcd-json` has the paths, the splitter and the JSON of messages.
+//! `etcd_api::json` has the paths, the splitter and the JSON of messages.
 //!
 //! Source: etcd-io/etcd `server/embed/serve.go`, and grpc-ecosystem/grpc-gateway 1.16.
 

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine as _;
 use bytes::Bytes;
 use etcd_api::etcdserverpb::WatchResponse;
-use etcd_json::{Route, read_message};
+use etcd_api::json::{Route, read_message};
 use http::uri::PathAndQuery;
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};

@@ -7,7 +7,7 @@ use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
 use serde_json::{Deserializer, Value};
 use tonic::Status;
 
-use crate::splitter::depth;
+use crate::json::splitter::depth;
 
 /// Maximum depth of objects and lists. The 49 nested transactions that protobuf allows need three
 /// levels each. The parsers are recursive, so the depth needs a limit.

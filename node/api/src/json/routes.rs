@@ -61,7 +61,7 @@ const ROUTES: [(&str, &str); 51] = [
 
 /// The messages and services of the API. They are read at the gateway's first request.
 static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(etcd_api::DESCRIPTORS).expect("generated from valid files")
+    DescriptorPool::decode(crate::DESCRIPTORS).expect("generated from valid files")
 });
 
 /// The gRPC method behind a path of the gateway.
