@@ -19,7 +19,7 @@ use std::{env, fs, io};
 const BY_XTASK: &str = "RAFTLAB_XTASK";
 
 /// The sources of the page and of the book, besides the scenarios.
-const PAGE_SOURCES: [&str; 13] = [
+const PAGE_SOURCES: [&str; 12] = [
     "../lab-ui",
     "../book",
     "../node",
@@ -30,7 +30,6 @@ const PAGE_SOURCES: [&str; 13] = [
     "runner",
     "scenario",
     "sim",
-    "state",
     "terminal",
     "worker",
 ];

@@ -15,8 +15,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use lab_protocol::state::{Applied, LabState};
 use lab_protocol::{Delivery, Event, Numbered};
-use lab_state::{Applied, LabState};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

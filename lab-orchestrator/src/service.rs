@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use lab_check::convergence::has_current_status;
+use lab_protocol::state::MemberState;
 use lab_protocol::{Command, CommandSource, MemberNo, Process};
-use lab_state::MemberState;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 

@@ -14,7 +14,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use lab_protocol::MemberNo;
-use lab_state::{ClassSummary, OpenedRun};
+use lab_protocol::state::{ClassSummary, OpenedRun};
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen_futures::spawn_local;
 use web_sys::KeyboardEvent;

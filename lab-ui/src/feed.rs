@@ -17,7 +17,7 @@ use std::rc::Rc;
 
 use js_sys::{ArrayBuffer, Uint8Array};
 use lab_protocol::Command;
-use lab_state::{ClientFrame, ServerFrame};
+use lab_protocol::state::{ClientFrame, ServerFrame};
 use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::{

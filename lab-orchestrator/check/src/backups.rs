@@ -14,8 +14,8 @@
 use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::state::LabState;
 use lab_protocol::{BackupVerdict, CheckResult, Event, Numbered, ReportKind};
-use lab_state::LabState;
 
 use crate::{Check, Finding, seconds};
 

@@ -10,8 +10,8 @@
 //! - the run did not reach the end of both steps; or
 //! - the bootstrap had not failed.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{CheckResult, Event, Numbered, Process};
-use lab_state::LabState;
 
 use crate::{Check, Finding, convergence, seconds};
 

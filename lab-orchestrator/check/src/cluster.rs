@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{Role, Term, TraceEvent};
+use lab_protocol::state::{LabState, MemberState, Standing, tolerated_failures};
 use lab_protocol::{Command, Event, Fault, Link, MemberNo, MessageKinds, Numbered, Process};
-use lab_state::{LabState, MemberState, Standing, tolerated_failures};
 
 use crate::convergence;
 use crate::history::Moment;

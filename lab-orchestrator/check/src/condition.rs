@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use lab_protocol::node_protocol::telemetry::ProgressState;
 use lab_protocol::node_protocol::{Role, Term};
+use lab_protocol::state::terminal::LineResult;
+use lab_protocol::state::{MemberState, Standing};
 use lab_protocol::{EngineKind, FaultPlace, Link, LinkCondition, MemberNo, Process, ReportKind};
 use lab_scenario::{Comparison, Condition, LinkTarget, Quantity, Target};
-use lab_state::terminal::LineResult;
-use lab_state::{MemberState, Standing};
 
 use crate::convergence;
 use crate::counters::{Baseline, RunCounters};

@@ -1,8 +1,8 @@
 //! Convergence: all members are up, follow one leader and have its whole log.
 
 use lab_protocol::node_protocol::Role;
+use lab_protocol::state::{LabState, LinkState, MemberState, Standing};
 use lab_protocol::{Link, MemberNo, Process};
-use lab_state::{LabState, LinkState, MemberState, Standing};
 
 /// Returns the leader that all members follow. Returns `None` if there is no such leader, if a
 /// process is not up, or if a link is cut.

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use lab_protocol::node_protocol::{ClusterId, Role, Status, Term, TraceEvent};
+use lab_protocol::state::{DiskOrigin, LabState};
 use lab_protocol::{
     Call, ClientNo, Event, Link, MemberNo, Message, Numbered, OpId, Outcome, Process, ProgramEvent,
     TxnOp, WatchContent,
 };
 use lab_scenario::{Operations, Program, Quantile, Scenario, Target, TimeUnitLengths};
-use lab_state::{DiskOrigin, LabState};
 
 use crate::printed::PrintedLines;
 use crate::programs::{Judge, ProgramFacts};

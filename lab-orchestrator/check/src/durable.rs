@@ -30,11 +30,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Call, CheckResult, Command, Event, MemberNo, Numbered, Outcome, Process, ReadBack,
     TelemetryState, TxnResult,
 };
-use lab_state::LabState;
 
 use crate::absent_puts::{Absence, absent_puts};
 use crate::cluster::Cluster;

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lab_protocol::node_protocol::{ClusterId, Role, TraceEvent};
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Command, CommandSource, Event, Grade, Guess, Judgement, MemberNo, Numbered, OpId, Outcome,
     Prediction, Process, QuestionKind, QuestionResult,
 };
 use lab_scenario::{Measure, Predict, Range};
-use lab_state::LabState;
 
 use crate::{AckedNotLost, Check, LostWrites};
 

@@ -14,9 +14,9 @@ mod wording;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId, Role};
+use lab_protocol::state::LabState;
 use lab_protocol::{Event, Judgement, MemberNo, Numbered, Score, THE_END, Verdict};
 use lab_scenario::{CHECK_NAMES, Deductions, Drill, Scenario, Step, Verb, WrongSolution};
-use lab_state::LabState;
 
 use self::action::Action;
 use self::debrief::Debrief;

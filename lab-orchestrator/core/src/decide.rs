@@ -5,11 +5,11 @@ mod faults;
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::{LabState, MemberState, Standing};
 use lab_protocol::{
     Call, CheckVariables, Command, Damage, Endpoints, Fault, HeldOrder, Judgement, LessonDetail,
     Link, LinkCondition, MemberFile, MemberNo, MixSpec, Process, TxnOp, WorkloadSpec,
 };
-use lab_state::{LabState, MemberState, Standing};
 use node_protocol::MemberId;
 
 use self::faults::link_condition;

@@ -9,6 +9,8 @@
 //!  page, scenario ── Command ──► lab ── Event ──► journal ──► { page, recorder, waits, checks }
 //! ```
 //!
+//! [`state`] computes the state of a lab from its events.
+//!
 //! Everything here is data and pure functions over it: no socket, file, clock or random source,
 //! and it builds for wasm.
 //!
@@ -29,6 +31,7 @@ mod process;
 mod program;
 pub mod recording;
 mod retired;
+pub mod state;
 mod transaction;
 mod verdict;
 mod watch;

@@ -12,10 +12,10 @@ mod timers;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_check::CheckSuite;
+use lab_protocol::state::puzzle::{Board, Piece};
 use lab_protocol::{CheckResult, Command, CommandSource, Event, Fault, HeldOrder, MemberNo};
 use lab_scenario::{Move, Puzzle, Scenario, Step};
 use lab_sim::{LabSettings, SimulatedLab};
-use lab_state::puzzle::{Board, Piece};
 use node_core::consensus::Driver;
 use node_core::training::{ActiveBug, BROKEN_RULES};
 use node_protocol::{FrameKind, Index, Term};

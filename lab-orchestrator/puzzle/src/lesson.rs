@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::puzzle::{Choice, LessonStep, LessonView};
 use lab_scenario::{ClusterSettings, Move, MoveKind, Puzzle, Scenario, Span};
-use lab_state::puzzle::{Choice, LessonStep, LessonView};
 use serde::Deserialize;
 
 use crate::game::{Beginning, FIRST_TERM, Game, Group, Rule, Sign};

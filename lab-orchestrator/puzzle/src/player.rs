@@ -8,7 +8,7 @@
 //! | `puzzle MOVES` | the [`PuzzleView`] after these moves, as soon as possible |
 //! | `twin MOVES` | the same with its twin; the game is then ready for the next move |
 
-use lab_state::puzzle::{LessonView, PuzzleView};
+use lab_protocol::state::puzzle::{LessonView, PuzzleView};
 
 use crate::{PuzzleSession, play_lesson};
 

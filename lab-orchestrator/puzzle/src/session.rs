@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use lab_protocol::state::puzzle::PuzzleView;
 use lab_scenario::{Move, Puzzle, Scenario, check_text};
-use lab_state::puzzle::PuzzleView;
 
 use crate::game::{Game, Rule};
 use crate::twins;

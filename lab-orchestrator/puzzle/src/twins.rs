@@ -1,7 +1,7 @@
 //! Plays the same moves with the rule off and on, and finds the moment at which the rule acts.
 
+use lab_protocol::state::puzzle::{Board, Piece, PieceLook, Twin};
 use lab_scenario::{Move, Puzzle, Scenario};
-use lab_state::puzzle::{Board, Piece, PieceLook, Twin};
 
 use crate::game::{Beginning, Game, Line, Rule};
 

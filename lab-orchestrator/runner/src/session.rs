@@ -14,12 +14,12 @@ use lab_check::{
     Baseline, CheckSuite, LessonObserver, RunCounters, Scorer, Unmet, convergence, copies_in,
     explain, holds,
 };
+use lab_protocol::state::{LabState, ProgramState};
 use lab_protocol::{
     Call, Command, Ended, Event, Fault, Harm, Judgement, LessonEvent, MemberNo, Process, Verdict,
     WorkloadSpec,
 };
 use lab_scenario::{Condition, TimeUnitLengths};
-use lab_state::{LabState, ProgramState};
 
 use crate::connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
 use crate::observed::Observed;

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use lab_check::Names;
+use lab_protocol::state::{LabState, MemberState, Standing};
 use lab_protocol::{MemberNo, Process};
 use lab_scenario::Target;
-use lab_state::{LabState, MemberState, Standing};
 
 use crate::draws::Draws;
 

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lab_check::RunCounters;
+use lab_protocol::state::story::RefusalKind;
+use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{
     Call, Command, Compare, CompareResult, CompareTarget, EngineKind, Event, Grudge, Link,
     LinkCondition, MemberNo, TerminalOutput, TxnOp, WorkloadSpec,
@@ -11,8 +13,6 @@ use lab_protocol::{
 use lab_scenario::{
     Action, KeyWrite, LinkTarget, MemberVerb, RevisionVariable, Span, Target, Verb,
 };
-use lab_state::story::RefusalKind;
-use lab_state::terminal::LineResult;
 
 use crate::runner::Runner;
 use crate::runner::STATUS_AGE;

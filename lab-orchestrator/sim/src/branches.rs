@@ -9,7 +9,7 @@
 //! its parent. So it repeats the parent until the user gives a command. That command replaces the
 //! rest of the script.
 
-use lab_state::{BranchSummary, LabState};
+use lab_protocol::state::{BranchSummary, LabState};
 use serde::{Deserialize, Serialize};
 
 use crate::launch::TimedCommand;

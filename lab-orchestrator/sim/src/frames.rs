@@ -9,8 +9,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
+use lab_protocol::state::{ClientFrame, LAB_PROTOCOL_VERSION, Pace, ServerFrame, StepStart};
 use lab_protocol::{Command, CommandId, Delivery, Event, Numbered};
-use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, Pace, ServerFrame, StepStart};
 use serde::{Deserialize, Serialize};
 
 use crate::branches::Branches;

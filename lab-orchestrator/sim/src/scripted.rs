@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
+use lab_protocol::state::{LabState, ScenarioSummary};
 use lab_protocol::{Command, CommandId, CommandSource, MemberNo, Numbered, WorkloadSpec};
-use lab_state::{LabState, ScenarioSummary};
 
 use crate::lab::NotSimulated;
 use crate::launch::{Launch, TimedCommand};

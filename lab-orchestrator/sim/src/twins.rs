@@ -4,8 +4,8 @@
 //! the same simulated time. It has no effect on the first cluster, whose events are the same with
 //! and without a twin.
 
+use lab_protocol::state::ServerFrame;
 use lab_protocol::{Command, Event, Numbered};
-use lab_state::ServerFrame;
 
 use crate::launch::Launch;
 use crate::scripted::ScriptedLab;

@@ -7,8 +7,8 @@ use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use lab_protocol::state::{LabState, LinkState};
 use lab_protocol::{Command, CommandSource, MemberNo};
-use lab_state::{LabState, LinkState};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -39,8 +39,8 @@ struct StateView<'a> {
     engine: &'a str,
     token: &'a str,
     leader: Option<MemberNo>,
-    members: &'a std::collections::BTreeMap<MemberNo, lab_state::MemberState>,
-    configuration: &'a lab_state::Configuration,
+    members: &'a std::collections::BTreeMap<MemberNo, lab_protocol::state::MemberState>,
+    configuration: &'a lab_protocol::state::Configuration,
     links: Vec<&'a LinkState>,
     workload: &'a Option<lab_protocol::WorkloadSpec>,
 }

@@ -1,7 +1,7 @@
 //! The run that the web server shows.
 
 use axum::body::Bytes;
-use lab_state::ScenarioSummary;
+use lab_protocol::state::ScenarioSummary;
 use tokio::sync::watch;
 
 use crate::handle::LabHandle;

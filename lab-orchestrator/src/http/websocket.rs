@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
+use lab_protocol::state::{
+    ClientFrame, LAB_PROTOCOL_VERSION, LabState, ScenarioSummary, ServerFrame,
+};
 use lab_protocol::{Delivery, Event, Numbered};
-use lab_state::{ClientFrame, LAB_PROTOCOL_VERSION, LabState, ScenarioSummary, ServerFrame};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

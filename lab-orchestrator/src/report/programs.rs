@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
+use lab_protocol::state::ProgramState;
 use lab_protocol::{Event, Numbered, ProgramEvent, WatchEventKind};
-use lab_state::ProgramState;
 
 use super::calls::CallLines;
 use super::html::Section;

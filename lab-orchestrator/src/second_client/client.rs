@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use http::Uri;
+use lab_protocol::state::Standing;
 use lab_protocol::{Call, Outcome};
 use lab_scenario::OnlyTheLab;
-use lab_state::Standing;
 use node_tls::Credentials;
 
 use super::plan::{Plan, Planned, Results};

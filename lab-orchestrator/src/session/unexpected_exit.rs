@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Ended, MemberNo, Process};
-use lab_state::LabState;
 use tokio::time::Instant;
 
 use crate::handle::LabHandle;

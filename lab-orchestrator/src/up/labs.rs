@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow};
 use futures_util::future::OptionFuture;
 use lab_check::convergence;
 use lab_protocol::Authentication;
-use lab_state::{LabState, ScenarioSummary};
+use lab_protocol::state::{LabState, ScenarioSummary};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};

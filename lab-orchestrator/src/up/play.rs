@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use lab_protocol::state::ScenarioSummary;
 use lab_protocol::{Command, CommandSource, Guess, Prediction, Verdict};
 use lab_scenario::Scenario;
-use lab_state::ScenarioSummary;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::sync::watch;
 

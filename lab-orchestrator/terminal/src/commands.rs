@@ -10,8 +10,8 @@
 //! and has failed.
 
 use lab_protocol::CommandId;
+use lab_protocol::state::terminal::{LineResult, Terminal};
 use lab_scenario::API_SERVER;
-use lab_state::terminal::{LineResult, Terminal};
 
 use crate::process::{VERBS, parse_member};
 use crate::words::{AND, ShellCommand, commands};

@@ -3,7 +3,7 @@
 //! A line runs without them. They then change its complete output, before it is recorded.
 
 use lab_protocol::TerminalOutput;
-use lab_state::terminal::Terminal;
+use lab_protocol::state::terminal::Terminal;
 use regex_lite::{Regex, RegexBuilder};
 
 use crate::names::Variables;

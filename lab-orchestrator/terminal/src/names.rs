@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{MemberNo, MemberPlan, Process, without_scheme};
 use lab_scenario::{API_SERVER, RevisionVariable, nearest};
-use lab_state::{LabState, Standing};
 
 /// The addresses that the lab has reserved for a member.
 #[derive(Clone, Debug)]

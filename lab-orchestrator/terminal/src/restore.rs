@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
+use lab_protocol::state::terminal::{LineResult, Terminal};
+use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{CommandId, Event, Integrity, MemberNo, Process, WorkdirEvent};
-use lab_state::terminal::{LineResult, Terminal};
-use lab_state::{LabState, Standing};
 
 use crate::line::command_position;
 use crate::process::parse_member;

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use etcd_api::mvccpb::KeyValue;
 use lab_protocol::node_protocol::MemberId;
+use lab_protocol::state::subjects::is_named;
 use lab_protocol::{Event, FileContent, Integrity, MemberNo, SnapshotFile, WorkdirEvent};
-use lab_state::subjects::is_named;
 use node_restore::bolt::schema;
 use node_restore::files::{FileDescription, Files, PathKind};
 use node_restore::{DatabaseFile, RestoredDirError, Status};

@@ -10,9 +10,9 @@ use flate2::read::GzDecoder;
 use lab_orchestrator::record;
 use lab_orchestrator::scenario::read_scenario;
 use lab_orchestrator::supervisor::LabDirectory;
+use lab_protocol::state::{LabState, RunReader};
 use lab_protocol::{Command, Event, Judgement, LinkCondition, MemberNo, Process, Verdict};
 use lab_puzzle::PuzzleSession;
-use lab_state::{LabState, RunReader};
 
 fn earlier_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kept").join(name)

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use lab_orchestrator::lab::{Lab, LabPlan};
+use lab_protocol::state::LabState;
 use lab_protocol::{Command as LabCommand, Ended, MemberNo, Process};
-use lab_state::LabState;
 use rustix::process::{Pid, Signal};
 use testkit::{eventually, program};
 

@@ -10,11 +10,11 @@ use lab_orchestrator::lab::{Lab, LabPlan};
 use lab_orchestrator::session::Session;
 use lab_orchestrator::workload::make_clients;
 use lab_protocol::node_protocol::{Role, TraceEvent};
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Call, Command, CommandSource, Damage, Ended, Event, Fault, Link, LinkCondition, MemberFile,
     MemberNo, Process, TelemetryState, WorkloadSpec,
 };
-use lab_state::LabState;
 use rustix::process::{Signal, kill_process};
 use testkit::{Programs, TIMEOUT, program, wait_for};
 

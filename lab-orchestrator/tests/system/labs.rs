@@ -4,8 +4,8 @@ use lab_orchestrator::journal::Follower;
 use lab_orchestrator::lab::{Lab, LabPlan};
 use lab_orchestrator::session::Session;
 use lab_orchestrator::workload::make_clients;
+use lab_protocol::state::LabState;
 use lab_protocol::{Command, CommandSource};
-use lab_state::LabState;
 use testkit::{TIMEOUT, eventually, program};
 
 /// Starts three members with clients, and waits until they are healthy. The follower begins with

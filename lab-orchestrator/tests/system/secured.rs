@@ -7,8 +7,8 @@ use lab_orchestrator::lab::{Lab, LabPlan};
 use lab_orchestrator::security::Security;
 use lab_orchestrator::session::Session;
 use lab_orchestrator::workload;
+use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{Authentication, Call, Command, Event, MemberNo, Outcome};
-use lab_state::terminal::LineResult;
 use testkit::{Programs, TIMEOUT, program};
 
 fn plan(engine: EngineName, dir: &Path, members: u8, security: Security) -> LabPlan {

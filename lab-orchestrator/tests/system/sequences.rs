@@ -9,11 +9,11 @@ use lab_orchestrator::journal::Follower;
 use lab_orchestrator::lab::Lab;
 use lab_orchestrator::session::Session;
 use lab_protocol::mix::{GUARDED, LEASED, LISTS, LOCKS, REGISTERS, SETS, TRANSACTION_KEYS};
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Call, ClientNo, Command, Endpoints, Event, Judgement, MemberNo, MixSpec, Numbered, OpId,
     Shares, TxnOp, WorkloadSpec,
 };
-use lab_state::LabState;
 use testkit::eventually;
 
 use crate::labs::start_three;

@@ -6,9 +6,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use lab_orchestrator::lab::{Lab, LabPlan};
+use lab_protocol::state::Standing;
+use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{Command, CommandSource, MemberNo, Process};
-use lab_state::Standing;
-use lab_state::terminal::LineResult;
 use testkit::program;
 
 use crate::labs::{submit, wait_until};

@@ -16,15 +16,11 @@ use crate::command::{PlainCommand, is_ci, is_installed, say};
 ///
 /// These packages must stay small, because every program that uses them also gets their
 /// dependencies.
-const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
+const SHARED_PACKAGES: [(&str, &[&str]); 6] = [
     ("node-protocol", &["postcard", "serde", "sha1", "thiserror"]),
     // schemars is optional. Only `raft-lab` uses it, for the schema of scenario files.
     ("lab-protocol", &["node-protocol", "postcard", "schemars", "serde", "thiserror"]),
-    (
-        "lab-core",
-        &["bytes", "etcd-api", "lab-protocol", "lab-state", "node-protocol", "rand", "rand_chacha"],
-    ),
-    ("lab-state", &["lab-protocol", "node-protocol", "postcard", "serde", "thiserror"]),
+    ("lab-core", &["bytes", "etcd-api", "lab-protocol", "node-protocol", "rand", "rand_chacha"]),
     // The reader of TOML is optional too. The browser's workers do not have it.
     (
         "lab-scenario",
@@ -45,13 +41,12 @@ const SHARED_PACKAGES: [(&str, &[&str]); 7] = [
             "lab-check",
             "lab-protocol",
             "lab-scenario",
-            "lab-state",
             "rand",
             "rand_chacha",
             "thiserror",
         ],
     ),
-    ("lab-check", &["lab-protocol", "lab-scenario", "lab-state", "node-protocol", "node-text"]),
+    ("lab-check", &["lab-protocol", "lab-scenario", "node-protocol", "node-text"]),
 ];
 
 /// Forbidden dependencies: the first package must never depend on the second.

@@ -11,7 +11,7 @@ use crate::page::{self, WASM};
 use crate::{dependencies, lab, nextest};
 
 /// Packages that must build for wasm: the page, the simulated lab, and packages that these use.
-const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-state -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
+const FOR_WASM: &str = "-p node-core -p node-protocol -p lab-protocol -p lab-core -p lab-scenario -p lab-check -p lab-worker -p lab-ui";
 
 /// Cargo's arguments for all code. `--all-targets` leaves out the tests with `test = false`.
 const TARGETS: [&str; 2] = ["--all-targets", "--test *"];

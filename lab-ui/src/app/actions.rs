@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
+use lab_protocol::state::{ClientFrame, terminal::LineResult};
 use lab_protocol::{Command, Link, LinkCondition};
-use lab_state::{ClientFrame, terminal::LineResult};
 
 use super::runs::{self, AfterAddress};
 use super::{App, button_selector};

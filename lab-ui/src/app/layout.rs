@@ -1,7 +1,7 @@
 //! Puts the panels of a lab together.
 
+use lab_protocol::state::story::explain_refusal;
 use lab_protocol::{Command, PicturePart};
-use lab_state::story::explain_refusal;
 use yew::prelude::*;
 
 use super::App;

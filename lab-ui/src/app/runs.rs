@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use lab_state::{ClientFrame, OpenedRun, RunHead, write_run};
+use lab_protocol::state::{ClientFrame, OpenedRun, RunHead, write_run};
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::spawn_local;
 use yew::Context;

@@ -1,6 +1,6 @@
 //! The time bar: moments of the past, and the speed of a simulated lab or a recording.
 
-use lab_state::{ClientFrame, Pace};
+use lab_protocol::state::{ClientFrame, Pace};
 
 use super::{App, TapeTimes, runs::start_again};
 use crate::{
@@ -116,7 +116,7 @@ impl App {
             reload::set_number(&state.run, "moment", micros);
         }
         if let (Some(place), Some(feed)) = (store.new_place_of_teacher(), &self.feed) {
-            feed.send(&ClientFrame::Class(lab_state::ClassRequest::Lead(place)));
+            feed.send(&ClientFrame::Class(lab_protocol::state::ClassRequest::Lead(place)));
         }
         if let Some(moment) = store.moment.as_ref().filter(|_| store.is_touring()) {
             let mut tape_choices = self.tape_choices.borrow_mut();

@@ -5,11 +5,11 @@ mod entries;
 mod messages;
 mod step;
 
+use lab_protocol::state::puzzle::{Accent, Board, BoardMember, Group, Piece, PieceLook, Timer};
+use lab_protocol::state::{LabState, MemberState, Standing, quorum};
 use lab_protocol::{
     KeyMoment, Link, LinkCondition, MemberNo, PicturePart, Process, TelemetryState,
 };
-use lab_state::puzzle::{Accent, Board, BoardMember, Group, Piece, PieceLook, Timer};
-use lab_state::{LabState, MemberState, Standing, quorum};
 use node_protocol::{Role, Status};
 
 use super::clients::{self, Fate};

@@ -1,6 +1,6 @@
 //! The branches of a simulated lab, each with its own past.
 
-use lab_state::{BranchSummary, Past};
+use lab_protocol::state::{BranchSummary, Past};
 
 /// The branches as the lab reported them last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! The clients at one moment: which of their requests succeed, wait or have an unknown outcome, and
 //! to which members they send them.
 
-use lab_protocol::{Link, LinkCondition, MemberNo, Process};
-use lab_state::{
+use lab_protocol::state::{
     LabState, Standing,
     tape::{BUCKET_MICROS, Bucket, Outcomes},
 };
+use lab_protocol::{Link, LinkCondition, MemberNo, Process};
 
 use super::wording;
 

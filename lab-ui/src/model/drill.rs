@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
+use lab_protocol::state::{DrillState, LabState};
 use lab_protocol::{CheckResult, Fog, Goal, Judgement, Score, THE_END};
-use lab_state::{DrillState, LabState};
 
 /// The checks of safety that nearly every drill has. They are no part of its task.
 const GENERAL_CHECKS: [&str; 5] = [

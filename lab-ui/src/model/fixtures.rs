@@ -1,7 +1,7 @@
 //! The beginning of a run, for the tests of `model` and `scene`.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Event, MemberNo, MemberPlan, Numbered};
-use lab_state::LabState;
 
 /// Returns the plan of a member without addresses.
 pub(crate) fn plan(no: u8) -> MemberPlan {

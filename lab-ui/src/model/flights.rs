@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Delivery, Link, LossReason, Message};
-use lab_state::LabState;
 use node_protocol::FrameKind;
 
 /// Time in which a message without delay moves over its link on the page. Its real time, a tenth of
@@ -443,7 +443,7 @@ mod tests {
         let link = Link { from: MemberNo(1), to: MemberNo(2) };
         let traffic = lab_protocol::LinkTraffic { link, sent: 408, landed: 0, lost: 0, bytes: 0 };
         let condition = lab_protocol::LinkCondition::Open;
-        state.links.insert(link, lab_state::LinkState { condition, traffic });
+        state.links.insert(link, lab_protocol::state::LinkState { condition, traffic });
         flights.update_reported_counts(&state);
         let counts = flights.reported_counts;
         assert_eq!(counts.drawn + counts.counted + counts.unsent, counts.sent);

@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use lab_state::Standing;
+use lab_protocol::state::Standing;
 
 use super::{
     quorum::Quorum,

@@ -1,11 +1,13 @@
 //! The rows beside the members of a lesson: a name, a bar and a sentence for each thing that it is about.
 //!
-//! `subjects` in `lab-state` computes the lease, the watch and the keys from the events.
+//! `subjects` in `lab_protocol::state` computes the lease, the watch and the keys from the events.
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::{
+    LabState, MemberState, Standing, story::join_names, subjects::KeyChange,
+};
 use lab_protocol::{LessonDetail, MemberNo, PicturePart, Process};
-use lab_state::{LabState, MemberState, Standing, story::join_names, subjects::KeyChange};
 use node_protocol::{Role, Status};
 
 use super::{logs, parts, wording};

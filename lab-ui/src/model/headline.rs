@@ -19,7 +19,7 @@ mod remarks;
 mod tests;
 mod writes;
 
-use lab_state::LabState;
+use lab_protocol::state::LabState;
 
 use super::{observed, step, wording};
 use cluster::Cluster;

@@ -10,8 +10,8 @@ mod messages;
 #[cfg(test)]
 mod tests;
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Link, MemberNo};
-use lab_state::LabState;
 
 pub use self::failures::Failure;
 pub use self::log::{FollowerRow, LogRow, MemberLog};

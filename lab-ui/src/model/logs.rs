@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use lab_state::{LabState, MemberState, puzzle::PieceLook, subjects::WORKLOAD_PREFIX};
+use lab_protocol::state::{LabState, MemberState, puzzle::PieceLook, subjects::WORKLOAD_PREFIX};
 use node_protocol::telemetry::{EntryBrief, TermRun};
 use node_protocol::{EntryContent, Index, Status, Term};
 
@@ -50,7 +50,7 @@ pub fn begin_term(status: &mut Status, first: Index, term: Term) {
 /// Returns the number of voters, as a member has reported it or else as the lab knows it.
 pub fn voters_of(state: &LabState, status: Option<&Status>) -> usize {
     let reported = status.map(|status| status.voters.len()).filter(|count| *count > 0);
-    reported.unwrap_or_else(|| lab_state::quorum::voters(state).1)
+    reported.unwrap_or_else(|| lab_protocol::state::quorum::voters(state).1)
 }
 
 /// Returns the term of an entry, as the member reported it.

@@ -1,7 +1,7 @@
 //! A moment of the past that the page shows instead of now.
 
+use lab_protocol::state::{Applied, LabState, MemberState, Past};
 use lab_protocol::{Event, LinkCondition, Numbered};
-use lab_state::{Applied, LabState, MemberState, Past};
 use node_protocol::{TraceEvent, telemetry::EntryBrief};
 
 use super::{Flights, flights::FLIGHT_MICROS, logs};

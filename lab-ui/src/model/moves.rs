@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::{LabState, MemberState, puzzle::NamedMove, quorum};
 use lab_protocol::{
     Call, Command, Grudge, HeldOrder, Judgement, LessonDetail, Link, LinkCondition, MemberNo,
     Process,
 };
-use lab_state::{LabState, MemberState, puzzle::NamedMove, quorum};
 
 use super::{parts, typing};
 

@@ -3,8 +3,8 @@
 //! The lab sees neither its processes, nor its links, nor its clients. A member without an answer can be
 //! dead, or healthy behind a firewall. So the page says only who answers, and what.
 
+use lab_protocol::state::{LabState, MemberState};
 use lab_protocol::{EngineKind, Process, TelemetryState};
-use lab_state::{LabState, MemberState};
 
 /// Whether the state is that of `raft-lab attach`.
 pub(super) fn is_observed(state: &LabState) -> bool {

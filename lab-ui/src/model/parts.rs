@@ -1,7 +1,7 @@
 //! The parts of the picture that a lesson has chosen.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{LessonDetail, MemberNo, PicturePart};
-use lab_state::LabState;
 
 /// The parts of the picture in the free lab, in drills and in recordings.
 pub const USUAL_PARTS: [PicturePart; 4] =

@@ -2,7 +2,7 @@
 //! This module moves the shown moment forward, by time or from event to event.
 
 use lab_protocol::Numbered;
-use lab_state::{Pace, Past, RunHead, StepStart};
+use lab_protocol::state::{Pace, Past, RunHead, StepStart};
 
 use super::moment::{Moment, apply};
 use super::step::describe_events;
@@ -93,7 +93,7 @@ impl Playback {
 mod tests {
     use lab_protocol::Event;
     use lab_protocol::recording::{MAGIC, encode};
-    use lab_state::RunReader;
+    use lab_protocol::state::RunReader;
 
     use super::*;
     use crate::model::Flights;

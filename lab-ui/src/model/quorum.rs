@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::quorum::{are_connected, is_up, largest_group, voters, works};
+use lab_protocol::state::{LabState, tolerated_failures};
 use lab_protocol::{Harm, LinkCondition, Mangling, MemberNo, MessageKinds, gather};
-use lab_state::quorum::{are_connected, is_up, largest_group, voters, works};
-use lab_state::{LabState, tolerated_failures};
 
 use super::observed;
 

@@ -6,17 +6,17 @@
 //!  ──●──●──●── file ──○──○── disaster ── restore ──►        the line of time
 //! ```
 //!
-//! All its facts are in [`lab_state::recovery`], so it does not matter how a restore was made.
+//! All its facts are in [`lab_protocol::state::recovery`], so it does not matter how a restore was made.
 
 mod frames;
 #[cfg(test)]
 mod tests;
 mod writes;
 
+use lab_protocol::state::LabState;
+use lab_protocol::state::puzzle::Board;
+use lab_protocol::state::recovery::{ClusterRecord, FileRecord, Origin, Preparation};
 use lab_protocol::{Integrity, MemberNo, PicturePart, Process, SnapshotFile};
-use lab_state::LabState;
-use lab_state::puzzle::Board;
-use lab_state::recovery::{ClusterRecord, FileRecord, Origin, Preparation};
 
 pub use self::frames::ClusterFrame;
 pub use self::writes::{KeyEffect, Keys, MissingWrites, ShownWrite, TimeMark, WriteFate};

@@ -1,15 +1,15 @@
 //! The single requests of a lesson: those of its steps, and terminal lines such as
 //! `raft-ctl --endpoints $M1 put x 1`.
 
-use lab_protocol::{
-    Call, Compare, CompareTarget, MemberNo, Outcome, PicturePart, TimeoutKind, TxnOp,
-};
-use lab_state::{
+use lab_protocol::state::{
     LabState,
     fates::{PutFate, PutSource},
     puzzle::{Piece, PieceLook},
     tape::SingleOperation,
     terminal::{LineResult, TerminalLine},
+};
+use lab_protocol::{
+    Call, Compare, CompareTarget, MemberNo, Outcome, PicturePart, TimeoutKind, TxnOp,
 };
 
 use super::parts;

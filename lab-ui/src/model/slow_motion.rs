@@ -20,8 +20,8 @@ mod steps;
 mod view;
 mod words;
 
+use lab_protocol::state::LabState;
 use lab_protocol::{MemberNo, Message, Numbered};
-use lab_state::LabState;
 
 pub use self::view::View;
 

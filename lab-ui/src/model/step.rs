@@ -1,8 +1,8 @@
 //! The step mode, in which time stands still. All clocks are stopped: the user grants single ticks.
 //! All messages are held: the user delivers or drops them one by one.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Event, Fault, Link, LinkCondition, MemberNo, Message, Numbered, Process};
-use lab_state::LabState;
 use node_protocol::Role;
 
 use super::wording;

@@ -4,7 +4,7 @@ mod replay;
 mod tour;
 
 use lab_protocol::MemberNo;
-use lab_state::{
+use lab_protocol::state::{
     Applied, LAB_PROTOCOL_VERSION, LabState, OpenedRun, Pace, Past, ServerFrame, puzzle::Board,
 };
 
@@ -102,11 +102,11 @@ pub struct Store {
     /// Why the newest command was refused; empty if it was not.
     pub refused: String,
     /// The class, if the lab was opened to one.
-    pub class: Option<lab_state::ClassSummary>,
+    pub class: Option<lab_protocol::state::ClassSummary>,
     /// The way through the decisive moments of a lesson.
     pub tour: Tour,
     /// The lab's scenario.
-    pub scenario: Option<lab_state::ScenarioSummary>,
+    pub scenario: Option<lab_protocol::state::ScenarioSummary>,
     /// The key whose value is shown for each member; empty if there is none.
     pub followed_key: String,
     /// Grows with each change of the store, so that the panels are updated.

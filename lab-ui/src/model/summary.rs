@@ -2,16 +2,16 @@
 
 use std::rc::Rc;
 
-use lab_protocol::{
-    Call, EngineKind, Fault, LessonDetail, Link, LinkCondition, MemberNo, Outcome, Process,
-    TelemetryState, WorkloadSpec,
-};
-use lab_state::fates::{PutFate, PutSource};
-use lab_state::{
+use lab_protocol::state::fates::{PutFate, PutSource};
+use lab_protocol::state::{
     LabState, LessonState, MemberState, Pace, Standing,
     puzzle::Board,
     story::StoryLine,
     terminal::{LineResult, TerminalLine},
+};
+use lab_protocol::{
+    Call, EngineKind, Fault, LessonDetail, Link, LinkCondition, MemberNo, Outcome, Process,
+    TelemetryState, WorkloadSpec,
 };
 use node_protocol::{Role, Status};
 
@@ -99,7 +99,7 @@ pub struct Summary {
     /// This browser watches a teacher's lab.
     pub is_viewer: bool,
     /// The lab's scenario.
-    pub scenario: Option<lab_state::ScenarioSummary>,
+    pub scenario: Option<lab_protocol::state::ScenarioSummary>,
     /// Description of the ring for screen readers.
     pub ring_label: String,
     /// Description of the tape for screen readers.
@@ -110,7 +110,7 @@ pub struct Summary {
     /// Active faults, oldest first. Cut, delayed and otherwise disturbed links are in `links`.
     pub active_faults: Rc<Vec<Fault>>,
     /// The copies of the scenario's programs, each with the members to which a link has a fault.
-    pub programs: Vec<(lab_state::ProgramState, Vec<String>)>,
+    pub programs: Vec<(lab_protocol::state::ProgramState, Vec<String>)>,
     /// The step mode.
     pub step: Rc<StepSummary>,
     /// The replay in slow motion that the picture shows.

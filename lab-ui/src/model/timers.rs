@@ -3,9 +3,9 @@
 //! A member reports its timer with its status, but not after each heartbeat. So the timer runs from
 //! the last report, or from the last message of the leader if that is newer.
 
+use lab_protocol::state::tape::{FaultSpan, TapeFault};
+use lab_protocol::state::{LabState, puzzle::Timer};
 use lab_protocol::{Link, MemberNo, Process, TelemetryState};
-use lab_state::tape::{FaultSpan, TapeFault};
-use lab_state::{LabState, puzzle::Timer};
 use node_protocol::Role;
 
 use crate::model::{Flights, logs, wording};

@@ -1,8 +1,8 @@
 //! Compares twins: two simulated clusters that differ in one setting and get the same commands.
 
+use lab_protocol::state::LabState;
+use lab_protocol::state::puzzle::{Accent, Board};
 use lab_protocol::{MemberNo, Process};
-use lab_state::LabState;
-use lab_state::puzzle::{Accent, Board};
 
 use super::{quorum::Quorum, wording};
 

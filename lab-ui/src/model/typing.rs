@@ -2,7 +2,7 @@
 //! variables for addresses. Also the completion of a typed line.
 
 use lab_protocol::MemberNo;
-use lab_state::LabState;
+use lab_protocol::state::LabState;
 
 /// Variables whose values the page does not show, with their descriptions.
 const DESCRIBED: [(&str, &str); 5] = [

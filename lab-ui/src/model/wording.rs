@@ -1,9 +1,9 @@
 //! Texts that several parts of the page share: roles, times, sizes, conditions.
 
+use lab_protocol::state::{LabState, MemberState, Standing};
 use lab_protocol::{
     Ended, Fault, LinkCondition, Mangling, MemberNo, MessageKinds, Process, TelemetryState,
 };
-use lab_state::{LabState, MemberState, Standing};
 use node_protocol::{FrameKind, Role};
 
 use super::observed;

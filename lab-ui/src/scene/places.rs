@@ -5,7 +5,7 @@
 
 use std::f32::consts::TAU;
 
-use lab_state::puzzle::{Board, PieceLook};
+use lab_protocol::state::puzzle::{Board, PieceLook};
 
 use super::Point;
 
@@ -262,7 +262,7 @@ fn fit(units: &[Point], [from, to]: [Point; 2]) -> Vec<Point> {
 
 #[cfg(test)]
 mod tests {
-    use lab_state::puzzle::{BoardMember, Piece};
+    use lab_protocol::state::puzzle::{BoardMember, Piece};
 
     use super::*;
 

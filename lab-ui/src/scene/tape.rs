@@ -1,11 +1,11 @@
 //! Draws the tape, the timeline of a run: faults, leaders with their terms, and client operations.
 
-use lab_protocol::{FaultPlace, MemberNo};
-use lab_state::{
+use lab_protocol::state::{
     LabState,
     story::sides,
     tape::{BUCKET_MICROS, Bucket, FaultSpan, LeaderSpan, TapeFault},
 };
+use lab_protocol::{FaultPlace, MemberNo};
 
 use super::{
     Colour, Picture, Point,

@@ -8,7 +8,7 @@ mod outlines;
 mod rows;
 mod spot;
 
-use lab_state::puzzle::{Board, BoardMember, NamedMove, Piece, PieceLook, Timer};
+use lab_protocol::state::puzzle::{Board, BoardMember, NamedMove, Piece, PieceLook, Timer};
 use wasm_bindgen::JsCast as _;
 use web_sys::{Element, HtmlElement};
 use yew::prelude::*;

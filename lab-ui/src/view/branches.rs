@@ -1,6 +1,6 @@
 //! The branches of a simulated lab, side by side. A click continues one of them.
 
-use lab_state::{BranchSummary, ClientFrame};
+use lab_protocol::state::{BranchSummary, ClientFrame};
 use yew::prelude::*;
 
 use super::Action;

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Command, Grudge, MemberNo, gather};
-use lab_state::{
+use lab_protocol::state::{
     Standing,
     story::{RefusalKind, explain_refusal},
 };
+use lab_protocol::{Command, Grudge, MemberNo, gather};
 use yew::prelude::*;
 
 use super::{Action, ActionGroup, MemberAction};

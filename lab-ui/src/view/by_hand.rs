@@ -1,6 +1,6 @@
 //! The page of a lesson that is played by hand: one step at a time, with one move in the picture.
 
-use lab_state::puzzle::{LessonStep, LessonView};
+use lab_protocol::state::puzzle::{LessonStep, LessonView};
 use yew::prelude::*;
 
 use super::board::{Ring, render_lines, render_logs};

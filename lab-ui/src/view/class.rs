@@ -1,6 +1,6 @@
 //! A class: the teacher's link and answers, a viewer's name, and the histogram of the votes.
 
-use lab_state::{ClassRequest, ClassSummary, QuestionVotes};
+use lab_protocol::state::{ClassRequest, ClassSummary, QuestionVotes};
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
 

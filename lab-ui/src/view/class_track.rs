@@ -3,8 +3,8 @@
 mod connection;
 mod followed;
 
-use lab_state::puzzle::LessonView;
-use lab_state::{ClassRequest, ClassSummary, TrackQuestion, TrackVotes};
+use lab_protocol::state::puzzle::LessonView;
+use lab_protocol::state::{ClassRequest, ClassSummary, TrackQuestion, TrackVotes};
 use yew::prelude::*;
 
 use super::{Action, class};

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
+use lab_protocol::state::fates::PutFate;
 use lab_protocol::{Call, Command, MemberNo, WorkloadSpec};
-use lab_state::fates::PutFate;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
@@ -185,7 +185,7 @@ fn SingleOperation(props: &SingleOperationProps) -> Html {
         html! { <option key={no.0} value={no.to_string()} selected={member == Some(*no)}>{no.to_string()}</option> }
     });
     let followed = if *is_following == Some(true) { String::new() } else { (*key).clone() };
-    let is_of_workload = followed.starts_with(lab_state::subjects::WORKLOAD_PREFIX);
+    let is_of_workload = followed.starts_with(lab_protocol::state::subjects::WORKLOAD_PREFIX);
     let follow = on_action.reform(move |_| Action::FollowKey(followed.clone()));
     let why = if key.is_empty() { "type a key" } else { disabled_reason.unwrap_or_default() };
     html! {

@@ -1,7 +1,7 @@
 //! The free lab on the start page: its cluster, one sentence, and one move.
 
 use lab_protocol::Command;
-use lab_state::puzzle::NamedMove;
+use lab_protocol::state::puzzle::NamedMove;
 use yew::prelude::*;
 
 use super::board::Ring;

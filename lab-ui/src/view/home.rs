@@ -2,7 +2,7 @@
 //!
 //! With a lab, the cluster is the free lab. Without a server it is [`SimulatedCluster`].
 
-use lab_state::puzzle::LessonView;
+use lab_protocol::state::puzzle::LessonView;
 use yew::prelude::*;
 
 use super::board::Ring;

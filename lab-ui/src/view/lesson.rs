@@ -10,8 +10,8 @@ mod task;
 
 use std::rc::Rc;
 
+use lab_protocol::state::{ClassSummary, LessonPlace, LessonState};
 use lab_protocol::{LessonDetail, MemberNo, THE_END};
-use lab_state::{ClassSummary, LessonPlace, LessonState};
 use yew::prelude::*;
 
 use self::{answers::Answers, questions::Questions};

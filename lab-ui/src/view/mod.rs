@@ -48,8 +48,8 @@ mod tests;
 pub mod top;
 pub mod twins;
 
+use lab_protocol::state::{ClassRequest, ClientFrame, Pace, Standing};
 use lab_protocol::{Command, Link, MemberNo};
-use lab_state::{ClassRequest, ClientFrame, Pace, Standing};
 use node_protocol::Role;
 
 use crate::model::ReplayControl;

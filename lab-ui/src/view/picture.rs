@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use lab_protocol::Command;
-use lab_state::puzzle::{Board, NamedMove, Piece};
+use lab_protocol::state::puzzle::{Board, NamedMove, Piece};
 use yew::prelude::*;
 
 use super::Action;

@@ -4,7 +4,7 @@
 use std::cell::Cell;
 
 use js_sys::Uint8Array;
-use lab_state::puzzle::{Board, LessonView};
+use lab_protocol::state::puzzle::{Board, LessonView};
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use yew::prelude::*;
 

@@ -2,7 +2,7 @@
 
 mod panels;
 
-use lab_state::puzzle::PuzzleView;
+use lab_protocol::state::puzzle::PuzzleView;
 use yew::prelude::*;
 
 use super::course::CourseProps;

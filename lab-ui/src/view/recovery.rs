@@ -156,7 +156,7 @@ fn render_file(props: &PictureProps, file: &FileSheet, is_full: bool) -> Html {
         Integrity::NoHash => ("no hash", "unknown", Some("is-copy")),
         Integrity::Damaged(_) => ("damaged", "fault", Some("is-damaged")),
     };
-    let names = lab_state::story::join_names(file.restored.iter().copied());
+    let names = lab_protocol::state::story::join_names(file.restored.iter().copied());
     html! {
         <div class="file" key={file.name.clone()} data-name={file.name.clone()}>
             <p class="arrow">{file.origin.clone()}</p>

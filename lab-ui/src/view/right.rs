@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use lab_protocol::MemberNo;
-use lab_state::{
+use lab_protocol::state::{
     ProgramState, Standing,
     story::{StoryLine, Tone},
 };
@@ -112,8 +112,8 @@ fn render_programs(summary: &Summary) -> Html {
 }
 
 /// Renders the newest lease, watch and write of a copy.
-fn render_calls(calls: &lab_state::NewestCalls) -> Html {
-    let lab_state::NewestCalls { count, lease, watch, write, is_hit: _ } = calls;
+fn render_calls(calls: &lab_protocol::state::NewestCalls) -> Html {
+    let lab_protocol::state::NewestCalls { count, lease, watch, write, is_hit: _ } = calls;
     let row = |name: &str, value: Option<String>| {
         value.map(|value| html! { <div><dt>{name}</dt><dd translate="no">{value}</dd></div> })
     };

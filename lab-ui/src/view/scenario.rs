@@ -1,7 +1,7 @@
 //! The lab's scenario: its card, and the links that start it again or lead to the next one.
 
 use lab_protocol::Judgement;
-use lab_state::ScenarioSummary;
+use lab_protocol::state::ScenarioSummary;
 use yew::prelude::*;
 
 use crate::{

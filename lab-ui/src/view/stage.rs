@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use lab_state::Standing;
+use lab_protocol::state::Standing;
 use yew::prelude::*;
 
 use super::{

@@ -3,7 +3,7 @@
 //! The slider shows any earlier moment. A simulated lab and a recording also have a pause, steps
 //! and a speed.
 
-use lab_state::Pace;
+use lab_protocol::state::Pace;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use lab_protocol::Command;
-use lab_state::terminal::{LineResult, TerminalLine};
+use lab_protocol::state::terminal::{LineResult, TerminalLine};
 use wasm_bindgen::JsCast as _;
 use web_sys::{ClipboardEvent, Element, HtmlInputElement};
 use yew::prelude::*;

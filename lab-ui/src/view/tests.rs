@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use lab_protocol::{
-    Command, CommandId, EngineKind, Link, LinkCondition, MemberNo, TerminalOutput, WorkloadSpec,
-};
-use lab_state::{
+use lab_protocol::state::{
     Pace, Standing,
     terminal::{LineResult, TerminalLine},
+};
+use lab_protocol::{
+    Command, CommandId, EngineKind, Link, LinkCondition, MemberNo, TerminalOutput, WorkloadSpec,
 };
 use node_protocol::Role;
 use yew::prelude::*;
@@ -219,14 +219,14 @@ fn the_editor_of_partitions_begins_with_the_leader_alone() {
 fn a_program_is_shown_with_its_links_and_its_lines_as_text() {
     let html = render::<Right>(|| {
         let (process, lines) = (lab_protocol::Process::Paused { pid: 1 }, ["<b>".into()].into());
-        let calls = lab_state::NewestCalls {
+        let calls = lab_protocol::state::NewestCalls {
             count: 3,
             lease: Some(255),
             watch: Some(("a/*".into(), 7)),
             write: Some("<i>=1".into()),
             is_hit: false,
         };
-        let program = lab_state::ProgramState {
+        let program = lab_protocol::state::ProgramState {
             copy: MemberNo(101),
             name: "app".into(),
             process,

@@ -1,8 +1,8 @@
 //! A person in the free lab and in drills, with the page's model on a simulated lab.
 
+use lab_protocol::state::{ClientFrame, LabState, ServerFrame, terminal::LineResult};
 use lab_protocol::{Call, Command, MemberNo};
 use lab_sim::FramedLab;
-use lab_state::{ClientFrame, LabState, ServerFrame, terminal::LineResult};
 use lab_ui::model::{
     Store,
     headline::{Headline, OfferedAction},

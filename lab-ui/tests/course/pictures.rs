@@ -3,10 +3,10 @@
 
 use std::iter::repeat;
 
+use lab_protocol::state::puzzle::{Board, Piece};
+use lab_protocol::state::{LabState, ServerFrame};
 use lab_protocol::{Call, Delivery, Event, LessonEvent, Numbered, Outcome, PicturePart};
 use lab_sim::Player;
-use lab_state::puzzle::{Board, Piece};
-use lab_state::{LabState, ServerFrame};
 use lab_ui::model::{Store, gauges, recovery::RecoverySummary};
 use node_protocol::FrameKind;
 

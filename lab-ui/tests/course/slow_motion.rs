@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use lab_protocol::state::{LabState, OpenedRun, RunReader, ServerFrame};
 use lab_protocol::{
     Command, CommandSource, Delivery, EngineKind, Grudge, Link, LinkCondition, MemberNo, Numbered,
     WorkloadSpec,
 };
 use lab_sim::{LabSettings, Player, SimulatedLab};
-use lab_state::{LabState, OpenedRun, RunReader, ServerFrame};
 use lab_ui::model::logs::term_at;
 use lab_ui::model::slow_motion::episodes::EpisodeKind;
 use lab_ui::model::slow_motion::{Happening, Step, Steps};

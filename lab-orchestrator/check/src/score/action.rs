@@ -2,8 +2,8 @@
 //!
 //! A line that is not understood here is quoted as it was typed, so no action is guessed.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Command, MemberNo};
-use lab_state::LabState;
 
 use super::finding::MemberVerb;
 use super::wording::shortened;

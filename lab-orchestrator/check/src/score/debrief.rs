@@ -10,12 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::ClusterId;
+use lab_protocol::state::recovery::DataPoint;
+use lab_protocol::state::{LabState, MemberState};
 use lab_protocol::{
     DrillEvent, Ended, EngineKind, Event, Integrity, Judgement, MemberNo, Numbered, OpId, Process,
     Verdict,
 };
-use lab_state::recovery::DataPoint;
-use lab_state::{LabState, MemberState};
 
 use super::finding::{DebriefLine, RunEffect};
 use super::goals::{counts_lost_writes, missed_goal, reasons};

@@ -1,9 +1,9 @@
 //! The goals of a drill in plain words, and the reasons for a loss.
 
+use lab_protocol::state::LabState;
+use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{CheckResult, Judgement, THE_END, Verdict};
 use lab_scenario::Condition;
-use lab_state::LabState;
-use lab_state::terminal::LineResult;
 
 use super::finding::{DebriefFinding, DebriefLine, SeenInstead};
 use super::wording::shortened;

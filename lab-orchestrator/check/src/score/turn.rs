@@ -3,8 +3,8 @@
 //! An action is named only if its command has succeeded. The journal has no command of the player's
 //! own shell, so on real processes the summary never says that nothing has changed.
 
+use lab_protocol::state::{LabState, terminal::LineResult};
 use lab_protocol::{Command, CommandId, CommandSource, EngineKind, Event, Numbered, Process};
-use lab_state::{LabState, terminal::LineResult};
 
 use super::action::{Action, without_chain};
 use super::finding::{DebriefFinding, DebriefLine, MemberVerb, PlayerDeed};

@@ -1,7 +1,7 @@
 //! Commands that the members' program cannot carry out, and why.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Ability, Command, EngineKind};
-use lab_state::LabState;
 
 /// Checks that the members of this run have the ability that a command needs.
 ///

@@ -1,7 +1,7 @@
 //! Effects of the commands about faults, links, clocks and election timers.
 
+use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{Command, Fault, FaultPlace, Link, LinkCondition, MemberNo, Process};
-use lab_state::{LabState, Standing};
 
 use super::{Effect, MAX_DELAY_MILLIS, decide, member_state};
 

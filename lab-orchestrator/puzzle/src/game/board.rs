@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
 use lab_protocol::{Fault, Link, LinkCondition, MemberNo, Message};
 use lab_scenario::{MoveKind, Puzzle};
-use lab_state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
 use node_core::consensus::{Driver, driver::conf_change};
 use node_core::kv::brief;
 use node_core::packet::Packet;

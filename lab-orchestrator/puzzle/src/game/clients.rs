@@ -1,10 +1,10 @@
 //! The clients of a game. Each makes one request: it writes x, reads x, or asks for the lock.
 
+use lab_protocol::state::puzzle::{Piece, PieceLook};
 use lab_protocol::{
     Call, Command, Compare, CompareResult, CompareTarget, MemberNo, OpId, Outcome, TimeoutKind,
     TxnOp,
 };
-use lab_state::puzzle::{Piece, PieceLook};
 
 use super::{Game, Sign};
 

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use lab_protocol::state::puzzle::{Board, Piece, PieceLook};
 use lab_protocol::{Delivery, Event, Link, LinkCondition, Message, Numbered};
 use lab_scenario::{Move, MoveKind};
-use lab_state::puzzle::{Board, Piece, PieceLook};
 use node_protocol::{FrameKind, Index};
 
 use super::moves::ends;

@@ -1,7 +1,7 @@
 //! Marks things on a board: groups of members, the entries that a text names, and the harm of a win.
 
 use lab_protocol::MemberNo;
-use lab_state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
+use lab_protocol::state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
 use serde::Deserialize;
 
 use super::Game;
@@ -33,7 +33,7 @@ impl Game {
         for group in groups {
             let (label, positions) = self.find(group).ok_or(format!("there is no {group:?}"))?;
             positions.iter().for_each(|position| memberships[usize::from(*position)] += 1);
-            board.groups.push(lab_state::puzzle::Group { label, members: positions });
+            board.groups.push(lab_protocol::state::puzzle::Group { label, members: positions });
         }
         for (member, _) in board.members.iter_mut().zip(memberships).filter(|(_, count)| *count > 1)
         {

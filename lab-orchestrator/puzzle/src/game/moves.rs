@@ -1,8 +1,8 @@
 //! The moves: when each is possible, its commands, and its words.
 
+use lab_protocol::state::puzzle::NamedMove;
 use lab_protocol::{Command, Fault, HeldOrder, Link, LinkCondition, MemberNo, Message};
 use lab_scenario::{Move, MoveKind as Kind};
-use lab_state::puzzle::NamedMove;
 
 use super::Game;
 

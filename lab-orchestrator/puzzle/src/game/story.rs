@@ -1,7 +1,7 @@
 //! Describes the events of a move in short sentences. Twins are compared by these sentences.
 
+use lab_protocol::state::puzzle::{Piece, PieceLook};
 use lab_protocol::{Event, Fault, Link, LinkCondition, MemberNo, Message, Numbered, ReadBack};
-use lab_state::puzzle::{Piece, PieceLook};
 use node_core::replica::FatalKind;
 use node_protocol::{FrameKind, Index, Role, TraceEvent, VoteRefusal};
 

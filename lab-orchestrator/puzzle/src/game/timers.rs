@@ -3,8 +3,8 @@
 //! Each timer is read from its member's driver. No move sets one: all clocks advance together, tick
 //! by tick, until a timer ends or heartbeats have come. So the seed decides which timer is first.
 
+use lab_protocol::state::puzzle::Timer;
 use lab_protocol::{LinkCondition, MemberNo};
-use lab_state::puzzle::Timer;
 use node_protocol::{Status, Term};
 
 use super::{Game, Sign};

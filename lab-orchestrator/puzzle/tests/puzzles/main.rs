@@ -6,9 +6,9 @@ mod track;
 use std::path::Path;
 
 use lab_protocol::Judgement;
+use lab_protocol::state::puzzle::Twin;
 use lab_puzzle::{Game, PuzzleSession, Rule, perform};
 use lab_scenario::{Puzzle, Scenario, check_file};
-use lab_state::puzzle::Twin;
 use libtest_mimic::{Arguments, Trial};
 use node_core::training::BROKEN_RULES;
 use rand::{SeedableRng as _, seq::IndexedRandom as _};

@@ -1,9 +1,9 @@
 //! Compares the timers of the first track with the members' drivers, and with their causes.
 
+use lab_protocol::state::puzzle::{Board, LessonStep, Timer};
 use lab_protocol::{Command, CommandSource, MemberNo};
 use lab_puzzle::play_lesson;
 use lab_sim::{LabSettings, SimulatedLab};
-use lab_state::puzzle::{Board, LessonStep, Timer};
 use libtest_mimic::Trial;
 use node_protocol::Status;
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use lab_protocol::state::puzzle::{Board, BoardMember, Choice, LessonStep, LessonView, Piece};
 use lab_puzzle::play_lesson;
-use lab_state::puzzle::{Board, BoardMember, Choice, LessonStep, LessonView, Piece};
 use libtest_mimic::Trial;
 
 /// The lessons, in the order of the course.

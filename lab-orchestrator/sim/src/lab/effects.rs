@@ -1,8 +1,8 @@
 //! Performs the effects of commands on the simulated members and their network.
 
 use lab_core::{Change, Effect};
+use lab_protocol::state::Standing;
 use lab_protocol::{Call, ClockMove, CommandId, Ended, Event, LinkCondition, MemberNo, ReadBack};
-use lab_state::Standing;
 use node_core::cluster::MemberChange as Request;
 use node_core::inbox::Input;
 use node_protocol::MemberId;
@@ -201,11 +201,12 @@ impl SimulatedLab {
     /// The members with a vote. Before a member reports the configuration, these are the first
     /// members.
     pub(super) fn voters(&self) -> Vec<MemberNo> {
-        let votes = |(no, member): &(MemberNo, &lab_state::MemberState)| match member.standing {
-            Standing::Voter => true,
-            Standing::Unknown | Standing::Elsewhere => no.0 <= self.settings.members,
-            Standing::Learner | Standing::Removed => false,
-        };
+        let votes =
+            |(no, member): &(MemberNo, &lab_protocol::state::MemberState)| match member.standing {
+                Standing::Voter => true,
+                Standing::Unknown | Standing::Elsewhere => no.0 <= self.settings.members,
+                Standing::Learner | Standing::Removed => false,
+            };
         self.state.current_members().filter(votes).map(|(no, _)| no).collect()
     }
 

@@ -31,8 +31,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use lab_core::{PlannedSequence, decide};
+use lab_protocol::state::LabState;
 use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo, Numbered, OpId, ReadBack};
-use lab_state::LabState;
 use node_core::settings::MemberSettings;
 use node_core::training::ActiveBug;
 use node_protocol::{ClusterId, MemberId};

@@ -5,8 +5,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use lab_protocol::state::ScenarioSummary;
 use lab_scenario::Scenario;
-use lab_state::ScenarioSummary;
 use serde::Deserialize;
 
 use crate::lab::{LabSettings, SimulationError, not_simulated};

@@ -1,11 +1,11 @@
 //! Tests that the faults of a simulated lab have the same effects as on real processes.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Call, Command, CommandSource, Event, Fault, HeldOrder, Link, LinkCondition, Mangling, MemberNo,
     MessageKinds, Numbered, Outcome, Process, WorkloadSpec,
 };
 use lab_sim::{LabSettings, SimulatedLab};
-use lab_state::LabState;
 
 const SECOND: u64 = 1_000_000;
 

@@ -1,11 +1,11 @@
 //! Tests that the simulated lab answers commands with the expected events.
 
+use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{
     Call, Command, CommandId, CommandSource, Event, LinkCondition, MemberNo, Numbered, Outcome,
     Process, WorkloadSpec,
 };
 use lab_sim::{LabSettings, SimulatedLab};
-use lab_state::{LabState, Standing};
 
 const SECOND: u64 = 1_000_000;
 

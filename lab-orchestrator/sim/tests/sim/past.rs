@@ -1,9 +1,11 @@
 //! Tests that a moment of the past is shown as it was, and that the page can change the speed of a
 //! simulated lab, make branches and share a run.
 
+use lab_protocol::state::{
+    ClientFrame, LabState, LandmarkKind, MAX_PAST_BYTES, Pace, Past, ServerFrame,
+};
 use lab_protocol::{Command, CommandSource, MemberNo, WorkloadSpec};
 use lab_sim::{FramedLab, LabSettings, SimulatedLab};
-use lab_state::{ClientFrame, LabState, LandmarkKind, MAX_PAST_BYTES, Pace, Past, ServerFrame};
 
 const SECOND: u64 = 1_000_000;
 

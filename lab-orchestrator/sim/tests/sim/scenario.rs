@@ -1,8 +1,8 @@
 //! Scenarios and drills in the lab of a page.
 
+use lab_protocol::state::{ClientFrame, ServerFrame};
 use lab_protocol::{Command, DrillEvent, Event, Judgement, LinkCondition, MemberNo, Numbered};
 use lab_sim::FramedLab;
-use lab_state::{ClientFrame, ServerFrame};
 use serde_json::json;
 
 /// Opens a drill that begins with this action.

@@ -1,8 +1,8 @@
 //! Tests that twins are two ordinary labs with the same commands.
 
+use lab_protocol::state::{ClientFrame, LabState, ServerFrame};
 use lab_protocol::{Command, MemberNo};
 use lab_sim::FramedLab;
-use lab_state::{ClientFrame, LabState, ServerFrame};
 
 const SECOND: u64 = 1_000_000;
 

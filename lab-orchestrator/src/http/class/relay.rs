@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use lab_state::ServerFrame;
+use lab_protocol::state::ServerFrame;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::sleep;

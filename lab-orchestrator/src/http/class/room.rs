@@ -4,8 +4,8 @@ mod track;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use lab_protocol::state::{ClassSummary, LessonPlace, LessonState, QuestionVotes, TrackQuestion};
 use lab_protocol::{LessonBrief, LessonResult, Question, QuestionKind, Transfer};
-use lab_state::{ClassSummary, LessonPlace, LessonState, QuestionVotes, TrackQuestion};
 
 /// Maximum number of connections of all viewers.
 const MAX_CONNECTIONS: u32 = 300;

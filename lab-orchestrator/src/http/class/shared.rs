@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use qrcodegen::{QrCode, QrCodeEcc};
 use tokio::sync::watch;
 
-use lab_state::{ClassSummary, TrackQuestion};
+use lab_protocol::state::{ClassSummary, TrackQuestion};
 
 use super::answers;
 use super::room::Room;
@@ -93,7 +93,7 @@ impl Class {
     }
 
     /// Moves the viewers of the shown run to the teacher's place.
-    pub(in crate::http) fn lead(&self, journal: &Journal, place: lab_state::LessonPlace) {
+    pub(in crate::http) fn lead(&self, journal: &Journal, place: lab_protocol::state::LessonPlace) {
         self.during(journal, |room, run| room.lead(run, place));
     }
 

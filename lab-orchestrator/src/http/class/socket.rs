@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::ws::{Message, WebSocket, close_code};
-use lab_state::{ClassRequest, ClassSummary, ClientFrame, ServerFrame};
+use lab_protocol::state::{ClassRequest, ClassSummary, ClientFrame, ServerFrame};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;

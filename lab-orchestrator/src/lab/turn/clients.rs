@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::Standing;
 use lab_protocol::{
     CommandId, Endpoints, EngineKind, Event, MemberNo, MemberPlan, MixSpec, WorkloadSpec,
 };
-use lab_state::Standing;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lab_core::Change;
+use lab_protocol::state::{MemberState, Standing};
 use lab_protocol::{CommandId, MemberNo, MemberPlan, Process};
-use lab_state::{MemberState, Standing};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

@@ -8,11 +8,11 @@ use std::io;
 use std::time::Duration;
 
 use lab_core::Effect;
+use lab_protocol::state::quorum;
 use lab_protocol::{
     CallEvent, CheckVariables, Ended, Event, Link, MemberNo, MemberPlan, Process, ProgramEvent,
     without_scheme,
 };
-use lab_state::quorum;
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -10,12 +10,12 @@ use lab_orchestrator::journal::Follower;
 use lab_orchestrator::lab::Lab;
 use lab_orchestrator::session::Session;
 use lab_protocol::node_protocol::{FrameKind, Role, TraceEvent};
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Call, Command, CommandSource, Damage, Delivery, Ended, Event, Fault, HeldOrder, Link,
     LinkCondition, LossReason, Mangling, MemberFile, MemberNo, MessageKinds, Numbered, Outcome,
     Process, WorkloadSpec,
 };
-use lab_state::LabState;
 use testkit::eventually;
 
 use crate::labs::{describe, start_three, wait_until};

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use base64::Engine as _;
+use lab_protocol::state::{ClassRequest, ClientFrame, Pace, ServerFrame, TrackQuestion};
 use lab_protocol::{Command, MemberNo, Prediction};
-use lab_state::{ClassRequest, ClientFrame, Pace, ServerFrame, TrackQuestion};
 use serde_json::json;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};

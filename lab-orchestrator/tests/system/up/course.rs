@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use lab_protocol::state::{ClientFrame, ServerFrame};
 use lab_protocol::{Command, Guess, MemberNo, Prediction, Process};
-use lab_state::{ClientFrame, ServerFrame};
 use rustix::process::{Signal, kill_process, test_kill_process};
 use serde_json::json;
 use testkit::wait_for;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use lab_state::{Applied, ClassSummary, ClientFrame, LabState, ServerFrame};
+use lab_protocol::state::{Applied, ClassSummary, ClientFrame, LabState, ServerFrame};
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
 use testkit::{Process, TIMEOUT, program};

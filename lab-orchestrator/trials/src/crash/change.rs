@@ -2,7 +2,7 @@
 
 use lab_orchestrator::supervisor::MAX_MEMBERS;
 use lab_protocol::MemberNo;
-use lab_state::{LabState, Standing};
+use lab_protocol::state::{LabState, Standing};
 
 /// Maximum number of members of a cluster, learners included.
 const MAX_CLUSTER_SIZE: usize = 5;

@@ -13,8 +13,8 @@ use lab_orchestrator::security::{ROOT, credentials};
 use lab_orchestrator::session::{ActionError, LabFailure};
 use lab_orchestrator::workload::{Connection, Dialler};
 use lab_protocol::node_protocol::MemberId;
+use lab_protocol::state::Standing;
 use lab_protocol::{Command, Ended, MemberNo, Process};
-use lab_state::Standing;
 use rand::RngExt;
 use tokio::time::{Instant, timeout};
 

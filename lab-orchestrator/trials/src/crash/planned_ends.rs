@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use lab_orchestrator::engine::control::Order;
 use lab_orchestrator::session::ActionError;
+use lab_protocol::state::LabState;
 use lab_protocol::{Command, Grudge, MemberNo, WorkloadSpec};
 use lab_scenario::Condition;
-use lab_state::LabState;
 use rand::RngExt;
 
 use super::ledger::{EndKind, PlannedEnd};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Command, FAULT_KINDS, FaultKind, Grudge, Harm, Link, LinkCondition, MakeFault, Mangling,
     MemberNo, MessageKinds, Process,
 };
-use lab_state::LabState;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;

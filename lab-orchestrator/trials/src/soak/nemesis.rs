@@ -10,11 +10,11 @@ use lab_orchestrator::lab::Lab;
 use lab_orchestrator::session::{ActionError, LabFailure, Session};
 use lab_orchestrator::supervisor::MAX_MEMBERS;
 use lab_protocol::mix::{LISTS, SETS};
+use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{
     Call, Command, KeyRange, MemberNo, MixSpec, Process, Shares, TxnOp, WorkloadSpec,
 };
 use lab_scenario::Condition;
-use lab_state::{LabState, Standing};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;

@@ -19,7 +19,7 @@ const RUST: [(&str, &str); 15] = [
     ("view", "lab-ui/src/view"),
     ("model", "lab-ui/src/model"),
     ("page", "lab-ui/src"),
-    ("story", "lab-orchestrator/state/src"),
+    ("story", "lab-orchestrator/protocol/src/state"),
     ("story", "node/core/src/consensus/trace.rs"),
     ("protocol", "lab-orchestrator/protocol/src"),
     ("refusals", "lab-orchestrator/core/src"),

@@ -42,12 +42,11 @@ const LAYERS: [(&str, &[&[&str]]); 4] = [
 ];
 
 /// Folders whose code gets time, randomness, files and the network only as arguments.
-const PURE: [&str; 11] = [
+const PURE: [&str; 10] = [
     "node/core/src",
     "node/protocol/src",
     "lab-orchestrator/protocol/src",
     "lab-orchestrator/core/src",
-    "lab-orchestrator/state/src",
     "lab-orchestrator/scenario/src",
     "lab-orchestrator/runner/src",
     "lab-orchestrator/check/src",

@@ -1,8 +1,8 @@
 //! The rows of the logs: the newest entries of each member, and a remark on the others.
 
+use lab_protocol::state::puzzle::{Accent, Piece, PieceLook};
+use lab_protocol::state::{MemberState, Standing};
 use lab_protocol::{PicturePart, Process};
-use lab_state::puzzle::{Accent, Piece, PieceLook};
-use lab_state::{MemberState, Standing};
 use node_protocol::{EntryContent, Role, Status};
 
 use super::BoardView;

@@ -4,8 +4,8 @@
 //! traffic of a link. Only a message that is really on its way, and whose effect is not shown yet, has
 //! words. At a decisive moment, it must also be of a kind that the text names.
 
+use lab_protocol::state::puzzle::{Accent, Piece, PieceLook};
 use lab_protocol::{Link, LinkCondition, MemberNo, PicturePart};
-use lab_state::puzzle::{Accent, Piece, PieceLook};
 use node_protocol::{FrameKind, Role, Status};
 
 use super::BoardView;

@@ -1,7 +1,7 @@
 //! The things that a step of slow motion adds to the picture: its messages and its majority.
 
+use lab_protocol::state::puzzle::{Accent, Board, Group, Piece, PieceLook};
 use lab_protocol::{Delivery, MemberNo, Message};
-use lab_state::puzzle::{Accent, Board, Group, Piece, PieceLook};
 use node_protocol::FrameKind;
 
 use super::{BoardView, messages};

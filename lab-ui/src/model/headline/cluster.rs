@@ -1,7 +1,7 @@
 //! The facts about a cluster from which the headline takes its reasons.
 
+use lab_protocol::state::{LabState, MemberState, Standing, quorum};
 use lab_protocol::{Fault, Link, LinkCondition, MemberNo, Process};
-use lab_state::{LabState, MemberState, Standing, quorum};
 use node_protocol::{Role, Status, Term};
 
 use crate::model::quorum::Quorum;

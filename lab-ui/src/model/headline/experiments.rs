@@ -1,9 +1,9 @@
 //! Chooses the next experiment for a healthy cluster: the first one that was not tried, else the
 //! one that was tried longest ago. The tape shows what was tried.
 
+use lab_protocol::state::LabState;
+use lab_protocol::state::tape::{FaultSpan, Tape, TapeFault};
 use lab_protocol::{Command, Fault, MemberNo};
-use lab_state::LabState;
-use lab_state::tape::{FaultSpan, Tape, TapeFault};
 
 use super::{Offer, cluster::Cluster};
 

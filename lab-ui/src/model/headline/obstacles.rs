@@ -1,7 +1,7 @@
 //! Finds the reason why no write can commit, if the state shows one.
 
+use lab_protocol::state::{LinkState, quorum, story::join_names};
 use lab_protocol::{Command, Fault, LinkCondition, MemberNo, Process};
-use lab_state::{LinkState, quorum, story::join_names};
 use node_protocol::{Role, Term};
 
 use super::{Availability, Offer, cluster::Cluster, writes::Writes};

@@ -1,7 +1,7 @@
 //! Describes the most important fault or change of a cluster whose leader reaches a majority.
 
+use lab_protocol::state::{DiskOrigin, Standing, recovery::MemberRecord, story::join_names};
 use lab_protocol::{Command, Ended, Fault, LinkCondition, MemberNo, Process};
-use lab_state::{DiskOrigin, Standing, recovery::MemberRecord, story::join_names};
 
 use super::{Availability, Offer, OfferedAction, cluster::Cluster, writes::Writes};
 

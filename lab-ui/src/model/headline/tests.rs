@@ -1,11 +1,11 @@
 //! Plays scripts of events, and checks each kind of sentence of the headline.
 
+use lab_protocol::state::Pace;
 use lab_protocol::{
     Answer, Call, ClientNo, Command, Ended, EngineKind, Event, Fault, Integrity, Link,
     LinkCondition, MemberNo, Numbered, OpId, Outcome, Process, SnapshotFile, TelemetryState,
     WorkloadSpec,
 };
-use lab_state::Pace;
 use node_protocol::{ClusterId, MemberId, Role, Status, Term};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Judges the clients' newest writes by their results alone.
 
+use lab_protocol::state::{LabState, write_flow::IDLE_MICROS};
 use lab_protocol::{Fault, MemberNo};
-use lab_state::{LabState, write_flow::IDLE_MICROS};
 
 use super::Availability;
 

@@ -1,7 +1,7 @@
 //! The requests that a member has not answered, each with the member's situation when it was sent.
 
+use lab_protocol::state::LabState;
 use lab_protocol::{MemberNo, Process};
-use lab_state::LabState;
 use node_protocol::Role;
 
 use crate::model::requests::{FailedRequest, failed_at};

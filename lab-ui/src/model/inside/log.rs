@@ -1,8 +1,8 @@
 //! The whole log of a member, and a leader's knowledge of its followers.
 
+use lab_protocol::state::puzzle::PieceLook;
+use lab_protocol::state::{LabState, MemberState};
 use lab_protocol::{MemberNo, Process};
-use lab_state::puzzle::PieceLook;
-use lab_state::{LabState, MemberState};
 use node_protocol::telemetry::{Progress, ProgressState};
 use node_protocol::{EntryContent, Role, Status};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use lab_protocol::state::{LabState, story::refusal_of_vote};
 use lab_protocol::{Delivery, Event, Link, MemberNo, Message, Numbered};
-use lab_state::{LabState, story::refusal_of_vote};
 use node_protocol::{FrameKind, Index, Status, TraceEvent};
 
 use super::Subject;

@@ -1,9 +1,9 @@
 //! Tests of the inside, on a simulated lab.
 
+use lab_protocol::state::puzzle::PieceLook;
+use lab_protocol::state::{LabState, ServerFrame};
 use lab_protocol::{Call, Command, CommandSource, LinkCondition};
 use lab_sim::{LabSettings, SimulatedLab};
-use lab_state::puzzle::PieceLook;
-use lab_state::{LabState, ServerFrame};
 
 use super::*;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use lab_protocol::MemberNo;
-use lab_state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
-use lab_state::recovery::{ClusterRecord, MemberRecord};
+use lab_protocol::state::puzzle::{Accent, Board, BoardMember, Piece, PieceLook};
+use lab_protocol::state::recovery::{ClusterRecord, MemberRecord};
 
 use super::Recovery;
 use crate::model::logs;
@@ -117,7 +117,7 @@ impl Recovery<'_> {
     /// Returns the member whose log is newer than all others by the rule of Raft's elections, while
     /// the old cluster has no quorum and no successor.
     fn newest_survivor(&self) -> Option<MemberNo> {
-        if self.new.is_some() || lab_state::quorum::has_quorum(self.state) {
+        if self.new.is_some() || lab_protocol::state::quorum::has_quorum(self.state) {
             return None;
         }
         let left =

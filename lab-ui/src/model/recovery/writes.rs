@@ -3,8 +3,8 @@
 //! The state has the number of all such writes, but the keys only of the newest ones that are not the
 //! workload's.
 
+use lab_protocol::state::recovery::{DataPoint, FileRecord, MemberRecord, NamedWrite, WriteLoss};
 use lab_protocol::{MemberNo, Process};
-use lab_state::recovery::{DataPoint, FileRecord, MemberRecord, NamedWrite, WriteLoss};
 
 use super::{Recovery, is_damaged};
 

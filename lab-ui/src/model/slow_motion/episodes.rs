@@ -1,7 +1,7 @@
 //! Finds the spans of a run that are worth slow motion: elections, losses of quorum and restores.
 
-use lab_state::LabState;
-use lab_state::tape::LeaderSpan;
+use lab_protocol::state::LabState;
+use lab_protocol::state::tape::LeaderSpan;
 
 use super::REPORT_DELAY_MICROS;
 

@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Delivery, Event, MemberNo, Message, Numbered, Outcome, Process};
-use lab_state::LabState;
 use node_protocol::{FrameKind, MemberId, Role, Status, TraceEvent};
 
 use super::{REPORT_DELAY_MICROS, Round};

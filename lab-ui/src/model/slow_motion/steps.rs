@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lab_protocol::state::quorum::has_quorum;
 use lab_protocol::{Event, MemberNo, Message, Numbered, OpId, Process, WorkdirEvent};
-use lab_state::quorum::has_quorum;
 use node_protocol::{FrameKind, PreVoteCause, Role, Status, TraceEvent};
 
 use super::{FirstEntry, Happening, Round, Step, View, words};

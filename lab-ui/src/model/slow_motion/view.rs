@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use lab_protocol::state::LabState;
 use lab_protocol::{Event, MemberNo, Numbered};
-use lab_state::LabState;
 use node_protocol::telemetry::EntryBrief;
 use node_protocol::{Index, MemberId, Role, Status, Term, TraceEvent};
 

@@ -1,7 +1,7 @@
 //! The label and the sentence of each step.
 
+use lab_protocol::state::{quorum, story::join_names};
 use lab_protocol::{Ended, EngineKind, MemberNo, Process};
-use lab_state::{quorum, story::join_names};
 use node_protocol::Role;
 
 use super::{FirstEntry, Happening, Round, View};

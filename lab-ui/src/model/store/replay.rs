@@ -3,8 +3,8 @@
 //! The shown step is the store's moment, so the whole page shows it like any moment of the past. A
 //! replay can begin before its episode has ended. It then gets more steps when it needs them.
 
+use lab_protocol::state::{LabState, Past, quorum};
 use lab_protocol::{Command, CommandSource, Event, Numbered};
-use lab_state::{LabState, Past, quorum};
 
 use super::Store;
 use crate::model::slow_motion::episodes::{self, CAUSE_MICROS, Episode, EpisodeKind};

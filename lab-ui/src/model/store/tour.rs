@@ -11,8 +11,8 @@
 //! slow motion.
 
 use lab_protocol::KeyMoment;
-use lab_state::terminal::TerminalLine;
-use lab_state::{LessonPlace, LessonState, Pace, RunHead};
+use lab_protocol::state::terminal::TerminalLine;
+use lab_protocol::state::{LessonPlace, LessonState, Pace, RunHead};
 
 use super::{ReplayCause, Store};
 use crate::model::playback::Playback;
@@ -283,8 +283,8 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
+    use lab_protocol::state::{LabState, ServerFrame};
     use lab_protocol::{Event, LessonBrief, LessonEvent, LessonResult, Numbered};
-    use lab_state::{LabState, ServerFrame};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! The things behind the members: outlines of groups and sides with their labels, and walls.
 
-use lab_state::puzzle::{Board, Group, PieceLook};
+use lab_protocol::state::puzzle::{Board, Group, PieceLook};
 use web_sys::HtmlElement;
 use yew::prelude::*;
 

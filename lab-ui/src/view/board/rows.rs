@@ -1,6 +1,6 @@
 //! The rows of a picture: the members' logs, the clients' requests, and the effects of a move.
 
-use lab_state::puzzle::{Board, BoardMember, Piece, PieceLook};
+use lab_protocol::state::puzzle::{Board, BoardMember, Piece, PieceLook};
 use yew::prelude::*;
 
 use super::classes_of;

@@ -1,6 +1,6 @@
 //! A member, a message, the middle of a link or the wall, with the menu of its moves.
 
-use lab_state::puzzle::{Accent, NamedMove, Piece};
+use lab_protocol::state::puzzle::{Accent, NamedMove, Piece};
 use web_sys::HtmlElement;
 use yew::prelude::*;
 

@@ -3,7 +3,7 @@
 //! It acknowledges no batch, so the lab soon stops sending events on it.
 
 use js_sys::Uint8Array;
-use lab_state::{ClassRequest, ClientFrame, ServerFrame};
+use lab_protocol::state::{ClassRequest, ClientFrame, ServerFrame};
 use wasm_bindgen::{JsCast as _, closure::Closure};
 use wasm_bindgen_futures::spawn_local;
 use web_sys::{BinaryType, MessageEvent, WebSocket};

@@ -4,8 +4,8 @@
 
 use std::rc::Rc;
 
-use lab_state::ClassSummary;
-use lab_state::puzzle::LessonView;
+use lab_protocol::state::ClassSummary;
+use lab_protocol::state::puzzle::LessonView;
 use yew::prelude::*;
 
 use super::render_question;

@@ -1,8 +1,8 @@
 //! The end of a lesson, one page at a time: each answer with its reason, the explanation, the task, the
 //! transfer question, and the ways to go on.
 
+use lab_protocol::state::{ClassRequest, LessonPlace};
 use lab_protocol::{Grade, LessonDetail, LessonResult, Prediction, QuestionKind, Transfer};
-use lab_state::{ClassRequest, LessonPlace};
 use yew::prelude::*;
 
 use super::{LessonProps, button, card, choice, focus, task};

@@ -1,7 +1,7 @@
 //! The questions of a lesson before its run, one at a time. A viewer's choice is a vote.
 
+use lab_protocol::state::ClassRequest;
 use lab_protocol::{Command, Guess, MemberNo, Prediction, Question, QuestionKind};
-use lab_state::ClassRequest;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
 

@@ -1,6 +1,6 @@
 //! The parts of a puzzle's page: task, board, moves, and the twin after a win.
 
-use lab_state::puzzle::{Board, NamedMove, Piece, Twin};
+use lab_protocol::state::puzzle::{Board, NamedMove, Piece, Twin};
 use yew::prelude::*;
 
 use super::{ALL_MOVES, PuzzleInput, PuzzlePage};

@@ -7,12 +7,12 @@ use lab_check::{
     DebriefFinding, DebriefLine, MemberVerb, PlayerDeed, RunEffect, Scorer, SeenInstead,
 };
 use lab_protocol::node_protocol::{ClusterId, MemberId, Role, Status};
+use lab_protocol::state::LabState;
 use lab_protocol::{
     Command, CommandId, CommandSource, DrillEvent, Ended, Event, Integrity, Judgement, MemberNo,
     Numbered, Process, Verdict, WorkdirEvent,
 };
 use lab_scenario::Scenario;
-use lab_state::LabState;
 
 /// The parts of a debrief, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,8 +3,8 @@
 //! The room keeps each question as a run with this one question. So its votes are counted, limited
 //! and saved like those of a lesson in a lab.
 
+use lab_protocol::state::{QuestionVotes, TrackQuestion, TrackVotes};
 use lab_protocol::{LessonBrief, Question, QuestionKind};
-use lab_state::{QuestionVotes, TrackQuestion, TrackVotes};
 
 use super::{Room, ViewerNo};
 

@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
+use lab_protocol::state::{ClientFrame, ServerFrame};
 use lab_protocol::{
     Call, Command, Fault, Grudge, Link, LinkCondition, Mangling, MemberNo, MessageKinds,
     WorkloadSpec,
 };
 use lab_sim::{FramedLab, Launch, TimedCommand};
-use lab_state::{ClientFrame, ServerFrame};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;

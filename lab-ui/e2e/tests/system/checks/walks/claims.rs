@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use lab_protocol::state::LabState;
+use lab_protocol::state::fates::{PutFate, PutSource};
+use lab_protocol::state::puzzle::Board;
+use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{Call, Outcome};
-use lab_state::LabState;
-use lab_state::fates::{PutFate, PutSource};
-use lab_state::puzzle::Board;
-use lab_state::terminal::LineResult;
 use lab_ui::model::recovery::{RecoverySummary, TimeMark, WriteFate};
 
 use super::truth::{KeySet, PREFIX, SavedData, Truth};

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use lab_protocol::state::LabState;
 use lab_protocol::{MemberNo, Process};
-use lab_state::LabState;
 use serde_json::Value;
 use testkit::program;
 
