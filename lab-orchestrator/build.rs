@@ -19,7 +19,7 @@ use std::{env, fs, io};
 const BY_XTASK: &str = "RAFTLAB_XTASK";
 
 /// The sources of the page and of the book, besides the scenarios.
-const PAGE_SOURCES: [&str; 12] = [
+const PAGE_SOURCES: [&str; 10] = [
     "../lab-ui",
     "../book",
     "../node",
@@ -27,10 +27,8 @@ const PAGE_SOURCES: [&str; 12] = [
     "core",
     "protocol",
     "puzzle",
-    "runner",
     "scenario",
     "sim",
-    "terminal",
     "worker",
 ];
 

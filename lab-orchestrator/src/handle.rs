@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use lab_core::runner::SubmitError;
 use lab_protocol::{Command, CommandId, CommandSource, Event, MemberNo, without_scheme};
-pub use lab_runner::SubmitError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
@@ -86,7 +86,7 @@ impl LabHandle {
         command: Command,
     ) -> Result<CommandId, SubmitError> {
         let Command::Type { line } = &command else { return self.submit_one(by, command).await };
-        let mut lines = lab_terminal::split(line).into_iter();
+        let mut lines = lab_core::terminal::split(line).into_iter();
         let mut run_next_line = async || match lines.next() {
             Some(line) => Some(self.submit_one(by, Command::Type { line }).await),
             None => None,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lab_check::{Names, RunCounters};
+use lab_core::runner::{ActionError, Runner};
 use lab_protocol::TerminalOutput;
-use lab_runner::{ActionError, Runner};
 use lab_scenario::{Action, KnownNames, Target, TimeUnitLengths, check_actions};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -123,7 +123,8 @@ impl Performer {
     }
 
     fn remember_request(&self, actions: &[Action]) {
-        let texts = actions.iter().map(|action| lab_terminal::without_passwords(action.text()));
+        let texts =
+            actions.iter().map(|action| lab_core::terminal::without_passwords(action.text()));
         let text = Vec::from_iter(texts).join("; ");
         let requests = &mut self.memory.lock().requests;
         if requests.len() == MAX_REMEMBERED {

@@ -22,10 +22,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use lab_check::{Check, RunCounters, convergence};
+use lab_core::runner::JournalSession;
+pub use lab_core::runner::{ActionError, LabFailure};
 use lab_protocol::state::LabState;
 use lab_protocol::{Ended, MemberNo, Process};
-use lab_runner::JournalSession;
-pub use lab_runner::{ActionError, LabFailure};
 use lab_scenario::ClusterSettings;
 use tokio::time::Instant;
 

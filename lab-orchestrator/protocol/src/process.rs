@@ -40,7 +40,7 @@ pub enum Ended {
 }
 
 /// The last output of a process that ended by itself. The journal has it as the text of an
-/// [`Event::Note`](crate::Event::Note), which `lab_terminal::describe_end` writes.
+/// [`Event::Note`](crate::Event::Note), which `lab_core::terminal::describe_end` writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastOutput<'a> {
     /// Name of the process, such as `m2`.

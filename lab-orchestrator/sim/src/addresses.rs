@@ -1,8 +1,8 @@
 //! The addresses of simulated members. They are reserved for tests and documentation (RFC 2606 and
 //! RFC 5737), so a line that is copied into a real shell reaches no server.
 
+use lab_core::terminal::MemberAddresses;
 use lab_protocol::MemberNo;
-use lab_terminal::MemberAddresses;
 
 pub(crate) fn addresses(member: MemberNo) -> MemberAddresses {
     MemberAddresses {

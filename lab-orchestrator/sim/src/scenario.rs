@@ -19,9 +19,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use lab_core::runner::{LabFailure, LabTime, LocalBoxFuture, Play, Runner, SubmitError};
 use lab_protocol::state::LabState;
 use lab_protocol::{Command, CommandId, CommandSource, Event, Numbered, Score, Verdict};
-use lab_runner::{LabFailure, LabTime, LocalBoxFuture, Play, Runner, SubmitError};
 use lab_scenario::Scenario;
 use parking_lot::Mutex;
 

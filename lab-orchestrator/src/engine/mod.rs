@@ -26,7 +26,7 @@ mod version;
 
 pub use addresses::Addresses;
 pub use etcd::{Etcd, find_program};
-pub use lab_terminal::MemberFiles;
+pub use lab_core::terminal::MemberFiles;
 pub use raft_node::RaftNode;
 pub use restored::{Restored, read_restored};
 pub use start_settings::{JoinMode, StartSettings, initial_cluster};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use lab_terminal::Workdir;
+use lab_core::terminal::Workdir;
 use saphyr_parser::{Event, Parser};
 
 /// The manifest, below the root of a machine.

@@ -30,11 +30,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use lab_core::terminal::MemberAddresses;
 use lab_protocol::{
     CallEvent, CommandId, CommandSource, Ended, Event, MemberNo, MemberPlan, Process, ProgramEvent,
     TerminalOutput, WorkdirEvent,
 };
-use lab_terminal::MemberAddresses;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -447,7 +447,7 @@ impl Loop {
 
     /// Handles the end of a terminal line, which may have changed files or the authentication.
     fn handle_line_end(&mut self, output: TerminalOutput) {
-        if lab_terminal::reports_authentication(&output.out) {
+        if lab_core::terminal::reports_authentication(&output.out) {
             self.authentication.repeat();
         }
         self.snapshots.scan(&self.lab);

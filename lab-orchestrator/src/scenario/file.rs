@@ -55,7 +55,7 @@ pub fn scenario_warnings(argument: &Path) -> Result<Vec<(Place, String)>, FileEr
     for (place, line) in typed {
         // The rest of a line depends on the running lab.
         let name = line.split_whitespace().find(|word| !word.contains('=')).unwrap_or_default();
-        if let Err(why) = lab_terminal::check_command_name(name) {
+        if let Err(why) = lab_core::terminal::check_command_name(name) {
             warnings.push((place, format!("{why}. A program of your own goes into [[program]]")));
         }
     }

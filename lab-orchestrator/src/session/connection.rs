@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use lab_core::runner::{BoxFuture, CommandResult, LabConnection, LabFailure, LabTime};
 use lab_protocol::{Command, CommandSource, Event, Numbered};
-use lab_runner::{BoxFuture, CommandResult, LabConnection, LabFailure, LabTime};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout_at};
 

@@ -19,7 +19,7 @@ const SOURCES: [&str; 8] = [
     "node/service/src",
     "lab-orchestrator/src",
     "lab-orchestrator/program/src",
-    "lab-orchestrator/terminal/src",
+    "lab-orchestrator/core/src/terminal",
     "lab-orchestrator/trials/src",
 ];
 

@@ -16,11 +16,29 @@ use crate::command::{PlainCommand, is_ci, is_installed, say};
 ///
 /// These packages must stay small, because every program that uses them also gets their
 /// dependencies.
-const SHARED_PACKAGES: [(&str, &[&str]); 6] = [
+const SHARED_PACKAGES: [(&str, &[&str]); 5] = [
     ("node-protocol", &["postcard", "serde", "sha1", "thiserror"]),
     // schemars is optional. Only `raft-lab` uses it, for the schema of scenario files.
     ("lab-protocol", &["node-protocol", "postcard", "schemars", "serde", "thiserror"]),
-    ("lab-core", &["bytes", "etcd-api", "lab-protocol", "node-protocol", "rand", "rand_chacha"]),
+    (
+        "lab-core",
+        &[
+            "bytes",
+            "etcd-api",
+            "futures-util",
+            "lab-check",
+            "lab-protocol",
+            "lab-scenario",
+            "node-protocol",
+            "node-restore",
+            "node-text",
+            "prost",
+            "rand",
+            "rand_chacha",
+            "regex-lite",
+            "thiserror",
+        ],
+    ),
     // The reader of TOML is optional too. The browser's workers do not have it.
     (
         "lab-scenario",
@@ -32,18 +50,6 @@ const SHARED_PACKAGES: [(&str, &[&str]); 6] = [
             "serde_path_to_error",
             "strsim",
             "toml",
-        ],
-    ),
-    (
-        "lab-runner",
-        &[
-            "futures-util",
-            "lab-check",
-            "lab-protocol",
-            "lab-scenario",
-            "rand",
-            "rand_chacha",
-            "thiserror",
         ],
     ),
     ("lab-check", &["lab-protocol", "lab-scenario", "node-protocol", "node-text"]),

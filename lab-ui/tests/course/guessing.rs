@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use lab_check::LessonObserver;
+use lab_core::runner::Play;
 use lab_protocol::Prediction;
-use lab_runner::Play;
 use lab_sim::Player;
 
 use crate::{perform, scenarios, skipped};

@@ -344,7 +344,7 @@ impl SimulatedLab {
     /// They run one after the other, as in a shell. The returned number is that of the first.
     pub fn submit(&mut self, by: CommandSource, command: &Command) -> CommandId {
         let id = match command {
-            Command::Type { line } => self.begin_lines(by, lab_terminal::split(line)),
+            Command::Type { line } => self.begin_lines(by, lab_core::terminal::split(line)),
             _ => self.begin_command(by, command, None),
         };
         self.process_results();
@@ -367,7 +367,9 @@ impl SimulatedLab {
         self.last_command += 1;
         let id = CommandId(self.last_command);
         let shown = match command {
-            Command::Type { line } => Command::Type { line: lab_terminal::without_passwords(line) },
+            Command::Type { line } => {
+                Command::Type { line: lab_core::terminal::without_passwords(line) }
+            }
             other => other.clone(),
         };
         self.append(Event::Asked { id, by, command: shown });

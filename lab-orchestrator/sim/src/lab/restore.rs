@@ -1,7 +1,7 @@
 //! The command *restore*: the lab types its lines one after the other.
 
+use lab_core::terminal::RestoreSteps;
 use lab_protocol::{Command, CommandId, CommandSource};
-use lab_terminal::RestoreSteps;
 
 use super::{Done, SimulatedLab, SimulationError, Timer};
 

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use lab_core::terminal::{MemberFiles, NodeLine};
 use lab_protocol::{CommandId, Damage, Event, MemberFile, MemberNo, Process};
-use lab_terminal::{MemberFiles, NodeLine};
 use node_restore::files::Files as _;
 use node_service::config::{Config, Invocation};
 

@@ -1,7 +1,7 @@
 //! The terminal of a simulated lab.
 //!
 //! ```text
-//!   line ─► lab-terminal ─┬─► built-in ──────────────► SimulatedFiles
+//!   line ─► terminal ─────┬─► built-in ──────────────► SimulatedFiles
 //!                         ├─► raft-ctl ──────────────► SimulatedMachine ─► a member's Service
 //!                         └─► raft-node ─► flags ────► World::launch
 //! ```
@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use lab_core::decide;
-use lab_protocol::{CommandId, Event, MemberNo, TerminalOutput};
-use lab_terminal::{
+use lab_core::terminal::{
     MAX_LINES, OUTPUT_BYTES, RestoreLine, SnapshotList, TOOL_DEADLINE, Typed, Variables, Workdir,
     added_id, check_line_before, interrupted, timed_out,
 };
+use lab_protocol::{CommandId, Event, MemberNo, TerminalOutput};
 use node_ctl::{CommandOutput, EmbeddedCommand, Machine as _};
 
 use super::{
@@ -56,7 +56,7 @@ impl SimulatedLab {
         }
         check_line_before(&self.state.terminal, id)?;
         let workdir = self.workdir();
-        match lab_terminal::read(line, &self.variables(), &workdir)? {
+        match lab_core::terminal::read(line, &self.variables(), &workdir)? {
             None => {}
             Some(Typed::Node(node)) => self.start_typed_member(id, node)?,
             Some(Typed::Process(command)) => {
@@ -72,7 +72,9 @@ impl SimulatedLab {
                 let out = self.terminal.logs.of(member);
                 self.show_output(TerminalOutput { id, out, errors: String::new(), code: 0 });
             }
-            Some(Typed::Kubectl(_)) => return Err(lab_terminal::NO_KUBERNETES.to_owned().into()),
+            Some(Typed::Kubectl(_)) => {
+                return Err(lab_core::terminal::NO_KUBERNETES.to_owned().into());
+            }
             Some(Typed::Export(exported)) => self.terminal.exported = exported,
             Some(Typed::Builtin(builtin)) => {
                 builtin.check_not_in_use(&workdir, &self.dirs_in_use())?;
@@ -143,7 +145,7 @@ impl SimulatedLab {
         if let Some(added) = added_id(&output.out) {
             self.terminal.added_id = Some(added.to_owned());
         }
-        let output = lab_terminal::filtered(output, &self.state.terminal, &self.variables());
+        let output = lab_core::terminal::filtered(output, &self.state.terminal, &self.variables());
         self.append(Event::Said(Box::new(output)));
         self.scan_workdir();
     }
@@ -158,7 +160,7 @@ impl SimulatedLab {
     /// Flips one bit of a file in the working directory.
     pub(super) fn damage_snapshot(&mut self, name: &str) -> Result<(), String> {
         let (name, seed) = (self.variables().expand(name)?, self.settings.seed);
-        self.append(lab_terminal::damage_snapshot(
+        self.append(lab_core::terminal::damage_snapshot(
             &self.workdir(),
             &name,
             &self.dirs_in_use(),

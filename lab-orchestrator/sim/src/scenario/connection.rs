@@ -5,8 +5,8 @@ use std::future::{poll_fn, ready};
 use std::sync::Arc;
 use std::task::Poll;
 
+use lab_core::runner::{BoxFuture, CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
 use lab_protocol::{Command, Event, Numbered};
-use lab_runner::{BoxFuture, CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -54,7 +54,8 @@ impl LabConnection for SimulatedConnection {
     fn submit(&self, command: Command) -> BoxFuture<'_, CommandResult> {
         let Command::Type { line } = &command else { return self.submit_one(command) };
         // As on a real lab, the result is the first refusal, or else that of the last line.
-        let mut lines = lab_terminal::split(line).into_iter().map(|line| Command::Type { line });
+        let mut lines =
+            lab_core::terminal::split(line).into_iter().map(|line| Command::Type { line });
         let first = self.submit_one(lines.next().expect("a text has at least one line"));
         Box::pin(async move {
             let mut result = first.await;

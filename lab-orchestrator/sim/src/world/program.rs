@@ -2,8 +2,8 @@
 //! exits.
 
 use futures_util::FutureExt as _;
+use lab_core::terminal::describe_end;
 use lab_protocol::{Ended, Process};
-use lab_terminal::describe_end;
 use node_core::flush::FlushItem;
 use node_core::problem::{Problem, Stop};
 use node_core::replica::FatalKind;

@@ -1,7 +1,7 @@
 //! Actions that depend on those before them, each in a small scenario.
 
+use lab_core::runner::Play;
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
-use lab_runner::Play;
 use libtest_mimic::{Failed, Trial};
 
 use crate::files::{describe, perform};

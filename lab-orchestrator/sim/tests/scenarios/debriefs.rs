@@ -10,8 +10,8 @@ mod claims;
 use std::time::Duration;
 
 use lab_check::{RunCounters, holds};
+use lab_core::runner::Play;
 use lab_protocol::{Command, CommandSource, DrillEvent, Event, MemberNo, Numbered, Process};
-use lab_runner::Play;
 use lab_scenario::{Action, Scenario, Step, Verb};
 use lab_sim::{LabSettings, Player, ScenarioLab, ScenarioRun};
 use libtest_mimic::{Failed, Trial};

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use lab_core::runner::Play;
 use lab_protocol::Judgement;
-use lab_runner::Play;
 use lab_scenario::check_file;
 use libtest_mimic::{Failed, Trial};
 

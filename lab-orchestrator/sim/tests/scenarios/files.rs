@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use lab_core::runner::Play;
 use lab_protocol::{Judgement, Score, Verdict};
-use lab_runner::Play;
 use lab_scenario::{CheckedFile, Scenario, check_file};
 use lab_sim::{LabSettings, NoVerdict, Player, ScenarioLab, ScenarioRun};
 use libtest_mimic::Failed;

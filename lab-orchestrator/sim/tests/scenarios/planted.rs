@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum as _;
-use lab_runner::Play;
+use lab_core::runner::Play;
 use lab_sim::{Action, Outcome, Plan, Saved, Settings, checks, run, run_plan};
 use libtest_mimic::{Failed, Trial};
 use node_core::training::ActiveBug;

@@ -3,8 +3,8 @@
 //! A run must be valid, and a way to play a drill must end as its file says. A run that
 //! `not-simulated.txt` names must be refused for the listed reason.
 
+use lab_core::runner::Play;
 use lab_protocol::Judgement;
-use lab_runner::Play;
 use lab_sim::NoVerdict;
 use libtest_mimic::{Arguments, Failed, Trial};
 use testkit::long;

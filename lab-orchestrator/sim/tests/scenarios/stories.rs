@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
+use lab_core::runner::Play;
 use lab_protocol::{Event, Judgement, MemberNo};
-use lab_runner::Play;
 use lab_scenario::check_file;
 use lab_sim::{LabSettings, Player, ScenarioLab, ScenarioRun};
 use libtest_mimic::{Failed, Trial};

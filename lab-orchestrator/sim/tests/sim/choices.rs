@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use lab_core::runner::Play;
 use lab_protocol::{Event, MemberNo, Process};
-use lab_runner::Play;
 use lab_scenario::check_file;
 use lab_sim::{LabSettings, Player, ScenarioLab, ScenarioRun};
 

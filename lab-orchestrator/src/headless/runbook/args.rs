@@ -135,7 +135,7 @@ impl Runbook {
                 format!("{program} …")
             }
             Some(_) if !self.records_output() => "…".to_owned(),
-            Some(_) | None => lab_terminal::without_passwords(line),
+            Some(_) | None => lab_core::terminal::without_passwords(line),
         })
     }
 }

@@ -10,10 +10,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use lab_core::runner::{LocalBoxFuture, Runner, Script};
 use lab_protocol::{
     CheckResult, Command, CommandSource, DrillEvent, Event, Judgement, Score, Verdict,
 };
-use lab_runner::{LocalBoxFuture, Runner, Script};
 use lab_scenario::Scenario;
 use node_text::duration::rounded;
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -158,8 +158,9 @@ pub(in crate::headless) async fn perform(
 async fn read_script(script: &Path) -> io::Result<Turn> {
     let is_short = script.metadata()?.len() <= MAX_SCRIPT_BYTES;
     let text = is_short.then(|| node_text::file::read(script).ok()).flatten();
-    let hide =
-        |text: String| Vec::from_iter(text.lines().map(lab_terminal::without_passwords)).join("\n");
+    let hide = |text: String| {
+        Vec::from_iter(text.lines().map(lab_core::terminal::without_passwords)).join("\n")
+    };
     let script_sha256 = sha256_of(script.to_owned()).await?;
     Ok(Turn { script_sha256, script_text: text.map(hide), ..Turn::default() })
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result};
+use lab_core::terminal::MemberAddresses;
 use lab_protocol::without_scheme;
-use lab_terminal::MemberAddresses;
 use tokio::process::Command;
 
 use super::backup::BACKUP_FILE;

@@ -1,7 +1,7 @@
 //! The state that all parts of the loop use.
 
+use lab_core::terminal::Workdir;
 use lab_protocol::{MemberNo, Process};
-use lab_terminal::Workdir;
 use node_text::with_causes;
 
 use super::Parts;

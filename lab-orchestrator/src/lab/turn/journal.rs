@@ -1,8 +1,8 @@
 //! The writer of the journal, together with the commands that wait for its events.
 
+use lab_core::terminal::without_passwords;
 use lab_protocol::state::LabState;
 use lab_protocol::{Command, CommandId, CommandSource, Event};
-use lab_terminal::without_passwords;
 use tokio::sync::oneshot;
 
 use crate::handle::SubmitError;

@@ -8,8 +8,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use lab_core::terminal::{NodeLine, Workdir, parse_node};
 use lab_protocol::MemberNo;
-use lab_terminal::{NodeLine, Workdir, parse_node};
 use node_text::with_causes;
 use tokio::time::Instant;
 

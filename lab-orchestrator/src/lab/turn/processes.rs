@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lab_core::terminal::describe_end;
 use lab_protocol::{Ended, Event, MemberNo, Process};
-use lab_terminal::describe_end;
 use node_text::with_causes;
 
 use super::journal::CommandJournal;

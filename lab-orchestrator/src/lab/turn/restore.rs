@@ -1,7 +1,7 @@
 //! The command *restore*: the loop types its lines one after the other, whatever its sender does.
 
+use lab_core::terminal::RestoreSteps;
 use lab_protocol::{Command, CommandId, CommandSource};
-use lab_terminal::RestoreSteps;
 use tokio::sync::oneshot;
 
 use super::Loop;

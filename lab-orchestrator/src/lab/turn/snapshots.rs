@@ -2,7 +2,7 @@
 //!
 //! A scan reads each new file completely, so it runs on a thread of its own.
 
-use lab_terminal::{SnapshotList, Workdir};
+use lab_core::terminal::{SnapshotList, Workdir};
 use tokio::task::JoinSet;
 
 use super::context::Context;

@@ -1,8 +1,8 @@
 //! Starts members. A start needs several parts of the loop: the faults that the new process gets,
 //! the users of a new cluster, and for a new member also the clients and the backups.
 
+use lab_core::terminal::NodeLine;
 use lab_protocol::{CommandId, Event, MemberNo, Process};
-use lab_terminal::NodeLine;
 
 use super::data_dirs::choose_data_dir;
 use super::kubelet::machine;

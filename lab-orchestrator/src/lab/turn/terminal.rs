@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use lab_protocol::{Command, CommandId, Event, MemberNo, TerminalOutput};
-use lab_terminal::{
+use lab_core::terminal::{
     LabCertificates, MAX_LINES, NO_KUBERNETES, NodeLine, OUTPUT_BYTES, RestoreLine, Typed,
     Variables, added_id, check_line_before, damage_snapshot, filtered, interrupted,
 };
+use lab_protocol::{Command, CommandId, Event, MemberNo, TerminalOutput};
 use node_text::with_causes;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +59,7 @@ impl Terminal {
         }
         lab.journal.with_state(|state| check_line_before(&state.terminal, id))?;
         let workdir = lab.workdir()?;
-        match lab_terminal::read(line, &self.variables(lab), &workdir)? {
+        match lab_core::terminal::read(line, &self.variables(lab), &workdir)? {
             None => Ok(LineWork::Nothing),
             Some(Typed::Node(node)) => Ok(LineWork::Start(node)),
             Some(Typed::Process(command)) => Ok(LineWork::Process(command)),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use lab_core::terminal::{OUTPUT_BYTES, TOOL_DEADLINE, Tool, Workdir, timed_out};
 use lab_protocol::{CommandId, TerminalOutput};
-use lab_terminal::{OUTPUT_BYTES, TOOL_DEADLINE, Tool, Workdir, timed_out};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::time::timeout;

@@ -42,13 +42,12 @@ const LAYERS: [(&str, &[&[&str]]); 4] = [
 ];
 
 /// Folders whose code gets time, randomness, files and the network only as arguments.
-const PURE: [&str; 10] = [
+const PURE: [&str; 9] = [
     "node/core/src",
     "node/protocol/src",
     "lab-orchestrator/protocol/src",
     "lab-orchestrator/core/src",
     "lab-orchestrator/scenario/src",
-    "lab-orchestrator/runner/src",
     "lab-orchestrator/check/src",
     "lab-orchestrator/puzzle/src",
     "lab-ui/src/model",

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use lab_protocol::{Process, without_scheme};
 
-use crate::names::Variables;
+use crate::terminal::names::Variables;
 
 const FLAG: &str = "--endpoints";
 

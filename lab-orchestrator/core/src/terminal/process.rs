@@ -3,7 +3,7 @@
 use lab_protocol::{Command, MemberNo, Process};
 use lab_scenario::API_SERVER;
 
-use crate::names::Variables;
+use crate::terminal::names::Variables;
 
 /// The first words of these commands.
 pub(crate) const VERBS: [&str; 8] =

@@ -7,9 +7,9 @@ use lab_check::Judge;
 use lab_protocol::{Call, Command, Event, MemberNo, ProgramEvent};
 use lab_scenario::{KeyChange, Span, Target};
 
-use crate::observed::Observed;
-use crate::runner::Runner;
-use crate::session::ActionError;
+use crate::runner::observed::Observed;
+use crate::runner::run::Runner;
+use crate::runner::session::ActionError;
 
 /// Number of attempts to write a key. A member can fail one just after an election.
 const WRITE_ATTEMPTS: usize = 5;

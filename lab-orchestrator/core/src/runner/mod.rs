@@ -15,7 +15,7 @@
 //! cluster to converge, all keys are read, and every check is judged. If the lab itself fails,
 //! there is no verdict but an error.
 //!
-//! This package has no clock, thread or runtime of its own. It builds for WebAssembly.
+//! The runner has no clock, thread or runtime of its own.
 //!
 //! Commands, events and time come only through `LabConnection`, so real and simulated labs have the
 //! same runner.
@@ -30,7 +30,7 @@ mod lesson;
 mod observed;
 mod play;
 mod programs;
-mod runner;
+mod run;
 mod script;
 mod session;
 mod stopping;
@@ -41,6 +41,6 @@ pub use connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitEr
 pub use futures_util::future::{BoxFuture, LocalBoxFuture};
 pub use observed::Observed;
 pub use play::{PREPARATION, Play};
-pub use runner::{Progress, Runner};
+pub use run::{Progress, Runner};
 pub use script::Script;
 pub use session::{ActionError, JournalSession};

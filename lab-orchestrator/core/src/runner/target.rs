@@ -8,7 +8,7 @@ use lab_protocol::state::{LabState, MemberState, Standing};
 use lab_protocol::{MemberNo, Process};
 use lab_scenario::Target;
 
-use crate::draws::Draws;
+use crate::runner::draws::Draws;
 
 /// Returns the members that a target means in this state.
 ///

@@ -14,11 +14,11 @@ use lab_check::{copies_in, holds};
 use lab_protocol::{Authentication, Command, Event, Link, LinkCondition};
 use lab_scenario::{Action, Condition, Mix, Scenario, Span, Step, TimeUnit, Verb};
 
-use crate::connection::LabTime;
-use crate::draws::{ActionPosition, Draws};
-use crate::observed::Observed;
-use crate::runner::Runner;
-use crate::session::{ActionError, CALL_DEADLINE, JournalSession};
+use crate::runner::connection::LabTime;
+use crate::runner::draws::{ActionPosition, Draws};
+use crate::runner::observed::Observed;
+use crate::runner::run::Runner;
+use crate::runner::session::{ActionError, CALL_DEADLINE, JournalSession};
 
 /// Time for the cluster to form before the first step.
 const CLUSTER_FORM_TIMEOUT: Duration = Duration::from_secs(30);

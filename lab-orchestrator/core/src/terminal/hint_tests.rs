@@ -5,7 +5,7 @@ use std::path::Path;
 
 use lab_protocol::{MemberNo, Process};
 
-use crate::{MemberAddresses, Variables, Workdir, read, split};
+use crate::terminal::{MemberAddresses, Variables, Workdir, read, split};
 
 /// Returns the variables of a lab in which a member was added.
 fn variables() -> Variables {

@@ -16,13 +16,13 @@ use lab_protocol::{
 };
 use lab_scenario::{Condition, Drill, Learn, Scenario, THE_END};
 
-use crate::connection::{LabConnection, LabFailure};
-use crate::draws::Draws;
-use crate::observed::Observed;
-use crate::play::{PREPARATION, Play};
-use crate::script::Script;
-use crate::session::{ActionError, CALL_DEADLINE, JournalSession, SessionChecks};
-use crate::stopping::stop_programs;
+use crate::runner::connection::{LabConnection, LabFailure};
+use crate::runner::draws::Draws;
+use crate::runner::observed::Observed;
+use crate::runner::play::{PREPARATION, Play};
+use crate::runner::script::Script;
+use crate::runner::session::{ActionError, CALL_DEADLINE, JournalSession, SessionChecks};
+use crate::runner::stopping::stop_programs;
 
 /// Time for a healed cluster to converge, in addition to ten election timeouts.
 const CONVERGE_TIMEOUT: Duration = Duration::from_secs(15);

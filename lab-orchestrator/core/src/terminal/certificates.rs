@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::names::Variables;
+use crate::terminal::names::Variables;
 
 /// The variable with the name in a client's certificate.
 const VARIABLE: &str = "CERT_NAME";

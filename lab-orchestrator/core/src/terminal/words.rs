@@ -9,7 +9,7 @@
 
 use std::str::Chars;
 
-use crate::names::{Variables, split_name};
+use crate::terminal::names::{Variables, split_name};
 
 /// The error of a text that ends inside a quote or after a backslash.
 const NO_END: &str = "a quote or a backslash has no end";

@@ -16,9 +16,6 @@
 //! other member. In a lab with TLS, a client also gets a certificate of the lab.
 //!
 //! Commands of tools that would run further programs or wait for ever are refused by name.
-//!
-//! The lab on real processes and the simulated lab both use this package. It starts no program, and
-//! builds for WebAssembly.
 
 mod builtin;
 mod certificates;

@@ -1,6 +1,6 @@
 //! Hides the passwords in a line, before the line enters the journal.
 
-use crate::names::Variables;
+use crate::terminal::names::Variables;
 
 /// Replaces each password.
 const HIDDEN: &str = "***";
@@ -148,7 +148,14 @@ mod tests {
         let exported = exported.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let variables = Variables { exported, ..Variables::default() };
         let read = |line| {
-            format!("{:?}", crate::read(line, &variables, &crate::Workdir::real("desk".into())))
+            format!(
+                "{:?}",
+                crate::terminal::read(
+                    line,
+                    &variables,
+                    &crate::terminal::Workdir::real("desk".into())
+                )
+            )
         };
         for line in [
             "echo $ETCDCTL_PASSWORD $ETCDCTL_USER",

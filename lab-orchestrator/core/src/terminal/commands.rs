@@ -13,8 +13,8 @@ use lab_protocol::CommandId;
 use lab_protocol::state::terminal::{LineResult, Terminal};
 use lab_scenario::API_SERVER;
 
-use crate::process::{VERBS, parse_member};
-use crate::words::{AND, ShellCommand, commands};
+use crate::terminal::process::{VERBS, parse_member};
+use crate::terminal::words::{AND, ShellCommand, commands};
 
 /// Commands of `raft-ctl` that can be typed without the program's name.
 pub(crate) const CLIENT_COMMANDS: [&str; 16] = [

@@ -2,8 +2,8 @@
 
 use lab_scenario::nearest;
 
-use crate::commands::CLIENT_COMMANDS;
-use crate::process::VERBS;
+use crate::terminal::commands::CLIENT_COMMANDS;
+use crate::terminal::process::VERBS;
 
 /// The answer to `kubectl` in a lab without an API server.
 pub const NO_KUBERNETES: &str = "`kubectl` works only in the Kubernetes drills";
@@ -88,7 +88,8 @@ pub fn check_command_name(name: &str) -> Result<(), String> {
 
 /// Returns the message for a command that does not exist here.
 pub(crate) fn unknown_command(name: &str) -> String {
-    let known = [&PROGRAMS[..], &crate::filter::FILTERS, &VERBS, &CLIENT_COMMANDS].concat();
+    let known =
+        [&PROGRAMS[..], &crate::terminal::filter::FILTERS, &VERBS, &CLIENT_COMMANDS].concat();
     match (name, nearest(name, &known)) {
         ("systemctl" | "service" | "docker" | "pkill" | "killall", _) => format!(
             "there is no `{name}` here; name the member, as in `stop m1`, `start m1` or `crash m1`"

@@ -21,8 +21,8 @@ use lab_protocol::{
 };
 use lab_scenario::{Condition, TimeUnitLengths};
 
-use crate::connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
-use crate::observed::Observed;
+use crate::runner::connection::{CommandResult, LabConnection, LabFailure, LabTime, SubmitError};
+use crate::runner::observed::Observed;
 
 /// Time for open calls to return at the end of a run. It is longer than the default deadlines of
 /// calls.

@@ -7,10 +7,10 @@ use lab_check::{Baseline, holds};
 use lab_protocol::{Command, Event, Goal, Judgement, LessonDetail, LessonEvent};
 use lab_scenario::{Condition, Learn, LearnerTask, Scenario, Step};
 
-use crate::connection::LabFailure;
-use crate::observed::Observed;
-use crate::runner::Runner;
-use crate::session::ActionError;
+use crate::runner::connection::LabFailure;
+use crate::runner::observed::Observed;
+use crate::runner::run::Runner;
+use crate::runner::session::ActionError;
 
 /// Maximum length of one wait for a person. The waits are repeated without end.
 const PERSON_WAIT: Duration = Duration::from_secs(60);

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use lab_protocol::CheckResult;
 
-use crate::connection::LabFailure;
-use crate::runner::Runner;
-use crate::session::ActionError;
+use crate::runner::connection::LabFailure;
+use crate::runner::run::Runner;
+use crate::runner::session::ActionError;
 
 /// Any time will do: after it, the runner waits again.
 const WAIT: Duration = Duration::from_secs(60);

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use lab_protocol::{Command, MemberNo};
 
-use crate::connection::LabFailure;
-use crate::session::{ActionError, JournalSession};
+use crate::runner::connection::LabFailure;
+use crate::runner::session::{ActionError, JournalSession};
 
 /// Ends the copies that still run.
 pub(crate) async fn stop_programs(

@@ -6,9 +6,9 @@ use lab_protocol::TerminalOutput;
 use lab_protocol::state::terminal::Terminal;
 use regex_lite::{Regex, RegexBuilder};
 
-use crate::names::Variables;
-use crate::output::OUTPUT_BYTES;
-use crate::words::{WITH_ERRORS, command};
+use crate::terminal::names::Variables;
+use crate::terminal::output::OUTPUT_BYTES;
+use crate::terminal::words::{WITH_ERRORS, command};
 
 /// The filters that also take a file.
 pub(crate) const FILTERS: [&str; 5] = ["grep", "head", "tail", "sort", "wc"];

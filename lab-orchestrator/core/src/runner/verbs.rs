@@ -14,10 +14,10 @@ use lab_scenario::{
     Action, KeyWrite, LinkTarget, MemberVerb, RevisionVariable, Span, Target, Verb,
 };
 
-use crate::runner::Runner;
-use crate::runner::STATUS_AGE;
-use crate::session::ActionError;
-use crate::target::resolve;
+use crate::runner::run::Runner;
+use crate::runner::run::STATUS_AGE;
+use crate::runner::session::ActionError;
+use crate::runner::target::resolve;
 
 type Members = BTreeSet<MemberNo>;
 

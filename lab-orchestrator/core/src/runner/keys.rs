@@ -5,8 +5,8 @@ use std::time::Duration;
 use lab_protocol::{Call, Command, KeyRange, Outcome, TxnAnswer, TxnOp, TxnResult};
 use lab_scenario::KeyWait;
 
-use crate::runner::Runner;
-use crate::session::ActionError;
+use crate::runner::run::Runner;
+use crate::runner::session::ActionError;
 
 /// Pause between two reads of a key.
 const READ_PAUSE: Duration = Duration::from_millis(200);

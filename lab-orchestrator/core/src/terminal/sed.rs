@@ -2,8 +2,8 @@
 
 use regex_lite::RegexBuilder;
 
-use crate::filter::{PATTERN_BYTES, extended};
-use crate::output::OUTPUT_BYTES;
+use crate::terminal::filter::{PATTERN_BYTES, extended};
+use crate::terminal::output::OUTPUT_BYTES;
 
 pub(crate) const USAGE: &str =
     "write `sed -i 's|OLD|NEW|' FILE`, with plain text as NEW, for a text of at most 64 KiB";

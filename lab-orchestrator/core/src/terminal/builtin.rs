@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use lab_protocol::{CommandId, MemberNo, TerminalOutput};
 use node_restore::files::{Files, PathKind, Readers};
 
-use crate::sed;
-use crate::workdir::Workdir;
+use crate::terminal::sed;
+use crate::terminal::workdir::Workdir;
 
 /// Maximum number of bytes of a file that are shown.
 const SHOWN_BYTES: u64 = 64 << 10;

@@ -7,8 +7,8 @@ use lab_protocol::{
 };
 use lab_scenario::{FaultVerb, LinkTarget, Shape, Target};
 
-use crate::runner::Runner;
-use crate::session::ActionError;
+use crate::runner::run::Runner;
+use crate::runner::session::ActionError;
 
 type Members = BTreeSet<MemberNo>;
 

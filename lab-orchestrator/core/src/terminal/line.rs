@@ -6,14 +6,14 @@ use std::path::PathBuf;
 
 use lab_protocol::{Command, CommandId, Event, MemberNo, WorkdirEvent};
 
-use crate::builtin::Builtin;
-use crate::certificates::{self, LabCertificates};
-use crate::endpoints::{self, with_endpoints};
-use crate::filter::pipeline;
-use crate::help::{help, unknown_command};
-use crate::names::Variables;
-use crate::workdir::Workdir;
-use crate::{passwords, process};
+use crate::terminal::builtin::Builtin;
+use crate::terminal::certificates::{self, LabCertificates};
+use crate::terminal::endpoints::{self, with_endpoints};
+use crate::terminal::filter::pipeline;
+use crate::terminal::help::{help, unknown_command};
+use crate::terminal::names::Variables;
+use crate::terminal::workdir::Workdir;
+use crate::terminal::{passwords, process};
 
 /// A program that the terminal runs to its end, unlike a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use lab_protocol::state::terminal::{LineResult, Terminal};
 use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{CommandId, Event, Integrity, MemberNo, Process, WorkdirEvent};
 
-use crate::line::command_position;
-use crate::process::parse_member;
-use crate::workdir::Workdir;
+use crate::terminal::line::command_position;
+use crate::terminal::process::parse_member;
+use crate::terminal::workdir::Workdir;
 
 /// The flags of a restore that have no value.
 const SWITCHES: [&str; 2] = ["--skip-hash-check", "--mark-compacted"];
@@ -116,7 +116,7 @@ pub struct RestoreLine {
 }
 
 impl RestoreLine {
-    /// Reads the arguments of a [`Typed::Tool`](crate::Typed); `None` for any other command.
+    /// Reads the arguments of a [`Typed::Tool`](crate::terminal::Typed); `None` for any other command.
     pub fn parse(words: &[String], workdir: &Workdir) -> Option<Self> {
         let words = words.iter().filter(|word| !SWITCHES.contains(&word.as_str()));
         let words = Vec::from_iter(words.cloned());
@@ -163,13 +163,14 @@ fn flag_value<'a>(words: &'a [String], flag: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Typed, Variables};
+    use crate::terminal::{Typed, Variables};
 
     #[test]
     fn a_restore_is_read_in_each_spelling() {
         let folder = tempfile::tempdir().expect("a folder");
         let workdir = Workdir::real(folder.path().to_owned());
-        let parse = |line: &str| match crate::read(line, &Variables::default(), &workdir) {
+        let parse = |line: &str| match crate::terminal::read(line, &Variables::default(), &workdir)
+        {
             Ok(Some(Typed::Tool { words, .. })) => RestoreLine::parse(&words, &workdir),
             other => panic!("{line}: {other:?}"),
         };

@@ -18,7 +18,7 @@ use prost::Message as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use crate::workdir::Workdir;
+use crate::terminal::workdir::Workdir;
 
 /// Maximum number of files in the list.
 const MAX_FILES: usize = 32;
