@@ -69,6 +69,8 @@ mod election;
 mod expectations;
 mod gap;
 mod history;
+#[cfg(feature = "history-file")]
+pub mod history_file;
 mod lease;
 mod leased_keys;
 mod lesson;

@@ -28,7 +28,7 @@ pub fn judge_history(file: &Path, json: bool) -> Result<Judged> {
     let text =
         node_text::file::decode(&bytes).with_context(|| format!("read the history {shown}"))?;
     let name = file.file_stem().unwrap_or_default().to_string_lossy();
-    let verdict = lab_history::judge(&name, &text)
+    let verdict = lab_check::history_file::judge(&name, &text)
         .with_context(|| format!("judge the history {}", file.display()))?;
     print_result(json, &verdict, &verdict);
     Ok(verdict.into())

@@ -52,7 +52,17 @@ const SHARED_PACKAGES: [(&str, &[&str]); 5] = [
             "toml",
         ],
     ),
-    ("lab-check", &["lab-protocol", "lab-scenario", "node-protocol", "node-text"]),
+    (
+        "lab-check",
+        &[
+            "clojure-reader",
+            "lab-protocol",
+            "lab-scenario",
+            "node-protocol",
+            "node-text",
+            "serde_json",
+        ],
+    ),
 ];
 
 /// Forbidden dependencies: the first package must never depend on the second.

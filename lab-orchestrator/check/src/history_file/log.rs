@@ -10,9 +10,9 @@
 
 use clojure_reader::edn::Edn;
 
-use crate::edn::{Forms, function_name, is_nemesis, read_type};
-use crate::entry::{Entry, EntryType, InputError};
-use crate::text::plain_edn;
+use crate::history_file::edn::{Forms, function_name, is_nemesis, read_type};
+use crate::history_file::entry::{Entry, EntryType, InputError};
+use crate::history_file::text::plain_edn;
 
 /// Returns whether the text is a log with a history.
 pub(crate) fn is_log(text: &str) -> bool {

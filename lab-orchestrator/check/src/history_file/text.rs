@@ -1,6 +1,6 @@
 //! Turns the text of a history into EDN that the parser can read. Every entry keeps its line.
 
-use crate::entry::InputError;
+use crate::history_file::entry::InputError;
 
 /// Maximum number of brackets around a value. The parser needs stack for each.
 const MAX_DEPTH: usize = 100;

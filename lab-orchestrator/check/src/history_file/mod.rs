@@ -5,11 +5,11 @@
 //!  lines of Jepsen's log ───► log ─┴► operations ─► registers ─► search ─┐
 //!                                         │                              ├─► Verdict
 //!                                         └───────► collections ─► graph ┤
-//!  history.jsonl ─► recorded ─► the checks of `lab-check` ───────────────┘
+//!  history.jsonl ─► recorded ─► the checks of scenarios ─────────────────┘
 //! ```
 //!
 //! The kind of the file is recognised by its content. A history of another tool has no revisions,
-//! so this package has to find an order of its operations:
+//! so this module has to find an order of its operations:
 //!
 //! - **Registers and locks**: a search for an order, key by key. The problem is NP-complete, so
 //!   the search has a limit of steps. If it reaches the limit, the result of the key is *unknown*.

@@ -15,14 +15,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab_check::{AppendOrder, Check, Linearizable, SetComplete};
+use crate::{AppendOrder, Check, Linearizable, SetComplete};
 use lab_protocol::mix::{LISTS, SETS};
 use lab_protocol::{
     Call, CheckResult, ClientNo, Event, Judgement, MemberNo, Numbered, OpId, Outcome,
 };
 use serde_json::{Map, Value, json};
 
-use crate::entry::{EntryType, InputError};
+use crate::history_file::entry::{EntryType, InputError};
 
 /// Returns whether the first line has the fields that only the lab writes.
 pub(crate) fn is_recorded(text: &str) -> bool {

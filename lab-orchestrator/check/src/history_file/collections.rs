@@ -18,11 +18,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use clojure_reader::edn::Edn;
 use lab_protocol::Judgement;
 
-use crate::Finding;
-use crate::edn::word;
-use crate::entry::InputError;
-use crate::graph::Graph;
-use crate::operations::{End, Kind, Operation, Operations};
+use crate::history_file::Finding;
+use crate::history_file::edn::word;
+use crate::history_file::entry::InputError;
+use crate::history_file::graph::Graph;
+use crate::history_file::operations::{End, Kind, Operation, Operations};
 
 type Value<'a> = &'a Edn<'a>;
 

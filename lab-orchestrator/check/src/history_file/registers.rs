@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use clojure_reader::edn::Edn;
 use lab_protocol::Judgement;
 
-use crate::Finding;
-use crate::entry::InputError;
-use crate::operations::{End, Kind, Operation, Operations, pair, shortened};
-use crate::search::{Effect, SearchResult, Step, Update, search};
+use crate::history_file::Finding;
+use crate::history_file::entry::InputError;
+use crate::history_file::operations::{End, Kind, Operation, Operations, pair, shortened};
+use crate::history_file::search::{Effect, SearchResult, Step, Update, search};
 
 /// Maximum number of nodes that the search visits for one key: some seconds of work, and at most a
 /// few hundred megabytes.

@@ -6,7 +6,7 @@
 
 use std::fmt::Write as _;
 
-use lab_history::judge;
+use lab_check::history_file::judge;
 use lab_protocol::mix::{LIST_SEPARATOR, LISTS, REGISTERS, SETS, set_range};
 use lab_protocol::{Answer, Call, Judgement, Outcome, Row, TxnAnswer, TxnOp, TxnResult};
 use serde_json::{Value, json};

@@ -9,7 +9,7 @@
 use clojure_reader::edn::{self, Edn};
 use clojure_reader::error::{Code, Error};
 
-use crate::entry::{Entry, EntryType, InputError};
+use crate::history_file::entry::{Entry, EntryType, InputError};
 
 /// Reads the values (in Clojure: *forms*) of a text one after the other, each with its line.
 pub(crate) struct Forms<'a> {

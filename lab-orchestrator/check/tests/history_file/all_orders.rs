@@ -171,8 +171,8 @@ fn each_model_agrees_with_a_search_of_all_orders() {
         for seed in 0..3_000 {
             let all = history(model, &mut ChaCha8Rng::seed_from_u64(seed));
             let text = text(model, &all);
-            let verdict =
-                lab_history::judge("", &text).unwrap_or_else(|why| panic!("{why}\n{text}"));
+            let verdict = lab_check::history_file::judge("", &text)
+                .unwrap_or_else(|why| panic!("{why}\n{text}"));
             let is_possible = has_order(model, &Vec::from_iter(&all), &State::default());
             assert_eq!(verdict.judgement != Judgement::Invalid, is_possible, "{verdict:?}\n{text}");
             counts[verdict.judgement as usize] += 1;

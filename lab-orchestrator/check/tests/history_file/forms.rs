@@ -1,7 +1,7 @@
 //! Tests histories in the formats of other tools: their verdicts, the operations that a verdict
 //! names, and the errors for files that cannot be judged.
 
-use lab_history::judge;
+use lab_check::history_file::judge;
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 
 #[track_caller]

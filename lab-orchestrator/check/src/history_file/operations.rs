@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use clojure_reader::edn::Edn;
 
-use crate::entry::{Entry, EntryType, InputError};
+use crate::history_file::entry::{Entry, EntryType, InputError};
 
 /// The key of all operations if the history has only one object.
 static NO_KEY: Edn<'static> = Edn::Nil;
