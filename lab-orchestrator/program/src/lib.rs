@@ -11,6 +11,7 @@ mod help;
 mod run;
 mod search_path;
 mod tools;
+mod trials;
 mod unknown;
 
 pub use run::main;

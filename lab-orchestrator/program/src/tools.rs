@@ -4,6 +4,9 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use crate::trials::bench::{self, BenchArgs, CurvesArgs};
+use crate::trials::doctor::{self, DoctorArgs};
+use crate::trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
 use lab_orchestrator::cli::{Judged, print_line};
@@ -12,9 +15,6 @@ use lab_orchestrator::headless::{
 };
 use lab_orchestrator::list;
 use lab_orchestrator::scenario::{BuiltIn, Group};
-use lab_trials::bench::{self, BenchArgs, CurvesArgs};
-use lab_trials::doctor::{self, DoctorArgs};
-use lab_trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Tool {
@@ -121,10 +121,10 @@ impl Tool {
             Self::Check(args) => return args.run("check", async |check| check.judge()).await,
             Self::Language(args) => print_line(headless::language(&args).trim_end()),
             Self::Schema => print_line(&headless::schema()?),
-            Self::Soak(args) => return args.run("soak", lab_trials::soak).await,
-            Self::Crash(args) => return args.run("crash", lab_trials::crash).await,
-            Self::CrashAll(args) => return args.run("crash-all", lab_trials::crash_all).await,
-            Self::Prove(args) => return args.run("prove", lab_trials::prove).await,
+            Self::Soak(args) => return args.run("soak", crate::trials::soak).await,
+            Self::Crash(args) => return args.run("crash", crate::trials::crash).await,
+            Self::CrashAll(args) => return args.run("crash-all", crate::trials::crash_all).await,
+            Self::Prove(args) => return args.run("prove", crate::trials::prove).await,
             Self::Bench(args) => return bench::bench(args).await,
             Self::Curves(args) => return bench::curves(args).await,
             Self::Doctor(args) => return doctor::doctor(&args),

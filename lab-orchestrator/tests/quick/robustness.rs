@@ -7,7 +7,8 @@ use std::path::Path;
 use testkit::repository;
 
 /// Folders with the scripts of events that the page may name.
-const TEST_FOLDERS: [&str; 2] = ["lab-orchestrator/check/src", "lab-orchestrator/trials/src/prove"];
+const TEST_FOLDERS: [&str; 2] =
+    ["lab-orchestrator/check/src", "lab-orchestrator/program/src/trials/prove"];
 
 /// The table of the planted bugs that random lifetimes find.
 const SEARCHES: &str = "lab-orchestrator/sim/tests/scenarios/planted.rs";

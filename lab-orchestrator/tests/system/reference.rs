@@ -12,7 +12,7 @@ use regex_lite::Regex;
 use testkit::{program, repository};
 
 /// Folders with the sources of the programs.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 7] = [
     "node/src",
     "node/ctl/src",
     "node/recover/src",
@@ -20,7 +20,6 @@ const SOURCES: [&str; 8] = [
     "lab-orchestrator/src",
     "lab-orchestrator/program/src",
     "lab-orchestrator/core/src/terminal",
-    "lab-orchestrator/trials/src",
 ];
 
 /// Variables that are read when the programs are compiled.

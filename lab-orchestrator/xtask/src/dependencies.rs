@@ -66,10 +66,9 @@ const SHARED_PACKAGES: [(&str, &[&str]); 5] = [
 ];
 
 /// Forbidden dependencies: the first package must never depend on the second.
-const FORBIDDEN: [(&str, &str); 8] = [
+const FORBIDDEN: [(&str, &str); 7] = [
     ("raft-lab", "raft-node"),
     ("lab-orchestrator", "raft-node"),
-    ("lab-trials", "raft-node"),
     ("lab-protocol", "lab-orchestrator"),
     ("lab-ui", "lab-orchestrator"),
     ("lab-ui", "etcd-api"),

@@ -1,0 +1,82 @@
+//! The curve of memory: how much memory a member needs for its keys.
+
+use anyhow::{Context, Result};
+use serde::Serialize;
+
+use super::cluster::{LoadedCluster, VALUE_BYTES};
+use super::draw::{Line, Picture};
+use super::{Settings, format_table};
+use crate::trials::bench::limits::memory_bytes;
+use crate::trials::bench::load::Load;
+
+/// Numbers of keys at which memory is measured.
+const KEY_COUNTS: [u64; 8] = [0, 10_000, 30_000, 100_000, 200_000, 300_000, 500_000, 1_000_000];
+
+/// Result for one number of keys.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Point {
+    keys: u64,
+    leader_bytes: u64,
+    follower_bytes: u64,
+}
+
+pub(super) async fn measure(settings: &Settings) -> Result<Vec<Point>> {
+    let cluster = LoadedCluster::start(settings, &[]).await?;
+    let points = measure_while_filling(settings, &cluster).await;
+    cluster.end().await;
+    points
+}
+
+/// Writes keys, and measures memory at each number in `KEY_COUNTS`.
+async fn measure_while_filling(settings: &Settings, cluster: &LoadedCluster) -> Result<Vec<Point>> {
+    let resident_bytes = |pid| memory_bytes(pid, "VmRSS").context("read a member's memory");
+    let mut points = Vec::new();
+    let mut written = 0;
+    for keys in KEY_COUNTS {
+        settings.progress.show(&format!("memory: {keys} keys of {VALUE_BYTES} bytes"));
+        let filled = cluster.observe(Load::filling(written..keys, VALUE_BYTES)).await;
+        filled.with_context(|| format!("put {keys} keys"))?;
+        written = keys;
+        // Give the members time to finish delayed writes and to return freed memory.
+        tokio::time::sleep(settings.duration).await;
+        let (leader, follower) = cluster.processes().context("find the leader")?;
+        points.push(Point {
+            keys,
+            leader_bytes: resident_bytes(leader)?,
+            follower_bytes: resident_bytes(follower)?,
+        });
+    }
+    Ok(points)
+}
+
+pub(super) fn table(points: &[Point]) -> Option<String> {
+    let mib = |bytes: u64| format!("{:.0}", bytes as f64 / f64::from(1 << 20));
+    let rows: Vec<_> = points
+        .iter()
+        .map(|point| {
+            vec![point.keys.to_string(), mib(point.leader_bytes), mib(point.follower_bytes)]
+        })
+        .collect();
+    let head = ["keys", "leader MiB", "follower MiB"];
+    (!rows.is_empty()).then(|| format_table(&head, &rows))
+}
+
+pub(super) fn picture(points: &[Point]) -> Option<Picture> {
+    let line = |name: &'static str, figure: fn(&Point) -> u64| Line {
+        name,
+        points: points
+            .iter()
+            .map(|point| (point.keys as f64, figure(point) as f64 / f64::from(1 << 20)))
+            .collect(),
+    };
+    (!points.is_empty()).then(|| Picture {
+        title: "What keys cost",
+        x_label: "keys of 256 bytes",
+        y_label: "memory of a member, MiB",
+        log_scale: false,
+        lines: vec![
+            line("leader", |point| point.leader_bytes),
+            line("follower", |point| point.follower_bytes),
+        ],
+    })
+}
