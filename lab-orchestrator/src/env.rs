@@ -54,7 +54,7 @@ struct LabAndClient<'a> {
 }
 
 /// Writes lines for a POSIX shell.
-pub(crate) fn shell(lab: &RunningLab, client: Option<&NamedClient>) -> Result<String> {
+pub fn shell(lab: &RunningLab, client: Option<&NamedClient>) -> Result<String> {
     let mut all = variables(lab)?;
     all.extend(client.map(NamedClient::variables).unwrap_or_default());
     let mut text = String::new();

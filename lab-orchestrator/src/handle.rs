@@ -39,7 +39,7 @@ pub(crate) enum Request {
 
 /// A client of a user's own test, with links of its own.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct NamedClient {
+pub struct NamedClient {
     pub(crate) name: String,
     /// Its number as an end of links.
     pub(crate) copy: MemberNo,

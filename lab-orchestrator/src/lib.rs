@@ -17,10 +17,6 @@
 //! passes the faulty links, never telemetry or control; no process outlives the lab; every random
 //! choice comes from the run's seed, which the journal's first event contains.
 //!
-//! `headless::simulated` runs the same lab without processes, for scenarios with many seeds. Only
-//! it and the puzzles link the members' code into `raft-lab`; everywhere else the members are
-//! processes.
-//!
 //! On a cluster that it did not start, the lab injects no faults and compacts nothing.
 
 pub mod attach;
@@ -30,13 +26,11 @@ pub mod clock;
 pub mod engine;
 pub mod env;
 pub mod handle;
-pub mod headless;
 pub mod http;
 pub mod journal;
 pub mod kubernetes;
 pub mod lab;
 pub mod list;
-pub mod machine;
 pub mod network;
 pub mod observer;
 pub mod performer;
@@ -44,7 +38,6 @@ pub mod record;
 pub mod replay;
 pub mod report;
 pub mod scenario;
-mod second_client;
 pub mod security;
 pub mod service;
 pub mod session;

@@ -56,12 +56,12 @@ pub(crate) enum ActionsResult {
 
 impl Performer {
     /// Requests wait until [`begin`](Self::begin) is called.
-    pub(crate) fn new(lab: LabHandle, units: TimeUnitLengths) -> Self {
+    pub fn new(lab: LabHandle, units: TimeUnitLengths) -> Self {
         Self { lab, units, started: CancellationToken::new(), memory: Arc::default() }
     }
 
     /// Lets the requests go on that wait for the start of the lab.
-    pub(crate) fn begin(&self) {
+    pub fn begin(&self) {
         self.started.cancel();
     }
 

@@ -20,7 +20,7 @@ use crate::supervisor::is_start_mark;
 const ETCD_LISTENS: &str = "now serving peer/client/metrics";
 
 /// A member with many gigabytes needs minutes for its first start.
-pub(crate) const START_LIMIT: Duration = Duration::from_secs(30 * 60);
+pub const START_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 /// Time that a new process has to follow the cluster's leader. A member whose data does not fit ends
 /// at its first contact.

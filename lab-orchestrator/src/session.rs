@@ -32,7 +32,7 @@ use tokio::time::Instant;
 pub use self::connection::connect;
 pub(crate) use self::connection::connect_after;
 pub use self::unexpected_exit::UnexpectedExit;
-pub(crate) use self::unexpected_exit::failed_start;
+pub use self::unexpected_exit::failed_start;
 pub use self::unexpected_exit::last_lines;
 use crate::handle::LabHandle;
 use crate::lab::{Lab, LabPlan};

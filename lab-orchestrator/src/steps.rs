@@ -95,13 +95,14 @@ async fn ask<T: DeserializeOwned>(lab: &RunningLab, request: &SocketRequest) -> 
 
 /// Takes requests for a lab until it is dropped.
 #[derive(Debug)]
-pub(crate) struct StepListener {
+pub struct StepListener {
     folder: PathBuf,
     task: JoinSet<()>,
 }
 
 impl StepListener {
-    pub(crate) fn start(lab: &Lab, performer: Performer) -> io::Result<Self> {
+    /// Listens for the steps of a script, and lets `performer` carry them out.
+    pub fn start(lab: &Lab, performer: Performer) -> io::Result<Self> {
         let folder = lab.directory().root().join(FOLDER);
         remove(&folder);
         DirBuilder::new().mode(0o700).create(&folder)?;

@@ -328,7 +328,7 @@ pub(crate) fn read(commit: Option<&str>) -> Command {
         .as_ref()
         .is_err_and(|mistake| !matches!(mistake, Mistake::Other(it) if !it.use_stderr()))
     {
-        lab_orchestrator::headless::replace_old_junit(&words);
+        crate::headless::replace_old_junit(&words);
     }
     parsed.unwrap_or_else(|mistake| match mistake {
         Mistake::NoCommand(text) => {

@@ -5,9 +5,15 @@
 //!              │
 //!              └─ help (commands by purpose, examples, exit codes), unknown (suggestions)
 //! ```
+//!
+//! `headless` has the commands that run scenario files, and `trials` those that need none.
+//! `headless::simulated` runs the lab without processes. Only it and the puzzles link the members'
+//! code into `raft-lab`; everywhere else the members are processes.
 
 mod arguments;
+mod headless;
 mod help;
+mod machine;
 mod run;
 mod search_path;
 mod tools;

@@ -4,15 +4,13 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use crate::headless::{self, CheckFileArgs, DrillArgs, LanguageArgs, RunArgs, WithJUnit};
 use crate::trials::bench::{self, BenchArgs, CurvesArgs};
 use crate::trials::doctor::{self, DoctorArgs};
 use crate::trials::{CrashAllArgs, CrashArgs, ProveArgs, SoakArgs};
 use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
 use lab_orchestrator::cli::{Judged, print_line};
-use lab_orchestrator::headless::{
-    self, CheckFileArgs, DrillArgs, LanguageArgs, RunArgs, WithJUnit,
-};
 use lab_orchestrator::list;
 use lab_orchestrator::scenario::{BuiltIn, Group};
 

@@ -11,7 +11,7 @@ mod signals;
 mod verdict;
 
 pub use credentials::{ClusterAccess, CredentialFlags};
-pub(crate) use options::numeric_flag;
+pub use options::numeric_flag;
 pub use options::{NodeChoice, draw_seed};
 pub use outcome::{Judged, Outcome};
 pub use progress::ProgressLine;

@@ -86,7 +86,7 @@ impl NodeChoice {
 }
 
 /// Returns the last value of a member's flag, if it is a number. `name` has no dashes before it.
-pub(crate) fn numeric_flag(node_args: &[OsString], name: &str) -> Option<u64> {
+pub fn numeric_flag(node_args: &[OsString], name: &str) -> Option<u64> {
     let args = node_args.iter().filter_map(|arg| arg.to_str());
     let words: Vec<_> = args.flat_map(|arg| arg.splitn(2, '=')).collect();
     words.windows(2).rfind(|pair| pair[0].trim_start_matches('-') == name)?[1].parse().ok()

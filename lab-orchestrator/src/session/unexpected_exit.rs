@@ -109,10 +109,7 @@ pub fn last_lines(lab: &LabHandle, member: MemberNo) -> Vec<String> {
 /// Returns the first member of a new lab that could not start. Waits for ever if there is none.
 ///
 /// Members in `hold_back` are not started with the lab.
-pub(crate) async fn failed_start(
-    lab: &LabHandle,
-    hold_back: &BTreeSet<MemberNo>,
-) -> UnexpectedExit {
+pub async fn failed_start(lab: &LabHandle, hold_back: &BTreeSet<MemberNo>) -> UnexpectedExit {
     let all = |state: &LabState| state.members.keys().copied().collect::<BTreeSet<_>>();
     let mut starting = &lab.journal().with_state(all) - hold_back;
     let deadline = Instant::now() + START_DEADLINE;

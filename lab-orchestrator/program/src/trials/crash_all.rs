@@ -38,7 +38,6 @@ pub(crate) struct CrashAllArgs {
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(40..=2000))]
     pub rate: u32,
     #[command(flatten)]
-    #[expect(missing_docs, reason = "the type says it")]
     pub node: NodeChoice,
     /// Seed of all random choices; drawn by default.
     #[arg(long)]

@@ -31,7 +31,7 @@ const LAYERS: [(&str, &[&[&str]]); 4] = [
     (
         "lab-orchestrator",
         &[
-            &["up", "headless"],
+            &["up"],
             &["lab", "session", "http"],
             &["handle"],
             &["engine", "observer", "workload"],

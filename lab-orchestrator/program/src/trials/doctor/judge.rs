@@ -16,7 +16,7 @@
 
 use std::fmt;
 
-use lab_orchestrator::machine::Machine;
+use crate::machine::Machine;
 use serde::Serialize;
 
 use super::disk::Disk;

@@ -21,10 +21,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use crate::machine::{self, Machine};
 use anyhow::{Context as _, Result};
 use clap::Args;
 use lab_orchestrator::cli::{Outcome, TextOutput, print_line, wants_json};
-use lab_orchestrator::machine::{self, Machine};
 use serde::Serialize;
 
 use disk::Disk;

@@ -66,7 +66,6 @@ pub(crate) struct SoakArgs {
     #[arg(long)]
     pub training: bool,
     #[command(flatten)]
-    #[expect(missing_docs, reason = "the type says it")]
     pub node: NodeChoice,
     /// Seed of all random choices; drawn by default.
     #[arg(long)]
