@@ -10,10 +10,10 @@ use crate::command::{PlainCommand, install, install_unless};
 use crate::places;
 
 /// The Python clients and their dependencies, with versions and hashes.
-const REQUIREMENTS: &str = "node/clients/python/requirements.txt";
+const REQUIREMENTS: &str = "node/testing/clients/python/requirements.txt";
 
 /// The folder with the Node.js client's `package.json` and `package-lock.json`.
-const JAVASCRIPT: &str = "node/clients/javascript";
+const JAVASCRIPT: &str = "node/testing/clients/javascript";
 
 /// The folder with the book's search, and the settings of its checkers.
 const SEARCH: &str = "book/search";

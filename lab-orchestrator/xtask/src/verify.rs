@@ -56,7 +56,7 @@ fn features() -> Result<()> {
     ensure!(
         twice.is_empty(),
         "share one build: `cargo test --workspace` gives {twice:?} more features than `cargo \
-         test`; add them in node/testkit/Cargo.toml"
+         test`; add them in node/testing/kit/Cargo.toml"
     );
     Ok(())
 }
