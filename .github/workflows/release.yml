@@ -66,7 +66,7 @@ jobs:
           apt-get update
           apt-get install --yes --no-install-recommends \
             busybox-static debootstrap iproute2 python3-venv qemu-user-static skopeo
-      - run: lab-orchestrator/xtask/packages/roots.sh dist /var/tmp/roots
+      - run: lab-orchestrator/tools/xtask/packages/roots.sh dist /var/tmp/roots
 
   # No other job needs this one. Its wheel stays with the run, and is not published.
   macos:

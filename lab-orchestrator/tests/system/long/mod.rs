@@ -88,7 +88,7 @@ fn fuzz() {
     if arguments.is_empty() {
         arguments.push(length("20", "600").into());
     }
-    succeed(Command::new(existing!("lab-orchestrator/fuzz/run.sh")).args(arguments));
+    succeed(Command::new(existing!("lab-orchestrator/tools/fuzz/run.sh")).args(arguments));
 }
 
 /// Measures the time to judge a generated history.
@@ -112,7 +112,7 @@ fn warm_lab() {
 /// An argument names a folder with the programs of `cargo install`, which are then tried too.
 #[test]
 fn packages() {
-    let mut script = Command::new(existing!("lab-orchestrator/xtask/packages/roots.sh"));
+    let mut script = Command::new(existing!("lab-orchestrator/tools/xtask/packages/roots.sh"));
     script.arg(installing::packages()).arg(testkit::target_folder().join("roots"));
     succeed(script.args(arguments()).current_dir(repository()));
 }

@@ -22,9 +22,9 @@ use crate::page::files_below;
 
 /// Files outside `src` that every page uses.
 const SHARED: [(&str, &str); 3] = [
-    ("raftlab.css", include_str!("../../../../book/raftlab.css")),
-    ("theme.js", include_str!("../../../../book/theme.js")),
-    ("search.js", include_str!("../../../../book/search/search.js")),
+    ("raftlab.css", include_str!("../../../../../book/raftlab.css")),
+    ("theme.js", include_str!("../../../../../book/theme.js")),
+    ("search.js", include_str!("../../../../../book/search/search.js")),
 ];
 
 /// Replaces the content of the folder `output` by the book. Returns the number of its pages.

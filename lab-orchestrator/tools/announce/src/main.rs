@@ -42,12 +42,12 @@ fn main() -> ExitCode {
     let xtask = target.join(xtask);
     let mut command = Command::new(&xtask);
     command.args(&arguments);
-    // Cargo has set these variables for this package. xtask needs its own folder, which is the
-    // parent of this one, to find the repository.
+    // Cargo has set these variables for this package. xtask needs its own folder, which is beside
+    // this one, to find the repository.
     for (name, value) in env::vars_os() {
         let name_text = name.to_string_lossy();
         if name_text == "CARGO_MANIFEST_DIR" {
-            command.env(&name, Path::new(&value).parent().unwrap_or(Path::new("")));
+            command.env(&name, Path::new(&value).with_file_name("xtask"));
         } else if name_text.starts_with("CARGO_PKG_") || name_text.starts_with("CARGO_MANIFEST_") {
             command.env_remove(&name);
         }

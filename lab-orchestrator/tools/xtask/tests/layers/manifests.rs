@@ -6,7 +6,7 @@ use toml::Table;
 
 use crate::sources::root;
 
-const INSTALLED: &str = "lab-orchestrator/raftlab";
+const INSTALLED: &str = "lab-orchestrator/tools/raftlab";
 
 fn manifest(folder: &str) -> Table {
     let text = fs::read_to_string(root().join(folder).join("Cargo.toml")).expect(folder);

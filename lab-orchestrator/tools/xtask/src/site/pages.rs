@@ -11,7 +11,7 @@ use quick_xml::escape::escape;
 
 use crate::page::{files_below, write_changed};
 
-const SCRIPT: &str = include_str!("../../../../lab-ui/site/site.js");
+const SCRIPT: &str = include_str!("../../../../../lab-ui/site/site.js");
 
 /// Changes all pages in the folder. The scenarios must be there already.
 pub(super) fn complete(site: &Path) -> Result<()> {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::page::{files_below, write_changed};
 
-const SCRIPT: &str = include_str!("../../../../lab-ui/site/offline.js");
+const SCRIPT: &str = include_str!("../../../../../lab-ui/site/offline.js");
 
 /// Writes `offline.js`. All other files must be complete: the version is their hash.
 pub(super) fn write(site: &Path) -> Result<()> {

@@ -10,11 +10,11 @@ use prost_reflect::DynamicMessage;
 
 /// The calls that the tests compare with etcd.
 const CALLS: [&str; 5] = [
-    include_str!("../../../../node/tests/system/gateway/calls/cluster.txt"),
-    include_str!("../../../../node/tests/system/gateway/calls/keys.txt"),
-    include_str!("../../../../node/tests/system/gateway/calls/locks.txt"),
-    include_str!("../../../../node/tests/system/gateway/calls/streams.txt"),
-    include_str!("../../../../node/tests/system/gateway/calls/users.txt"),
+    include_str!("../../../../../node/tests/system/gateway/calls/cluster.txt"),
+    include_str!("../../../../../node/tests/system/gateway/calls/keys.txt"),
+    include_str!("../../../../../node/tests/system/gateway/calls/locks.txt"),
+    include_str!("../../../../../node/tests/system/gateway/calls/streams.txt"),
+    include_str!("../../../../../node/tests/system/gateway/calls/users.txt"),
 ];
 
 libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(seeds()), |input: &[u8]| check(input));

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 pub(crate) fn root() -> PathBuf {
     let package = std::env::var_os("CARGO_MANIFEST_DIR")
         .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
-    package.ancestors().nth(2).map_or_else(|| PathBuf::from("."), Path::to_path_buf)
+    package.ancestors().nth(3).map_or_else(|| PathBuf::from("."), Path::to_path_buf)
 }
 
 /// Cargo's output folder: `CARGO_TARGET_DIR`, or else `target`.

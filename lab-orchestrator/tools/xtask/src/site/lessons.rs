@@ -13,7 +13,7 @@ use crate::places;
 use crate::text::read_toml;
 
 /// The list, with a comment in place of the entries of each group.
-const LIST: &str = include_str!("../../../../lab-ui/site/lessons.html");
+const LIST: &str = include_str!("../../../../../lab-ui/site/lessons.html");
 
 /// Writes `scenarios/NAME.json` for each scenario, and `lessons.html`.
 pub(super) fn write(site: &Path) -> Result<()> {

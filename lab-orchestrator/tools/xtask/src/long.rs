@@ -10,7 +10,7 @@ use crate::nextest::{self, Tier};
 use crate::{lab, page, places, test_build};
 
 /// The page of the book with the table of all long tests.
-const PAGE: &str = include_str!("../../../book/src/long-tests.md");
+const PAGE: &str = include_str!("../../../../book/src/long-tests.md");
 
 /// Names that also choose tests outside `long::`, with the filterset of these tests.
 const WITH_OTHER_TESTS: [(&str, &str); 4] = [
@@ -214,7 +214,7 @@ mod tests {
     fn the_nightly_workflow_runs_every_job() {
         let names = Job::value_variants().iter().filter_map(Job::to_possible_value);
         let names = Vec::from_iter(names.map(|name| name.get_name().to_owned()));
-        let workflow = include_str!("../../../.github/workflows/nightly.yml");
+        let workflow = include_str!("../../../../.github/workflows/nightly.yml");
         assert!(workflow.contains(&format!("job: [{}]", names.join(", "))), "{names:?}");
     }
 

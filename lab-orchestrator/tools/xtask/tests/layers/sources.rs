@@ -53,7 +53,7 @@ pub(crate) fn read(folder: &str) -> Vec<Source> {
 
 /// The top folder of the repository.
 pub(crate) fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 /// The sorted paths of all files below `folder`, each with `prefix` in place of the folder.
