@@ -64,7 +64,7 @@ pub(crate) fn build() -> Result<()> {
         page::copy_all(&bound, &site, &mut names)?;
     }
     for name in ["worker.js", "copies.js"] {
-        let path = places::root().join("lab-orchestrator/worker").join(name);
+        let path = places::root().join("lab-ui/worker").join(name);
         let script = fs::read(&path).with_context(|| format!("read {}", path.display()))?;
         write_changed(&site.join(name), &script)?;
     }
