@@ -19,17 +19,8 @@ use std::{env, fs, io};
 const BY_XTASK: &str = "RAFTLAB_XTASK";
 
 /// The sources of the page and of the book, besides the scenarios.
-const PAGE_SOURCES: [&str; 9] = [
-    "../lab-ui",
-    "../book",
-    "../node",
-    "check",
-    "core",
-    "protocol",
-    "puzzle",
-    "scenario",
-    "sim",
-];
+const PAGE_SOURCES: [&str; 9] =
+    ["../lab-ui", "../book", "../node", "check", "core", "protocol", "puzzle", "scenario", "sim"];
 
 /// Settings of this build that must not apply to the page and its tools.
 const OWN_SETTINGS: [&str; 5] = [
