@@ -37,6 +37,7 @@ mod caller;
 mod client;
 mod connection;
 mod etcd_error;
+mod failover;
 mod mix_watches;
 mod pool;
 mod read_back;
@@ -47,6 +48,7 @@ pub use client::Client;
 pub(crate) use connection::classify;
 pub use connection::{CallError, Connection, DialError, Dialler};
 pub use etcd_error::EtcdError;
+pub use failover::Failover;
 pub use node_tls::Credentials;
 pub use pool::ClientPool;
 

@@ -10,7 +10,7 @@ use node_tls::Credentials;
 
 use super::plan::{Plan, Planned, Results};
 use lab_orchestrator::journal::Journal;
-use lab_orchestrator::workload::{CallError, Connection, Dialler};
+use lab_orchestrator::workload::{CallError, Dialler, Failover};
 
 /// Timeout of a call. Then the client continues at another member, like the clients of users.
 const DEADLINE: Duration = Duration::from_secs(2);
@@ -40,12 +40,11 @@ pub(crate) async fn with_second_client<T>(
     only_the_lab: &OnlyTheLab,
     work: impl Future<Output = T>,
 ) -> (T, Calls) {
+    let dialler = Dialler::new(credentials);
     let mut client = SecondClient {
         journal: journal.clone(),
         plan: Plan::new(seed, only_the_lab),
-        dialler: Dialler::new(credentials),
-        member_index: 0,
-        connection: None,
+        failover: Failover::new(dialler.clone(), 0, UNREACHABLE_PAUSE),
         results: Results::default(),
         calls: Calls::default(),
     };
@@ -53,19 +52,15 @@ pub(crate) async fn with_second_client<T>(
         done = work => done,
         never = client.run() => never,
     };
-    client.connection = None;
-    client.dialler.shutdown().await;
+    drop(client.failover);
+    dialler.shutdown().await;
     (done, client.calls)
 }
 
 struct SecondClient {
     journal: Journal,
     plan: Plan,
-    dialler: Dialler,
-    /// Index of the member for the next connection, modulo the number of members. It grows by one
-    /// each time the client leaves a member.
-    member_index: usize,
-    connection: Option<Connection>,
+    failover: Failover,
     results: Results,
     calls: Calls,
 }
@@ -76,49 +71,29 @@ impl SecondClient {
             let Planned { pause, call } = self.plan.next(self.results);
             tokio::time::sleep(pause).await;
             let Some(call) = call else { continue };
-            let connection = match self.connection.take().filter(|one| !one.is_closed()) {
-                Some(connection) => connection,
-                None => self.connect().await,
-            };
+            let connection = self.failover.connection(|| addresses(&self.journal)).await;
             self.calls.sent += 1;
             match tokio::time::timeout(DEADLINE, connection.call(&call)).await {
                 Ok(Ok(outcome)) => {
                     self.calls.answered += 1;
                     self.results.learn(&call, &outcome);
-                    self.connection = Some(connection);
                 }
                 // An answer such as "requested lease not found": the member works.
-                Ok(Err(error @ CallError::Refused { .. })) if error.is_certain_failure() => {
-                    self.connection = Some(connection);
-                }
-                Ok(Err(_)) | Err(_) => self.member_index += 1,
+                Ok(Err(error @ CallError::Refused { .. })) if error.is_certain_failure() => {}
+                Ok(Err(_)) | Err(_) => self.failover.switch_member(),
             }
         }
     }
+}
 
-    /// Connects to the first member that can be reached.
-    async fn connect(&mut self) -> Connection {
-        loop {
-            let addresses = self.addresses();
-            if let Some(address) = addresses.get(self.member_index % addresses.len().max(1))
-                && let Ok(connection) = self.dialler.dial(address).await
-            {
-                return connection;
-            }
-            self.member_index += 1;
-            tokio::time::sleep(UNREACHABLE_PAUSE).await;
-        }
-    }
-
-    /// The members' own addresses, as `raft-lab env` prints them.
-    fn addresses(&self) -> Vec<Uri> {
-        self.journal.with_state(|state| {
-            let members = state.members.values();
-            let current = members
-                .filter(|one| !matches!(one.standing, Standing::Removed | Standing::Elsewhere));
-            current.filter_map(|one| one.plan.client_url.parse().ok()).collect()
-        })
-    }
+/// The members' own addresses, as `raft-lab env` prints them.
+fn addresses(journal: &Journal) -> Vec<Uri> {
+    journal.with_state(|state| {
+        let members = state.members.values();
+        let current =
+            members.filter(|one| !matches!(one.standing, Standing::Removed | Standing::Elsewhere));
+        current.filter_map(|one| one.plan.client_url.parse().ok()).collect()
+    })
 }
 
 impl Results {

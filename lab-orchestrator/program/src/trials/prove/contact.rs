@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use http::Uri;
-use lab_orchestrator::workload::{CallError, Connection, Dialler};
+use lab_orchestrator::workload::{CallError, Connection, Dialler, Failover};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Code, Status};
 
@@ -18,11 +18,8 @@ const SWITCH_PAUSE: Duration = Duration::from_millis(50);
 /// breaks.
 #[derive(Debug)]
 pub(super) struct Contact {
-    dialler: Dialler,
+    failover: Failover,
     members: Vec<Uri>,
-    /// Index in `members` of the member that the client is connected to, or tries next.
-    index: usize,
-    connection: Option<Connection>,
     /// Keys and leases that the clients of the proof have written, and the requests that may write
     /// more of them later.
     pub(super) written: Written,
@@ -53,14 +50,12 @@ pub(super) fn is_certain_refusal(error: &CallError) -> bool {
 impl Contact {
     /// Returns a contact without a connection; it tries the member at `first` first.
     pub(super) fn new(dialler: Dialler, members: Vec<Uri>, first: usize, written: Written) -> Self {
-        let index = first % members.len();
-        Self { dialler, members, index, connection: None, written }
+        Self { failover: Failover::new(dialler, first, SWITCH_PAUSE), members, written }
     }
 
     /// Closes the connection; the next call goes to the next member.
     pub(super) fn switch_member(&mut self) {
-        self.connection = None;
-        self.index = (self.index + 1) % self.members.len();
+        self.failover.switch_member();
     }
 
     /// Returns the open connection, or a new one to the next member that accepts it. Tries all
@@ -68,21 +63,7 @@ impl Contact {
     ///
     /// Cancel safe.
     pub(super) async fn connection(&mut self) -> Connection {
-        loop {
-            if let Some(connection) = &self.connection {
-                if !connection.is_closed() {
-                    return connection.clone();
-                }
-                self.switch_member();
-            }
-            match self.dialler.dial(&self.members[self.index]).await {
-                Ok(connection) => self.connection = Some(connection),
-                Err(_) => {
-                    self.switch_member();
-                    sleep(SWITCH_PAUSE).await;
-                }
-            }
-        }
+        self.failover.connection(|| self.members.clone()).await
     }
 
     /// Makes a call without retries. After a failure the next call goes to another member, except
