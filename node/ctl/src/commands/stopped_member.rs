@@ -11,7 +11,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
-use node_recover::etcd::{Disputed, Found, Rescue, Rescued, Salvaged, best_replay};
+use node_recover::etcd::{Disputed, Exporter, Found, Rescue};
 use node_recover::plan::Obstacle;
 use node_recover::{At as _, Meter, RecoveryError, Refusal};
 use node_restore::directory::wal;
@@ -53,35 +53,6 @@ pub(super) struct Reading<'a> {
     pub(super) keep_history: bool,
     /// Leave out a disputed request, instead of failing.
     pub(super) skips_disputed: bool,
-}
-
-/// The best that the files of a member give.
-pub(super) enum Searched {
-    /// The state of an etcd after its log.
-    Replayed(Box<Rescued>),
-    /// The report of a `raft-node`, and the backup to which its log was applied.
-    Exported(Box<Report>, Option<PathBuf>),
-    Salvaged(Box<Salvaged>),
-}
-
-impl Searched {
-    /// The report of a replay.
-    pub(super) fn report(&self) -> Option<&Report> {
-        match self {
-            Self::Replayed(rescued) => Some(&rescued.report),
-            Self::Exported(report, _) => Some(report),
-            Self::Salvaged(_) => None,
-        }
-    }
-
-    /// The backups that were used.
-    pub(super) fn backups(&self) -> &[PathBuf] {
-        match self {
-            Self::Replayed(rescued) => rescued.backup.as_slice(),
-            Self::Exported(_, backup) => backup.as_slice(),
-            Self::Salvaged(salvaged) => &salvaged.backups,
-        }
-    }
 }
 
 /// Why `raft-node export` has given no result.
@@ -254,54 +225,12 @@ impl<'a> StoppedMember<'a> {
     }
 
     /// Searches the directory and the backups for the most keys.
-    pub(super) fn search(&self, reading: &Reading<'_>, meter: &Meter) -> Result<Searched, Refusal> {
+    pub(super) fn search(&self, reading: &Reading<'_>, meter: &Meter) -> Result<Found, Refusal> {
         let rescue = self.rescue(reading);
         if self.is_etcd() {
-            return Ok(match rescue.search(meter)? {
-                Found::Replayed(rescued) => Searched::Replayed(rescued),
-                Found::Salvaged(salvaged) => Searched::Salvaged(salvaged),
-            });
+            return rescue.search(meter);
         }
-        let report = |backup: Option<&Path>| {
-            let backups = &Vec::from_iter(backup.map(Path::to_owned));
-            self.report(&Reading { backups, ..*reading }, meter)
-        };
-        let exported = best_replay(reading.backups, report, |report| report);
-        let is_final = match &exported {
-            Ok((report, _)) => !rescue.may_have_more(report),
-            Err(_) => self.obstacle() == Obstacle::Running,
-        };
-        if !is_final && let Some(salvaged) = self.search_beyond(&exported, reading, meter)? {
-            return Ok(Searched::Salvaged(Box::new(salvaged)));
-        }
-        exported.map(|(report, backup)| Searched::Exported(Box::new(report), backup))
-    }
-
-    /// Gives the state and the log of a `raft-node` to the salvage, as temporary files in etcd's formats.
-    fn search_beyond(
-        &self,
-        exported: &Result<(Report, Option<PathBuf>), Refusal>,
-        reading: &Reading<'_>,
-        meter: &Meter,
-    ) -> Result<Option<Salvaged>, Refusal> {
-        let dir = tempfile::tempdir().in_tmpdir()?;
-        let snapshot = dir.path().join("state.db");
-        let mut log = File::create(dir.path().join(wal::FIRST_FILE)).in_tmpdir()?;
-        // If the log cannot be read, the other files can still have keys.
-        self.export(&Reading::default(), Some("--etcd-log"), meter, &mut log).ok();
-        let backups = Vec::from_iter(exported.iter().filter_map(|(_, backup)| backup.clone()));
-        if exported.is_ok() {
-            let mut file = File::create(&snapshot).in_tmpdir()?;
-            self.export(&Reading { backups: &backups, ..*reading }, None, meter, &mut file)
-                .map_err(RecoveryError::from)?;
-        }
-        let replayed = exported.as_ref().map(|(report, _)| (report, &*snapshot));
-        let rescue = Rescue { wal_dir: Some(dir.path().to_owned()), ..self.rescue(reading) };
-        let mut salvaged = rescue.search_beyond(replayed.map_err(Clone::clone), meter)?;
-        if let Some(salvaged) = &mut salvaged {
-            salvaged.add_backups(backups);
-        }
-        Ok(salvaged)
+        rescue.search_exported(&NodeExport { member: self, reading: *reading, meter }, meter)
     }
 
     /// Writes the snapshot of a `raft-node` whose directory needs no search, and returns a description
@@ -410,6 +339,39 @@ impl<'a> StoppedMember<'a> {
             }
             _ => Err(ExportError::Other(text)),
         }
+    }
+}
+
+/// `raft-node export`, with the settings of one search.
+struct NodeExport<'a> {
+    member: &'a StoppedMember<'a>,
+    reading: Reading<'a>,
+    meter: &'a Meter,
+}
+
+impl Exporter for NodeExport<'_> {
+    fn replay(&self, backup: Option<&Path>) -> Result<Report, Refusal> {
+        let backups = &Vec::from_iter(backup.map(Path::to_owned));
+        self.member.report(&Reading { backups, ..self.reading }, self.meter)
+    }
+
+    fn write_snapshot(
+        &self,
+        backup: Option<&Path>,
+        out: &mut dyn Write,
+    ) -> Result<(), RecoveryError> {
+        let backups = &Vec::from_iter(backup.map(Path::to_owned));
+        self.member.export(&Reading { backups, ..self.reading }, None, self.meter, out)?;
+        Ok(())
+    }
+
+    fn write_log(&self, out: &mut dyn Write) -> Result<(), RecoveryError> {
+        self.member.export(&Reading::default(), Some("--etcd-log"), self.meter, out)?;
+        Ok(())
+    }
+
+    fn is_running(&self) -> bool {
+        self.member.obstacle() == Obstacle::Running
     }
 }
 

@@ -41,6 +41,6 @@ mod user_messages;
 mod users;
 
 pub use replay::Disputed;
-pub use rescue::{Rescue, Rescued, best_replay};
+pub use rescue::{Rescue, Rescued};
 pub use salvage::{KeyList, Loss, Salvaged, Span};
-pub use search::Found;
+pub use search::{Exporter, Found};

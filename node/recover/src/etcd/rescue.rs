@@ -320,7 +320,7 @@ impl Rescue {
 ///
 /// # Errors
 /// The findings of all attempts, if each one is refused.
-pub fn best_replay<T>(
+pub(super) fn best_replay<T>(
     backups: &[PathBuf],
     replay: impl Fn(Option<&Path>) -> Result<T, Refusal>,
     report_of: fn(&T) -> &Report,

@@ -5,15 +5,18 @@
 //! So more material never gives fewer right keys, and deleting a file by hand never helps.
 //! `book/src/rescue-reference.md` has the exceptions, under "Limits of a salvage".
 
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use node_restore::bolt::Reader;
+use node_restore::directory::wal;
 use node_restore::report::{Damage, Report, Trust};
 
 use super::log::Log;
 use super::replay::{Disputed, Replay};
 use super::request;
-use super::rescue::{Rescue, Rescued};
+use super::rescue::{Rescue, Rescued, best_replay};
 use super::salvage::{LiveKeys, Loss, Material, Salvaged, Source};
 use super::start::{Candidate, Search, Start, version};
 use crate::database::Database;
@@ -24,10 +27,47 @@ use crate::state::State;
 /// The best that the files of a member give.
 #[derive(Debug)]
 pub enum Found {
-    /// The state of the member after its log.
+    /// The state of an etcd after its log.
     Replayed(Box<Rescued>),
+    /// The report of a `raft-node`, and the backup to which its log was applied.
+    Exported(Box<Report>, Option<PathBuf>),
     /// No replay has all keys that can be read.
     Salvaged(Box<Salvaged>),
+}
+
+impl Found {
+    /// The report of a replay.
+    pub fn report(&self) -> Option<&Report> {
+        match self {
+            Self::Replayed(rescued) => Some(&rescued.report),
+            Self::Exported(report, _) => Some(report),
+            Self::Salvaged(_) => None,
+        }
+    }
+
+    /// The backups that were used.
+    pub fn backups(&self) -> &[PathBuf] {
+        match self {
+            Self::Replayed(rescued) => rescued.backup.as_slice(),
+            Self::Exported(_, backup) => backup.as_slice(),
+            Self::Salvaged(salvaged) => &salvaged.backups,
+        }
+    }
+}
+
+/// Reads the directory of a `raft-node` for the search. Only that program knows its formats.
+pub trait Exporter {
+    /// Replays the log on the member's own files, or on `backup`.
+    fn replay(&self, backup: Option<&Path>) -> Result<Report, Refusal>;
+
+    /// Writes the snapshot of that replay.
+    fn write_snapshot(&self, backup: Option<&Path>, out: &mut dyn Write) -> Result<()>;
+
+    /// Writes the log in etcd's format.
+    fn write_log(&self, out: &mut dyn Write) -> Result<()>;
+
+    /// Whether a member runs on the directory.
+    fn is_running(&self) -> bool;
 }
 
 /// The result of a replay, by either engine.
@@ -62,30 +102,66 @@ impl Rescue {
         Ok(Found::Salvaged(Box::new(salvaged)))
     }
 
-    /// Continues the search after a replay by another program, which has given a report and a
-    /// snapshot. `wal_dir` has the member's log in etcd's format. Returns `None` if no salvage has more.
+    /// Searches the directory of a `raft-node`, and the other files that were named.
     ///
     /// # Errors
-    /// The replay has failed, and no key can be read.
-    pub fn search_beyond(
+    /// A member runs on the directory, or no key can be read.
+    pub fn search_exported(&self, node: &dyn Exporter, meter: &Meter) -> Result<Found, Refusal> {
+        let salvaged =
+            match best_replay(&self.backups, |backup| node.replay(backup), |report| report) {
+                Ok((report, backup)) => {
+                    let improved =
+                        self.improve_exported(node, &report, backup.as_deref(), meter)?;
+                    let Some(mut salvaged) = improved else {
+                        return Ok(Found::Exported(Box::new(report), backup));
+                    };
+                    salvaged.add_backups(backup);
+                    salvaged
+                }
+                Err(refusal) if node.is_running() => return Err(refusal),
+                Err(refusal) => {
+                    let dir = tempfile::tempdir().in_tmpdir()?;
+                    self.salvage(refusal, &self.export_log(node, dir.path(), meter)?, meter)?
+                }
+            };
+        Ok(Found::Salvaged(Box::new(salvaged)))
+    }
+
+    /// Gives state and log of a `raft-node` to [`Self::improve`], as temporary files in etcd's formats.
+    fn improve_exported(
         &self,
-        replayed: Result<(&Report, &Path), Refusal>,
+        node: &dyn Exporter,
+        report: &Report,
+        backup: Option<&Path>,
         meter: &Meter,
-    ) -> Result<Option<Salvaged>, Refusal> {
-        let log = self.wanted_part(Log::read(&self.wal_dir(), meter)?);
-        let (report, snapshot) = match replayed {
-            Ok(replayed) => replayed,
-            Err(refusal) => return self.salvage(refusal, &log, meter).map(Some),
-        };
-        let database = Database::open(snapshot, "the member's state", Reader::open, meter)?;
+    ) -> Result<Option<Salvaged>> {
+        // The files can be large, so they are written only if they are needed.
+        if !self.may_have_more(report) {
+            return Ok(None);
+        }
+        let dir = tempfile::tempdir().in_tmpdir()?;
+        let log = self.export_log(node, dir.path(), meter)?;
+        let snapshot = dir.path().join("state.db");
+        node.write_snapshot(backup, &mut File::create(&snapshot).in_tmpdir()?)?;
+        let database = Database::open(&snapshot, "the member's state", Reader::open, meter)?;
         let mut state = State { database, ..State::default() };
         // The log before a hole can continue this snapshot.
         let mut with_snapshot = self.clone();
-        with_snapshot.backups.insert(0, snapshot.to_owned());
+        with_snapshot.backups.insert(0, snapshot.clone());
         let mut salvaged =
             with_snapshot.improve(Best { report, state: &mut state }, &log, meter)?;
-        salvaged.iter_mut().for_each(|salvaged| salvaged.backups.retain(|path| path != snapshot));
+        if let Some(salvaged) = &mut salvaged {
+            salvaged.backups.retain(|path| *path != snapshot);
+        }
         Ok(salvaged)
+    }
+
+    /// Writes the log of a `raft-node` into `dir`, and reads it. The result needs that directory.
+    fn export_log(&self, node: &dyn Exporter, dir: &Path, meter: &Meter) -> Result<Log> {
+        let mut file = File::create(dir.join(wal::FIRST_FILE)).in_tmpdir()?;
+        // If the log cannot be read, the other files can still have keys.
+        node.write_log(&mut file).ok();
+        Ok(self.wanted_part(Log::read(dir, meter)?))
     }
 
     fn wanted_part(&self, mut log: Log) -> Log {
@@ -96,7 +172,7 @@ impl Rescue {
     }
 
     /// Whether a file can have keys that the replay with this report lacks.
-    pub fn may_have_more(&self, report: &Report) -> bool {
+    fn may_have_more(&self, report: &Report) -> bool {
         if self.has_two_histories(report) {
             return self.prefers_salvage;
         }

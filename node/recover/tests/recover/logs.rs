@@ -168,7 +168,7 @@ fn a_torn_write_is_harmless_only_on_a_disk_that_has_kept_its_other_files() {
 /// Returns the number of keys of the search's result, if that is a salvage.
 fn salvaged_keys(settings: &Rescue) -> Option<u64> {
     match settings.search(&Meter::default()).unwrap() {
-        Found::Replayed(_) => None,
+        Found::Replayed(_) | Found::Exported(..) => None,
         Found::Salvaged(salvaged) => Some(salvaged.key_count()),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use node_recover::etcd::Found;
 use node_recover::plan::{Cause, Obstacle, ReportFile};
 use node_recover::{Meter, RecoveryError, Refusal, SnapshotFacts};
 use node_restore::report::{Damage, Report, Trust};
@@ -9,7 +10,7 @@ use node_restore::report::{Damage, Report, Trust};
 use super::site;
 use super::source::OpenBackups;
 use crate::args::DirectoryFlags;
-use crate::commands::stopped_member::{Reading, Searched, StoppedMember};
+use crate::commands::stopped_member::{Reading, StoppedMember};
 
 /// Reads several directories. An unusable one may use the databases of the others.
 pub(super) fn read_together(
@@ -74,7 +75,8 @@ pub(super) fn read(
     file
 }
 
-/// The backups are opened only if the directory is damaged.
+/// Searches the directory alone. Only if it is damaged, opens the backups and searches with them.
+/// Both results are needed: see [`is_better`].
 fn search(path: &Path, flags: &DirectoryFlags, backups: &[PathBuf], meter: &Meter) -> ReportFile {
     let mut file = ReportFile {
         recovery_report: ReportFile::VERSION,
@@ -100,7 +102,7 @@ fn search(path: &Path, flags: &DirectoryFlags, backups: &[PathBuf], meter: &Mete
     let mut found = member.search(&Reading { skips_disputed, ..Reading::default() }, meter);
     let obstacle = member.obstacle();
     // The log of an etcd can take the place of a database that is only too new.
-    let report = found.as_ref().ok().and_then(Searched::report);
+    let report = found.as_ref().ok().and_then(Found::report);
     if obstacle != Obstacle::Running
         && report.is_none_or(|report| report.is_etcd() && !report.damage.is_empty())
         && let Some(program) = member.unknown_version(meter)
@@ -116,7 +118,7 @@ fn search(path: &Path, flags: &DirectoryFlags, backups: &[PathBuf], meter: &Mete
         let opened = OpenBackups::of_paths(backups, flags.identity.as_deref(), meter);
         let joined = member.search(&Reading { skips_disputed, ..opened.reading() }, meter);
         if is_better(&joined, &found) {
-            let used = joined.iter().flat_map(Searched::backups);
+            let used = joined.iter().flat_map(Found::backups);
             let mut names = used.filter_map(|file| opened.name_of(file)).map(text);
             file.backup = names.next();
             file.more_backups = names.collect();
@@ -125,9 +127,9 @@ fn search(path: &Path, flags: &DirectoryFlags, backups: &[PathBuf], meter: &Mete
         }
     }
     let mut report = match found {
-        Ok(Searched::Replayed(rescued)) => rescued.report,
-        Ok(Searched::Exported(report, _)) => *report,
-        Ok(Searched::Salvaged(mut salvaged)) => {
+        Ok(Found::Replayed(rescued)) => rescued.report,
+        Ok(Found::Exported(report, _)) => *report,
+        Ok(Found::Salvaged(mut salvaged)) => {
             file.salvage = salvaged.describe().ok().map(Box::new);
             let refusal = Refusal(std::mem::take(&mut salvaged.damage));
             return unusable(file, &member, refusal, obstacle, meter);
@@ -150,8 +152,8 @@ fn has_odd_values(report: &Report) -> bool {
 }
 
 /// Whether a backup cannot improve a result. A newer backup is a survivor of its own.
-fn is_sound(found: &Result<Searched, Refusal>) -> bool {
-    found.as_ref().ok().and_then(Searched::report).is_some_and(|report| {
+fn is_sound(found: &Result<Found, Refusal>) -> bool {
+    found.as_ref().ok().and_then(Found::report).is_some_and(|report| {
         let lacks_state =
             |damage: &Damage| matches!(damage, Damage::DamagedState { is_replaced: false, .. });
         Trust::after(&report.damage) == Trust::Sound
@@ -161,13 +163,13 @@ fn is_sound(found: &Result<Searched, Refusal>) -> bool {
 }
 
 /// Whether the result with the backups replaces the one without them.
-fn is_better(joined: &Result<Searched, Refusal>, alone: &Result<Searched, Refusal>) -> bool {
-    let alone = alone.as_ref().ok().and_then(Searched::report);
+fn is_better(joined: &Result<Found, Refusal>, alone: &Result<Found, Refusal>) -> bool {
+    let alone = alone.as_ref().ok().and_then(Found::report);
     match joined {
         Err(_) => false,
         // The report of a replay is evidence that a salvage does not have.
-        Ok(Searched::Salvaged(_)) => alone.is_none_or(has_odd_values),
-        Ok(Searched::Replayed(_) | Searched::Exported(..)) => true,
+        Ok(Found::Salvaged(_)) => alone.is_none_or(has_odd_values),
+        Ok(Found::Replayed(_) | Found::Exported(..)) => true,
     }
 }
 

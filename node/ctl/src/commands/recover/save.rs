@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use node_recover::Meter;
 use node_recover::archive::When;
-use node_recover::etcd::Salvaged;
+use node_recover::etcd::{Found, Salvaged};
 use node_restore::report::Damage;
 
 use super::source::{self, OpenBackups};
@@ -13,7 +13,7 @@ use crate::args::Save;
 use crate::commands::Context;
 use crate::commands::long_work::LongWork;
 use crate::commands::snapshot::{self, failed};
-use crate::commands::stopped_member::{Reading, Searched, StoppedMember, member_dir};
+use crate::commands::stopped_member::{Reading, StoppedMember, member_dir};
 use crate::failure::{Failure, print_error};
 use crate::quote::shell_word;
 
@@ -110,17 +110,17 @@ fn save_best(
         return Ok(summary);
     }
     let (summary, report) = match member.search(&reading, meter)? {
-        Searched::Replayed(mut rescued) => {
+        Found::Replayed(mut rescued) => {
             rescued.write(out)?;
             (rescued.report.summary(args.committed_only), rescued.report)
         }
-        Searched::Exported(report, backup) => {
+        Found::Exported(report, backup) => {
             (member.save(&Reading { backups: backup.as_slice(), ..reading }, meter, out)?, *report)
         }
-        Searched::Salvaged(salvaged) if !args.salvage => {
+        Found::Salvaged(salvaged) if !args.salvage => {
             return Err(needs_salvage(&salvaged, args));
         }
-        Searched::Salvaged(mut salvaged) => {
+        Found::Salvaged(mut salvaged) => {
             let password = new_password()?;
             salvaged.write(&password, out)?;
             return Ok(describe(&salvaged, &password));

@@ -73,6 +73,7 @@ fn search_etcd(files: &Files, dir: &Path) -> Outcome {
         Ok(Found::Salvaged(mut salvaged)) => {
             salvaged.write("", &mut out).map(|()| Some(salvaged.losses))
         }
+        Ok(Found::Exported(..)) => panic!("the directory is that of an etcd"),
         Err(_) => return Outcome::default(),
     };
     Outcome { losses: losses.unwrap(), keys: read_keys(path) }

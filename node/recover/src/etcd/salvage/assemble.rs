@@ -118,7 +118,7 @@ impl Salvaged {
     }
 
     /// Records backups that it has used, each one once.
-    pub fn add_backups(&mut self, backups: impl IntoIterator<Item = PathBuf>) {
+    pub(crate) fn add_backups(&mut self, backups: impl IntoIterator<Item = PathBuf>) {
         for path in backups {
             if !self.backups.contains(&path) {
                 self.backups.push(path);
