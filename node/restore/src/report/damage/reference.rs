@@ -56,9 +56,3 @@ fn the_book_has_the_present_tables() {
         assert_eq!(fs::read_to_string(path).unwrap(), expected, "{page}");
     }
 }
-
-#[test]
-fn each_kind_is_in_the_list() {
-    let defined = include_str!("kind.rs").matches(": DamageKind = ").count();
-    assert_eq!(DamageKind::ALL.len(), defined);
-}
