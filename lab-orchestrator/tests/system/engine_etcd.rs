@@ -1,14 +1,11 @@
 //! Tests labs with real etcd as the engine: the same faults and checks as with our members, and the
 //! commands that etcd cannot support.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command as Program;
 
 use lab_orchestrator::attach::ObservedCluster;
 use lab_orchestrator::engine::EngineName;
-use lab_orchestrator::lab::{Lab, LabPlan};
-use lab_orchestrator::session::Session;
-use lab_orchestrator::workload::make_clients;
 use lab_protocol::node_protocol::{Role, TraceEvent};
 use lab_protocol::state::LabState;
 use lab_protocol::{
@@ -16,66 +13,12 @@ use lab_protocol::{
     MemberNo, Process, TelemetryState, WorkloadSpec,
 };
 use rustix::process::{Signal, kill_process};
-use testkit::{Programs, TIMEOUT, program, wait_for};
+use testkit::{Programs, program, wait_for};
 
-use crate::labs::{wait_in, wait_until};
+use crate::labs::wait_in;
 use crate::processes::{is_running, started_members};
+use crate::test_cluster::TestCluster;
 use crate::up::Up;
-
-/// The flags of all members.
-const FLAGS: [&str; 2] = ["--election-timeout=600", "--heartbeat-interval=60"];
-
-/// A lab with members of one engine.
-struct TestCluster {
-    lab: Lab,
-    session: Session,
-}
-
-impl TestCluster {
-    async fn new(engine: EngineName, member: PathBuf) -> Self {
-        let plan = LabPlan {
-            members: Some(3),
-            engine,
-            node_args: FLAGS.iter().map(Into::into).collect(),
-            clients: Some(make_clients()),
-            ..LabPlan::of(member, 5)
-        };
-        let (lab, session) = Session::start(plan, TIMEOUT).await.expect("a healthy cluster");
-        Self { lab, session }
-    }
-
-    fn state(&self) -> LabState {
-        self.session.state(LabState::clone)
-    }
-
-    async fn run(&self, command: Command) {
-        let text = format!("{command:?}");
-        let answer = self.session.ask(command).await;
-        answer.unwrap_or_else(|error| panic!("{text}: {error}"));
-    }
-
-    async fn refused(&self, command: Command) -> String {
-        let answer = self.session.ask(command).await;
-        answer.expect_err("refused").to_string()
-    }
-
-    async fn wait_until(&self, what: &str, holds: impl Fn(&LabState) -> bool) {
-        wait_until(&self.lab, what, holds).await;
-    }
-
-    /// Waits until all members follow one leader, and returns it.
-    async fn wait_until_healthy(&self) -> MemberNo {
-        self.wait_until("a healthy cluster", |state| {
-            lab_check::convergence::agreed_leader(state).is_some()
-        })
-        .await;
-        self.state().leader().expect("there is a leader")
-    }
-
-    fn output(&self, member: MemberNo) -> String {
-        self.lab.handle().output(member).expect("a member")
-    }
-}
 
 /// Whether a member other than `old` leads.
 fn has_other_leader(state: &LabState, old: MemberNo) -> bool {
@@ -87,10 +30,10 @@ fn has_other_leader(state: &LabState, old: MemberNo) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcd_cluster_forms_and_replaces_its_leader() {
     let etcd = Programs::find().etcd;
-    let cluster = TestCluster::new(EngineName::Etcd, etcd).await;
+    let cluster = TestCluster::of_engine(EngineName::Etcd, etcd).await;
     // Before the members serve clients, the lab learns about them only from their log output.
     cluster.wait_until("three voters", |state| state.configuration.voters.len() == 3).await;
-    let leader = cluster.wait_until_healthy().await;
+    let (leader, _, _) = cluster.wait_until_healthy().await;
     let state = cluster.state();
     assert!(state.engine.starts_with("etcd 3."), "{}", state.engine);
     let status = state.members[&leader].status.clone().expect("a status");
@@ -108,14 +51,14 @@ async fn an_etcd_cluster_forms_and_replaces_its_leader() {
     assert!(elected.count() >= 2, "each leader has logged that it became leader");
     cluster.run(Command::Restart { member: leader }).await;
     cluster.wait_until_healthy().await;
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_one_way_cut_causes_an_election_without_closing_connections() {
     let etcd = Programs::find().etcd;
-    let cluster = TestCluster::new(EngineName::Etcd, etcd).await;
-    let leader = cluster.wait_until_healthy().await;
+    let cluster = TestCluster::of_engine(EngineName::Etcd, etcd).await;
+    let (leader, _, _) = cluster.wait_until_healthy().await;
     let others: Vec<_> =
         cluster.state().members.keys().copied().filter(|member| *member != leader).collect();
     let outputs = || others.iter().map(|member| cluster.output(*member)).collect::<Vec<_>>();
@@ -142,13 +85,13 @@ async fn a_one_way_cut_causes_an_election_without_closing_connections() {
     cluster.run(Command::SetLink { link, condition: LinkCondition::Open }).await;
     cluster.run(Command::ResetLink { link }).await;
     cluster.wait_until_healthy().await;
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_that_etcd_does_not_support_are_refused_with_a_reason() {
     let etcd = Programs::find().etcd;
-    let cluster = TestCluster::new(EngineName::Etcd, etcd).await;
+    let cluster = TestCluster::of_engine(EngineName::Etcd, etcd).await;
     let member = MemberNo(1);
     for (command, needle) in [
         (Command::Campaign { member }, "be made to campaign"),
@@ -158,18 +101,18 @@ async fn commands_that_etcd_does_not_support_are_refused_with_a_reason() {
         (Command::Inject { fault: Fault::FrozenClock { member } }, "clocks"),
         (Command::Inject { fault: Fault::ReadOnlyDisk { member } }, "read-only"),
     ] {
-        let why = cluster.refused(command).await;
-        assert!(why.starts_with("real etcd cannot ") && why.contains(needle), "{why}");
+        let why = cluster.refused(command, needle).await;
+        assert!(why.starts_with("real etcd cannot "), "{why}");
     }
     assert!(cluster.state().faults.is_empty());
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_faults_work_on_etcd_members() {
     let etcd = Programs::find().etcd;
-    let cluster = TestCluster::new(EngineName::Etcd, etcd).await;
-    let leader = cluster.wait_until_healthy().await;
+    let cluster = TestCluster::of_engine(EngineName::Etcd, etcd).await;
+    let (leader, _, _) = cluster.wait_until_healthy().await;
     let member = cluster.state().members.keys().copied().find(|no| *no != leader).expect("three");
     let spec = WorkloadSpec { puts_per_second: 30, reads_per_second: 5, ..Default::default() };
     cluster.run(Command::SetWorkload { spec }).await;
@@ -194,13 +137,13 @@ async fn disk_faults_work_on_etcd_members() {
     // If the bit is in the length of a record, etcd takes it for a torn write and cuts its log.
     let has_noticed = |state: &LabState| state.is_down(member) || says("repaired WAL");
     cluster.wait_until("its end or its repair", has_noticed).await;
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcd_members_are_added_promoted_and_removed() {
     let etcd = Programs::find().etcd;
-    let cluster = TestCluster::new(EngineName::Etcd, etcd).await;
+    let cluster = TestCluster::of_engine(EngineName::Etcd, etcd).await;
     // A new etcd cluster refuses membership changes at first, and the lab repeats the command.
     cluster.run(Command::AddMember { learner: true }).await;
     let added = MemberNo(4);
@@ -221,7 +164,7 @@ async fn etcd_members_are_added_promoted_and_removed() {
     cluster.wait_until("three voters", |state| state.configuration.voters.len() == 3).await;
     cluster.wait_until("its end", |state| state.is_down(added)).await;
     cluster.wait_until_healthy().await;
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 /// A scenario that real etcd can pass: each check needs only what etcd reports.
@@ -352,7 +295,7 @@ async fn check_observation(cluster: &TestCluster) {
             && lab_check::convergence::agreed_leader(seen).is_some()
     })
     .await;
-    let leader = cluster.wait_until_healthy().await;
+    let (leader, _, _) = cluster.wait_until_healthy().await;
     let outside = seen();
     assert!(outside.engine.ends_with("only observed"), "{}", outside.engine);
     // The observer can give the members other numbers, but their ids are the same.
@@ -378,30 +321,24 @@ async fn check_observation(cluster: &TestCluster) {
     .await;
     wait_in(seen, "another leader from outside", |seen| has_other_leader(seen, number)).await;
     watch.shutdown().await;
-    cluster.restart_and_wait(leader).await;
-}
-
-impl TestCluster {
-    async fn restart_and_wait(&self, member: MemberNo) {
-        self.run(Command::Restart { member }).await;
-        self.wait_until_healthy().await;
-    }
+    cluster.run(Command::Restart { member: leader }).await;
+    cluster.wait_until_healthy().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcd_cluster_can_be_observed() {
     let etcd = Programs::find().etcd;
-    let cluster = TestCluster::new(EngineName::Etcd, etcd).await;
+    let cluster = TestCluster::of_engine(EngineName::Etcd, etcd).await;
     check_observation(&cluster).await;
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_raft_node_cluster_can_be_observed() {
     let node = program("raft-node");
-    let cluster = TestCluster::new(EngineName::RaftNode, node).await;
+    let cluster = TestCluster::of_engine(EngineName::RaftNode, node).await;
     check_observation(&cluster).await;
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[test]

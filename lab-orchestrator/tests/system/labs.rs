@@ -1,27 +1,9 @@
-//! Starts labs inside the test's process, and follows their state.
+//! Follows the state of a lab inside the test's process.
 
-use lab_orchestrator::journal::Follower;
-use lab_orchestrator::lab::{Lab, LabPlan};
-use lab_orchestrator::session::Session;
-use lab_orchestrator::workload::make_clients;
+use lab_orchestrator::lab::Lab;
 use lab_protocol::state::LabState;
 use lab_protocol::{Command, CommandSource};
-use testkit::{TIMEOUT, eventually, program};
-
-/// Starts three members with clients, and waits until they are healthy. The follower begins with
-/// the first event.
-pub(crate) async fn start_three(seed: u64, election_millis: u32) -> (Lab, Session, Follower) {
-    let election = format!("--election-timeout={election_millis}");
-    let plan = LabPlan {
-        members: Some(3),
-        node_args: vec![election.into(), "--heartbeat-interval=40".into()],
-        clients: Some(make_clients()),
-        ..LabPlan::of(program("raft-node"), seed)
-    };
-    let (lab, session) = Session::start(plan, TIMEOUT).await.expect("a healthy cluster");
-    let follower = lab.handle().journal().follow(0);
-    (lab, session, follower)
-}
+use testkit::eventually;
 
 /// Waits until the state of a lab fulfils a condition.
 pub(crate) async fn wait_until(lab: &Lab, what: &str, holds: impl Fn(&LabState) -> bool) {

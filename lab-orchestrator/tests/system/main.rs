@@ -36,6 +36,7 @@ mod sequences;
 mod situations;
 mod strace;
 mod supervision;
+mod test_cluster;
 mod test_command;
 mod typed;
 mod up;

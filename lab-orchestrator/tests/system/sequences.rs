@@ -5,9 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lab_check::{EarlierEvents, MinimumCases, checks_of_window};
-use lab_orchestrator::journal::Follower;
-use lab_orchestrator::lab::Lab;
-use lab_orchestrator::session::Session;
 use lab_protocol::mix::{GUARDED, LEASED, LISTS, LOCKS, REGISTERS, SETS, TRANSACTION_KEYS};
 use lab_protocol::state::LabState;
 use lab_protocol::{
@@ -16,49 +13,17 @@ use lab_protocol::{
 };
 use testkit::eventually;
 
-use crate::labs::start_three;
+use crate::test_cluster::TestCluster;
 
-/// Three real members, and all events of the journal so far.
-struct TestCluster {
-    lab: Lab,
-    session: Session,
-    follower: Follower,
-    events: Vec<Arc<Numbered>>,
+async fn run_mix(cluster: &TestCluster, sequences: MixSpec) {
+    let spec = WorkloadSpec { sequences, ..WorkloadSpec::idle() };
+    cluster.run(Command::SetWorkload { spec }).await;
 }
 
-impl TestCluster {
-    async fn new() -> Self {
-        let (lab, session, follower) = start_three(7, 400).await;
-        Self { lab, session, follower, events: Vec::new() }
-    }
-
-    async fn run(&self, command: Command) {
-        self.session.ask(command).await.expect("done");
-    }
-
-    /// Follows the journal until a condition holds.
-    async fn wait_until(
-        &mut self,
-        what: &str,
-        holds: impl Fn(&[Arc<Numbered>], &LabState) -> bool,
-    ) {
-        eventually(what, async || {
-            self.events.extend(self.follower.take(usize::MAX).expect("not overtaken"));
-            self.session.state(|state| holds(&self.events, state))
-        })
-        .await;
-    }
-
-    async fn run_mix(&self, sequences: MixSpec) {
-        let spec = WorkloadSpec { sequences, ..WorkloadSpec::idle() };
-        self.run(Command::SetWorkload { spec }).await;
-    }
-
-    /// Stops the workload and waits for all open operations.
-    async fn stop_workload(&mut self) {
-        self.run_mix(MixSpec::idle()).await;
-        self.wait_until("every answer", |events, _| open_operations(events).is_empty()).await;
-    }
+/// Stops the workload and waits for all open operations.
+async fn stop_workload(cluster: &mut TestCluster) {
+    run_mix(cluster, MixSpec::idle()).await;
+    cluster.follow_until("every answer", |events, _| open_operations(events).is_empty()).await;
 }
 
 /// Operations that have not returned.
@@ -98,11 +63,10 @@ fn written(call: &Call) -> Vec<(&str, &str)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sequences_of_every_kind_are_recorded_and_valid() {
-    let mut cluster = TestCluster::new().await;
+    let mut cluster = TestCluster::idle(7, 400).await;
     let shares = Shares { delete: 2, lease: 3, watch: 3, compact: 2, ..Shares::EVERYTHING };
     let endpoints = Endpoints::All;
-    cluster
-        .run_mix(MixSpec { rate: 60, shares, retries: 1, endpoints, ..MixSpec::default() })
+    run_mix(&cluster, MixSpec { rate: 60, shares, retries: 1, endpoints, ..MixSpec::default() })
         .await;
     let prefixes = [REGISTERS, TRANSACTION_KEYS, SETS, LISTS, LOCKS, GUARDED, LEASED];
     let all_kinds = |events: &[Arc<Numbered>]| {
@@ -123,23 +87,23 @@ async fn sequences_of_every_kind_are_recorded_and_valid() {
         let resumed = events.iter().any(|event| matches!(event.event, Event::WatchResumed { .. }));
         seen.len() == prefixes.len() + 5 && resumed
     };
-    cluster.wait_until("sequences of every kind", |events, _| all_kinds(events)).await;
+    cluster.follow_until("sequences of every kind", |events, _| all_kinds(events)).await;
     // The leader crashes, so that some clients must retry.
-    let leader = eventually("a leader", async || cluster.session.state(LabState::leader)).await;
+    let leader = eventually("a leader", async || cluster.state().leader()).await;
     cluster.run(Command::Crash { member: leader }).await;
     let other = |state: &LabState| state.leader().is_some_and(|now| now != leader);
-    cluster.wait_until("another leader", |_, state| other(state)).await;
+    cluster.follow_until("another leader", |_, state| other(state)).await;
     cluster.run(Command::UndoFaults).await;
     let before = cluster.events.len();
-    cluster.wait_until("more calls", |events, _| calls(&events[before..]).count() > 300).await;
-    cluster.stop_workload().await;
+    cluster.follow_until("more calls", |events, _| calls(&events[before..]).count() > 300).await;
+    stop_workload(&mut cluster).await;
     let converged = |state: &LabState| lab_check::convergence::converged(state);
-    cluster.wait_until("a converged cluster", |_, state| converged(state)).await;
+    cluster.follow_until("a converged cluster", |_, state| converged(state)).await;
     cluster.run(Command::ReadBack).await;
     let read = |events: &[Arc<Numbered>]| {
         events.iter().filter(|event| matches!(event.event, Event::ReadBack(_))).count() == 3
     };
-    cluster.wait_until("the data of three members", |events, _| read(events)).await;
+    cluster.follow_until("the data of three members", |events, _| read(events)).await;
 
     let mut values: BTreeMap<&str, usize> = BTreeMap::new();
     for (client, _, call) in calls(&cluster.events) {
@@ -161,12 +125,12 @@ async fn sequences_of_every_kind_are_recorded_and_valid() {
         let result = check.verdict();
         assert_eq!(result.judgement, Judgement::Valid, "{}: {}", result.check, result.because);
     }
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_use_only_the_configured_endpoints() {
-    let mut cluster = TestCluster::new().await;
+    let mut cluster = TestCluster::idle(7, 400).await;
     let shares = Shares { register: 1, ..Shares::default() };
     let mix =
         |endpoints| MixSpec { rate: 100, shares, clients: 6, endpoints, ..MixSpec::default() };
@@ -176,9 +140,9 @@ async fn clients_use_only_the_configured_endpoints() {
         (Endpoints::OneEach, BTreeSet::from([m1, m2, MemberNo(3)])),
     ] {
         let before = cluster.events.len();
-        cluster.run_mix(mix(endpoints)).await;
-        cluster.wait_until("some calls", |events, _| calls(&events[before..]).count() > 60).await;
-        cluster.stop_workload().await;
+        run_mix(&cluster, mix(endpoints)).await;
+        cluster.follow_until("some calls", |events, _| calls(&events[before..]).count() > 60).await;
+        stop_workload(&mut cluster).await;
         let members: BTreeSet<_> =
             calls(&cluster.events[before..]).map(|(_, member, _)| member).collect();
         assert_eq!(members, expected);
@@ -186,7 +150,7 @@ async fn clients_use_only_the_configured_endpoints() {
     // A client that knows only one member never reconnects, and fails while the member is down.
     cluster.run(Command::Crash { member: m2 }).await;
     let before = cluster.events.len();
-    cluster.run_mix(mix(Endpoints::OneEach)).await;
+    run_mix(&cluster, mix(Endpoints::OneEach)).await;
     let failed = |events: &[Arc<Numbered>]| {
         let to_m2: BTreeSet<OpId> = events
             .iter()
@@ -201,11 +165,11 @@ async fn clients_use_only_the_configured_endpoints() {
         });
         ended.count() >= 5
     };
-    cluster.wait_until("calls that fail", |events, _| failed(&events[before..])).await;
-    cluster.stop_workload().await;
+    cluster.follow_until("calls that fail", |events, _| failed(&events[before..])).await;
+    stop_workload(&mut cluster).await;
     let is_reconnect = |event: &Arc<Numbered>| matches!(event.event, Event::Reconnected { .. });
     assert!(!cluster.events[before..].iter().any(is_reconnect));
-    cluster.lab.shutdown().await;
+    cluster.end().await;
 }
 
 /// The established connections to these ports, each as its two addresses.
@@ -223,8 +187,8 @@ fn connections(ports: &[u16]) -> BTreeSet<(String, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn finished_watches_close_their_connections() {
-    let mut cluster = TestCluster::new().await;
-    let state = cluster.lab.handle().journal().state();
+    let mut cluster = TestCluster::idle(7, 400).await;
+    let state = cluster.state();
     let ports: Vec<u16> = state
         .members
         .values()
@@ -241,7 +205,7 @@ async fn finished_watches_close_their_connections() {
         });
         watches.collect::<BTreeSet<_>>().len()
     };
-    cluster.wait_until("three watches", |events, _| answered_watches(events) >= 3).await;
+    cluster.follow_until("three watches", |events, _| answered_watches(events) >= 3).await;
     let mut opened = BTreeSet::new();
     eventually("three new connections", async || {
         opened.extend(&connections(&ports) - &before);
@@ -250,6 +214,6 @@ async fn finished_watches_close_their_connections() {
     .await;
     cluster.run(Command::SetWatches { count: 0 }).await;
     let closed = || opened.difference(&connections(&ports)).count();
-    cluster.wait_until("three closed connections", |_, _| closed() >= 3).await;
-    cluster.lab.shutdown().await;
+    cluster.follow_until("three closed connections", |_, _| closed() >= 3).await;
+    cluster.end().await;
 }

@@ -7,7 +7,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frozen_clock_advances_only_by_granted_ticks() {
-    let mut cluster = TestCluster::without_clients(400).await;
+    let mut cluster = TestCluster::idle(5, 400).await;
     let (leader, follower, other) = cluster.wait_until_healthy().await;
     let frozen = |member| Fault::FrozenClock { member };
     cluster.refused(Command::GrantTicks { member: follower, ticks: 1 }, "freeze them first").await;
@@ -38,7 +38,7 @@ async fn a_frozen_clock_advances_only_by_granted_ticks() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clocks_can_drift_and_jump() {
-    let mut cluster = TestCluster::without_clients(400).await;
+    let mut cluster = TestCluster::idle(5, 400).await;
     // A leader with a slow clock sends too few heartbeats.
     let (leader, follower, _) = cluster.wait_until_healthy().await;
     let drifting = Fault::DriftingClock { member: leader, permille: 40 };
@@ -65,7 +65,7 @@ fn time_of(state: &LabState, member: MemberNo) -> (u64, u32) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_step_mode_only_granted_ticks_and_released_messages_have_an_effect() {
-    let mut cluster = TestCluster::without_clients(400).await;
+    let mut cluster = TestCluster::idle(5, 400).await;
     let (leader, follower, other) = cluster.wait_until_healthy().await;
     let call = Call::LeaseGrant { ttl_seconds: 3 };
     cluster.run(Command::Invoke { member: leader, call, deadline_millis: 5_000 }).await;
@@ -172,7 +172,7 @@ async fn in_step_mode_only_granted_ticks_and_released_messages_have_an_effect() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_majority_resigns_within_two_election_timeouts_of_its_own_ticks() {
-    let mut cluster = TestCluster::new().await;
+    let mut cluster = TestCluster::under_load(400).await;
     let (leader, follower, other) = cluster.wait_until_healthy().await;
     for member in [leader, follower, other] {
         cluster.run(Command::Inject { fault: Fault::FrozenClock { member } }).await;
@@ -199,7 +199,7 @@ async fn a_leader_without_a_majority_resigns_within_two_election_timeouts_of_its
     }
     cluster.wait_until("a leader that has resigned", |state| !leads(state)).await;
     // No member lost a connection.
-    while let Some(numbered) = cluster.unread.pop_front() {
+    for numbered in cluster.unread_events() {
         let lost = |member| lost_a_peer(&numbered.event, member);
         assert!(![leader, follower, other].into_iter().any(lost), "{:?}", numbered.event);
     }
@@ -210,7 +210,7 @@ async fn a_leader_without_a_majority_resigns_within_two_election_timeouts_of_its
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn election_timeouts_can_be_set_and_a_member_can_be_made_to_campaign() {
-    let mut cluster = TestCluster::new().await;
+    let mut cluster = TestCluster::under_load(400).await;
     let (_, follower, _) = cluster.wait_until_healthy().await;
     cluster.run(Command::SetTimers { ticks: 100, apart: 10 }).await;
     cluster

@@ -2,114 +2,22 @@
 
 mod clocks;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lab_orchestrator::journal::Follower;
-use lab_orchestrator::lab::Lab;
-use lab_orchestrator::session::Session;
 use lab_protocol::node_protocol::{FrameKind, Role, TraceEvent};
 use lab_protocol::state::LabState;
 use lab_protocol::{
     Call, Command, CommandSource, Damage, Delivery, Ended, Event, Fault, HeldOrder, Link,
-    LinkCondition, LossReason, Mangling, MemberFile, MemberNo, MessageKinds, Numbered, Outcome,
-    Process, WorkloadSpec,
+    LinkCondition, LossReason, Mangling, MemberFile, MemberNo, MessageKinds, Outcome, Process,
+    WorkloadSpec,
 };
 use testkit::eventually;
 
-use crate::labs::{describe, start_three, wait_until};
 use crate::processes::is_stopped;
+use crate::test_cluster::TestCluster;
 
 const CLIENTS: MemberNo = MemberNo::CLIENTS;
-
-/// Three real members under load, and the journal events that were not yet searched.
-struct TestCluster {
-    lab: Lab,
-    session: Session,
-    follower: Follower,
-    unread: VecDeque<Arc<Numbered>>,
-}
-
-impl TestCluster {
-    /// Starts a cluster in which only a lost leader causes an election, also on a busy machine.
-    async fn steady() -> Self {
-        Self::start(20_000).await
-    }
-
-    /// Starts a cluster that soon notices a silent member.
-    async fn new() -> Self {
-        Self::start(400).await
-    }
-
-    async fn start(election_millis: u32) -> Self {
-        let mut cluster = Self::without_clients(election_millis).await;
-        let spec = WorkloadSpec { puts_per_second: 30, reads_per_second: 10, ..Default::default() };
-        cluster.run(Command::SetWorkload { spec }).await;
-        cluster
-    }
-
-    /// Starts a cluster in which followers receive only heartbeats.
-    async fn without_clients(election_millis: u32) -> Self {
-        let (lab, session, follower) = start_three(5, election_millis).await;
-        Self { lab, session, follower, unread: VecDeque::new() }
-    }
-
-    fn state(&self) -> LabState {
-        self.session.state(LabState::clone)
-    }
-
-    async fn run(&mut self, command: Command) {
-        let text = format!("{command:?}");
-        self.session.ask(command).await.unwrap_or_else(|error| panic!("{text}: {error}"));
-    }
-
-    async fn refused(&mut self, command: Command, needle: &str) {
-        let error = self.session.ask(command).await.expect_err("refused");
-        assert!(error.to_string().contains(needle), "{error}");
-    }
-
-    /// Waits for an event. The search begins after the last event that was found.
-    async fn wait_for_event(&mut self, what: &str, mut is_it: impl FnMut(&Event) -> bool) -> Event {
-        eventually(what, async || {
-            self.unread.extend(self.follower.take(10_000).expect("the journal is kept"));
-            let mut unread = std::iter::from_fn(|| self.unread.pop_front());
-            let found = unread.find(|numbered| is_it(&numbered.event));
-            found.map(|numbered| numbered.event.clone()).ok_or_else(|| self.describe())
-        })
-        .await
-    }
-
-    /// Skips all events so far.
-    fn skip_to_now(&mut self) {
-        self.unread.clear();
-        while !self.follower.take(10_000).expect("the journal is kept").is_empty() {}
-    }
-
-    async fn wait_until(&mut self, what: &str, holds: impl Fn(&LabState) -> bool) {
-        wait_until(&self.lab, what, holds).await;
-    }
-
-    fn describe(&self) -> String {
-        describe(&self.state())
-    }
-
-    /// Waits until all members follow one leader. Returns the leader and the two followers.
-    async fn wait_until_healthy(&mut self) -> (MemberNo, MemberNo, MemberNo) {
-        self.wait_until("a healthy cluster", |state| {
-            lab_check::convergence::agreed_leader(state).is_some()
-        })
-        .await;
-        let state = self.state();
-        let leader = state.leader().expect("there is a leader");
-        let mut others = state.members.keys().copied().filter(|member| *member != leader);
-        (leader, others.next().expect("three"), others.next().expect("three"))
-    }
-
-    async fn end(self) {
-        self.lab.shutdown().await;
-    }
-}
 
 fn link(from: MemberNo, to: MemberNo) -> Link {
     Link { from, to }
@@ -395,7 +303,7 @@ async fn a_write_whose_answer_is_lost_has_an_unknown_outcome_but_takes_effect() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_can_open_no_more_files_loses_its_leader() {
-    let mut cluster = TestCluster::new().await;
+    let cluster = TestCluster::under_load(400).await;
     let (leader, follower, _) = cluster.wait_until_healthy().await;
     let few = Fault::FewFiles { member: follower, files: 10 };
     cluster.run(Command::Inject { fault: few }).await;
@@ -497,7 +405,7 @@ async fn a_process_can_be_starved_restarted_and_paused_for_a_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_can_be_slow_and_stuck() {
-    let mut cluster = TestCluster::new().await;
+    let cluster = TestCluster::under_load(400).await;
     let (_, follower, _) = cluster.wait_until_healthy().await;
     let fsync = move |state: &LabState| {
         state.members[&follower].status.as_ref().map_or(0, |status| status.fsync_last_micros)
