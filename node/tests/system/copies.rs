@@ -131,10 +131,7 @@ async fn a_deleted_key_does_not_return_if_its_deletion_is_compacted_before_it_is
     assert_eq!(code, Some(0), "{log}");
 
     let (into, spec) = (folder.path().join("restored"), short_log_cluster(1));
-    succeed(
-        restore_alone(&directory::database(&data), &into, spec.peer_address(0))
-            .arg("--skip-hash-check"),
-    );
+    succeed(restore_alone(&directory::database(&data), &into, &spec).arg("--skip-hash-check"));
     let restored = spec.start(0, &into);
     restored.put("after", "restored".into()).await;
     assert_eq!(restored.read("deleted").await, b"");

@@ -54,7 +54,7 @@ async fn keys_values_paths_and_variables_can_have_any_bytes() {
     let mut backups = backups.map(|entry| entry.expect("an entry").path());
     assert!(backups.any(|path| path.extension().is_some_and(|extension| extension == "db")));
     let snapshot = dir.join(OsStr::from_bytes(b"\xff.db"));
-    succeed(&mut restore_alone(&snapshot, &dir.join("restored"), spec.peer_address(0)));
+    succeed(&mut restore_alone(&snapshot, &dir.join("restored"), &spec));
     member.crash();
     fs::rename(folder.path().join("data"), dir.join("data")).expect("it is moved");
     fs::remove_file(&snapshot).expect("it is removed");

@@ -102,7 +102,7 @@ async fn write(
 async fn restored_keys(file: &Path, flags: &[&str]) -> BTreeSet<Vec<u8>> {
     let spec = quiet_cluster(1);
     let data_dir = file.with_extension("etcd");
-    succeed(restore_alone(file, &data_dir, spec.peer_address(0)).args(flags));
+    succeed(restore_alone(file, &data_dir, &spec).args(flags));
     let _member = spec.start(0, &data_dir);
     read_keys(spec.client_address(0)).await
 }

@@ -51,7 +51,7 @@ async fn the_largest_accepted_requests_are_replicated_saved_and_restored() {
             .arg(path("saved")),
     );
     drop(members);
-    succeed(&mut restore_alone(&path("saved"), &path("restored"), spec.peer_address(0)));
+    succeed(&mut restore_alone(&path("saved"), &path("restored"), &spec));
     let restored = spec.first(1).start(0, &path("restored"));
     restored.read("small").await;
     let get = [

@@ -178,7 +178,7 @@ async fn a_restore_keeps_a_revision_that_has_no_row() {
     for (name, flags, added) in [("a", &bump[..], 100), ("b", &keep, 100), ("c", &bump, 200)] {
         save(&spec, &path("saved"));
         member.crash();
-        succeed(restore_alone(&path("saved"), &path(name), spec.peer_address(0)).args(flags));
+        succeed(restore_alone(&path("saved"), &path(name), &spec).args(flags));
         member = spec.start(0, &path(name));
         assert_eq!(revision(&member).await, first + added, "{name}");
     }

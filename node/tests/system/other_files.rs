@@ -60,7 +60,7 @@ async fn each_kind_of_file_is_named_by_all_commands() {
     succeed(raft_ctl().args(["snapshot", "status"]).arg(path("good.db")));
 
     let check_tools = |file: &Path, words: &str| {
-        let restore = || restore_alone(file, &path("new"), "127.0.0.1:1");
+        let restore = || restore_alone(file, &path("new"), &ClusterSpec::of(1));
         for error in [
             fail(raft_ctl().args(["snapshot", "status"]).arg(file), 1),
             fail(&mut restore(), 1),

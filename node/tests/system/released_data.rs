@@ -134,7 +134,7 @@ fn a_backup_of_5970a006_is_restored_and_its_directory_is_used_further() {
     let old = backups.join("2026-12-26T23-42-01Z-rev-24.db");
     let bytes = fs::read(&old).expect("the archive has it");
     let flags = ["--endpoints", spec.client_address(0), "--bump-revision=0"];
-    succeed(restore_alone(&old, &data_dir, spec.peer_address(0)).args(flags));
+    succeed(restore_alone(&old, &data_dir, &spec).args(flags));
     let _member = spec.start(0, &data_dir);
     check_keys(spec.client_address(0), AT_24);
     check_lease_and_users(spec.client_address(0), AT_24);
@@ -175,8 +175,7 @@ mod with_age {
     fn a_directory_and_its_encrypted_copy_are_used_further_and_lose_no_moment() {
         for folder in CONTINUOUS.map(extract) {
             let (spec, data_dir) = (short_log_cluster(1), folder.path().join("running"));
-            let mut restore =
-                restore_alone(&folder.path().join("continuous"), &data_dir, spec.peer_address(0));
+            let mut restore = restore_alone(&folder.path().join("continuous"), &data_dir, &spec);
             succeed(restore.args(["--endpoints", spec.client_address(0)]));
             let _member = spec.start(0, &data_dir);
             ask(spec.client_address(0), &format!("{ROOT} put key new"));
@@ -207,7 +206,7 @@ mod with_age {
 fn restore_and_check(folder: &TempDir, backup: &str, moment: Moment, flags: &[&str]) {
     let spec = short_log_cluster(1);
     let data_dir = folder.path().join(format!("restored-{}", moment.revision));
-    let mut restore = restore_alone(&folder.path().join(backup), &data_dir, spec.peer_address(0));
+    let mut restore = restore_alone(&folder.path().join(backup), &data_dir, &spec);
     restore
         .args(["--endpoints", spec.client_address(0), "--bump-revision=0"])
         .args(flags)

@@ -1,11 +1,12 @@
 //! Runs `raft-ctl`, and examines the files that it and the members leave.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
+
+use testkit::ClusterSpec;
 
 /// Returns a command line of `raft-ctl`, without the user's variables.
 pub(crate) fn raft_ctl() -> Command {
@@ -37,13 +38,12 @@ pub(crate) fn save_directory(data_dir: &Path, file: &Path) -> Command {
     command
 }
 
-/// Returns the command that restores a file for `m0`, the only member of a new cluster.
-pub(crate) fn restore_alone(file: &Path, data_dir: &Path, peer: &str) -> Command {
+/// Returns the command that restores a file for the first member of `spec`, as the only member of a
+/// new cluster.
+pub(crate) fn restore_alone(file: &Path, data_dir: &Path, spec: &ClusterSpec) -> Command {
     let mut command = raft_ctl();
-    command.args(["snapshot", "restore", "--name", "m0"]).arg(file);
-    command.args([OsStr::new("--data-dir"), data_dir.as_os_str()]);
-    command.arg(format!("--initial-cluster=m0=http://{peer}"));
-    command.arg(format!("--initial-advertise-peer-urls=http://{peer}"));
+    command.args(["snapshot", "restore", "--data-dir"]).args([data_dir, file]);
+    command.args(spec.first(1).restore_flags(0));
     command
 }
 
