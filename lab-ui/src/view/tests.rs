@@ -318,7 +318,7 @@ fn the_bar_under_the_tape_says_how_far_it_looks_back() {
 }
 
 #[test]
-fn there_is_no_way_back_to_now_while_the_lab_returns_to_a_moment() {
+fn now_cannot_be_chosen_while_the_lab_returns_to_a_moment() {
     let html = render::<TapeBar>(|| TapeBarProps {
         moment_micros: Some(48_000_000),
         branching: true,

@@ -1,4 +1,4 @@
-//! A rolling upgrade under load from the last release, and the way back, lose no write.
+//! A rolling upgrade under load from the last release, and the downgrade, lose no write.
 //!
 //! `RAFTLAB_OLD_NODE` names a ready `raft-node` of that release. Without it, the test builds one.
 

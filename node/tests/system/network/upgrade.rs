@@ -1,4 +1,4 @@
-//! A rolling upgrade under load and the way back, each with the leader first and with the leader
+//! A rolling upgrade under load and the downgrade, each with the leader first and with the leader
 //! last. The log is short, so snapshots are sent between the versions too.
 //!
 //! Only the long tests have two versions. The test here is a rolling restart.

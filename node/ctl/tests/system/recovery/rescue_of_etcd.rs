@@ -362,7 +362,7 @@ async fn the_term_of_a_restored_snapshot_does_not_count_against_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_revision_without_a_row_is_kept_on_the_way_back_to_etcd() {
+async fn a_revision_without_a_row_is_kept_in_a_return_to_etcd() {
     let old = Group::started(&etcd(), 1, "").await;
     old.shell("raft-ctl put gone 1; raft-ctl del gone; raft-ctl compaction 4 --physical");
     old.ctl("snapshot save old.db");
