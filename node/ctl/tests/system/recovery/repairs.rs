@@ -291,11 +291,8 @@ mod with_etcd {
         let mut group = Group::new(&etcd(), 3, "");
         old.ctl(&format!("snapshot save {}", group.path("old.db").display()));
         for member in [1, 2] {
-            group.ctl(&format!(
-                "snapshot restore old.db {AS_ETCD} --name m{member} --initial-advertise-peer-urls \
-                 unix://localhost:{member} --initial-cluster \
-                 m1=unix://localhost:1,m2=unix://localhost:2,m3=unix://localhost:3"
-            ));
+            let flags = group.spec().restore_flags(member - 1).join(" ");
+            group.ctl(&format!("snapshot restore old.db {AS_ETCD} {flags}"));
             group.start(member);
         }
         for member in [1, 2] {

@@ -10,12 +10,11 @@ use super::rescue_of_etcd::DATABASE;
 /// Kills one of three members, and replaces its directory by a restore of `old.db`.
 fn restore_with_old_ids(group: &mut Group, member: usize) {
     group.crash(member);
+    let flags = group.spec().first(3).restore_flags(member - 1).join(" ");
     group.shell(&format!(
-            "rm -r m{member}.etcd
-             raft-ctl snapshot restore old.db {AS_ETCD} --name m{member} --data-dir m{member}.etcd \\
-               --initial-advertise-peer-urls unix://localhost:{member} --initial-cluster \\
-               m1=unix://localhost:1,m2=unix://localhost:2,m3=unix://localhost:3"
-        ));
+        "rm -r m{member}.etcd
+         raft-ctl snapshot restore old.db {AS_ETCD} {flags} --data-dir m{member}.etcd"
+    ));
 }
 
 /// The new cluster has the ids of the old one, and a higher revision.
