@@ -314,6 +314,22 @@ mod with_age {
         group.refuses("backup --once --to plain --encrypt-to ann.pub", "has plain copies");
     }
 
+    /// Regression: a run without `--encrypt-to` encrypted to any keys that the place's record named.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_changed_record_of_the_place_does_not_choose_the_recipients() {
+        let group = Group::started(&ours(), 1, "").await;
+        group.shell(KEYS);
+        group.ctl("backup --once --to far --encrypt-to ann.pub");
+        group.shell("sed -i s/$(cat ann.pub)/$(cat bob.pub)/ far/.raft-ctl-backup");
+        group.refuses("backup --once --to far", "names other recipients");
+        group.refuses("backup --once --to far --encrypt-to ann.pub", "names other keys");
+        assert_eq!(snapshots(&group, "far").len(), 1);
+
+        group.ctl("backup --once --to far --encrypt-to ann.pub --accept-new-recipients");
+        group.ctl("backup --once --to far");
+        assert_has(&group.ctl("recover get far first --identity ann.key"), "first\n1");
+    }
+
     /// The state of a place as the user has asked for it.
     #[derive(Default)]
     struct Expected {

@@ -129,9 +129,17 @@ impl Request {
         own: &Records,
     ) -> Result<BTreeSet<String>> {
         let (given, recorded) = (&self.recipients.keys, &place.records.recipients);
+        let remembered = own.copy_recipients.get(&to.address());
         // An empty place can be a new disk, or the mount point of a missing one.
-        let remembered = own.copy_recipients.get(&to.address()).filter(|_| recorded.is_empty());
-        let recorded = remembered.unwrap_or(recorded);
+        let recorded = remembered.filter(|_| recorded.is_empty()).unwrap_or(recorded);
+        // An account that can write to the place must not choose the keys that decrypt the copies.
+        if given.is_empty() && remembered.is_some_and(|remembered| remembered != recorded) {
+            refuse!(
+                "{} names other recipients than the last run of this --dir. Name your keys once with \
+                 --encrypt-to",
+                to.describe(RECORD_FILE)
+            );
+        }
         match (given.is_empty(), recorded.is_empty(), place.encryption) {
             (true, true, Encryption::Encrypted) => refuse!(
                 "{to} has encrypted copies, and no record of their recipients. Name them once with \
