@@ -29,8 +29,8 @@ Restores a moment into $TMPDIR, starts one member on it, and compares all its ke
 --endpoints at the same revision. The member listens only on a private Unix socket. The exit code
 is 0 only if the keys are equal, and the restored member takes a write. If the cluster has compacted
 that revision, keys that have changed since are counted, but not compared. If no key is compared,
-the result is unknown, and the exit code is 1. If no endpoint answers, the test passes as \"not
-compared\". The record has the backup's age, and the writes that its restore would lose.
+or no endpoint answers, the result is unknown, and the exit code is 1. The record has the backup's
+age, and the writes that its restore would lose.
 
 Example:
   raft-ctl recover test backups --server /usr/bin/etcd --recovery-time 5m --data-loss 24h";
@@ -78,7 +78,7 @@ pub(crate) enum Recover {
 
 impl Recover {
     pub(crate) fn calls_cluster(&self) -> bool {
-        matches!(self, Self::Undo(_) | Self::Test(_))
+        matches!(self, Self::Undo(_) | Self::Test(TestRestore { without_cluster: false, .. }))
     }
 }
 
@@ -249,6 +249,9 @@ pub(crate) struct TestRestore {
     pub(crate) data_loss: Option<Duration>,
     #[command(flatten)]
     pub(crate) age: AgeFlags,
+    /// Call no endpoint and compare no keys: test only that the backup gives a working member
+    #[arg(long)]
+    pub(crate) without_cluster: bool,
     /// The program that serves the restored data, such as your etcd; default: raft-node
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) server: Option<PathBuf>,

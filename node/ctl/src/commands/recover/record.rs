@@ -23,7 +23,7 @@ const PASSED_IN_PART: &str = "The cluster has compacted this revision, so keys t
                               each compared member, with their values, versions, revisions and \
                               lease ids. The restored member has taken a write.";
 
-const NOT_COMPARED: &str = "No member of the cluster has answered, so the keys were not compared. The \
+const NOT_COMPARED: &str = "The test ran with --without-cluster, so the keys were not compared. The \
                             restored member has taken a write.";
 
 const PAGE_HEAD: &str = r#"<!doctype html>
@@ -67,7 +67,7 @@ pub(super) enum Comparison {
     Whole,
     /// The cluster no longer has some keys in the version of the backup.
     InPart,
-    /// No endpoint has answered.
+    /// The user has asked for a test without a cluster.
     None,
 }
 

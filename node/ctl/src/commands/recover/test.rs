@@ -21,7 +21,7 @@ use node_restore::report::Alarm;
 use node_restore::{KUBERNETES_ENCRYPTION, Restore};
 use tokio::process::{Child, Command};
 
-use self::keys::compare_keys;
+use self::keys::{compare_keys, count_keys};
 use self::objectives::Measured;
 use super::record::{Comparison, Record};
 use super::restore::restore_moment;
@@ -71,8 +71,11 @@ async fn test(
     record: &mut Record,
 ) -> Result<(), Failure> {
     let given_time = age::given_time(&args.age)?;
+    let cluster = (!args.without_cluster).then_some(&context.client);
     // The comparison comes last, and the restore before it can take minutes.
-    if let Some((endpoint, reason)) = context.client.find_refusal().await {
+    if let Some(cluster) = cluster
+        && let Some((endpoint, reason)) = cluster.find_refusal().await
+    {
         return Err(Failure::error(format!("cannot compare with {endpoint}: {reason}")));
     }
     let program = args.server.clone().unwrap_or_else(node_program);
@@ -130,7 +133,7 @@ async fn test(
     }
 
     record.add("restoredBytes", "Bytes of the restored database", restored.image_bytes);
-    let quota_bytes = choose_quota(&context.client, args, record).await;
+    let quota_bytes = choose_quota(cluster, args, record).await;
 
     let mut member = start(&program, folder.path(), quota_bytes).at(program.display())?;
     let result = async {
@@ -138,8 +141,12 @@ async fn test(
         record.add_seconds("servingSeconds", "Seconds until the first answer", since);
         let serving = since.elapsed();
         note_encryption(&mut moment, record)?;
-        let compared =
-            compare_keys(&restored, &context.client, moment.revision, work, record).await?;
+        let compared = match cluster {
+            Some(cluster) => {
+                compare_keys(&restored, cluster, moment.revision, work, record).await?
+            }
+            None => count_keys(&restored, record).await?,
+        };
         take_a_write(&restored).await?;
         let revisions_behind = compared.cluster_revision.map(|revision| revision - moment.revision);
         Measured { serving, taken_at, revisions_behind }.judge(args, record)?;
@@ -177,7 +184,7 @@ fn note_encryption(moment: &mut BackupMoment, record: &mut Record) -> Result<(),
 }
 
 /// Returns the quota that a real restore would meet. A negative one means no limit.
-async fn choose_quota(cluster: &Client, args: &TestRestore, record: &mut Record) -> i64 {
+async fn choose_quota(cluster: Option<&Client>, args: &TestRestore, record: &mut Record) -> i64 {
     let (bytes, source) = match args.quota_backend_bytes.filter(|bytes| *bytes != 0) {
         Some(bytes) => (bytes, "--quota-backend-bytes"),
         None => match reported_quota(cluster).await {
@@ -194,7 +201,8 @@ async fn choose_quota(cluster: &Client, args: &TestRestore, record: &mut Record)
 }
 
 /// Returns the smallest quota that a member reports.
-async fn reported_quota(cluster: &Client) -> Option<i64> {
+async fn reported_quota(cluster: Option<&Client>) -> Option<i64> {
+    let cluster = cluster?;
     let mut quotas = Vec::new();
     for endpoint in cluster.endpoints() {
         let member = cluster.for_endpoint(endpoint);

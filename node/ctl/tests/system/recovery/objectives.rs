@@ -6,7 +6,7 @@ use super::group::{Group, assert_has, ours};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_test_states_the_loss_beside_its_objective() {
-    let mut group = Group::started(&ours(), 1, "").await;
+    let group = Group::started(&ours(), 1, "").await;
     group.put(1, "/registry/secrets/a", "k8s:enc:aescbc:v1:key1:text").await;
     group.ctl("snapshot save bare.db");
     assert_eq!(group.json("recover test bare.db --data-loss 1s --record same")["lossSeconds"], 0.0);
@@ -20,9 +20,18 @@ async fn a_test_states_the_loss_beside_its_objective() {
     assert!(record["passed"] == true && record["revisionsBehind"] == 1, "{record}");
     assert_has(record["serverVersion"].as_str().unwrap(), "Raftlab");
     assert_has(&fs::read_to_string(group.path("good.html")).unwrap(), "EncryptionConfiguration");
+}
 
+/// Regression: a nightly test whose endpoints were wrong or down compared nothing, and passed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_test_passes_without_a_cluster_only_on_request() {
+    let mut group = Group::started(&ours(), 1, "").await;
+    group.ctl("snapshot save bare.db");
     group.crash(1);
-    assert_has(&group.ctl("recover test bare.db --record alone"), "not compared");
+    group.refuses("recover test bare.db --record down", "Restore test: result unknown");
+    let record = group.json("recover test bare.db --record alone --without-cluster");
+    assert!(record["passed"] == true && record["compared"] == false, "{record}");
+    assert_eq!(record["restoredKeys"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

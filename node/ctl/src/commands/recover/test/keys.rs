@@ -24,7 +24,7 @@ const NEWEST: i64 = 0;
 pub(super) struct Compared {
     /// Number of the compared keys; without a cluster, that of the restored ones.
     pub(super) keys: u64,
-    /// The cluster's newest revision, if an endpoint has answered.
+    /// The cluster's newest revision; `None` without a cluster.
     pub(super) cluster_revision: Option<i64>,
 }
 
@@ -43,16 +43,16 @@ pub(super) async fn compare_keys(
              --endpoints"
         ))
     };
-    let count = pb::RangeRequest { count_only: true, ..compare::prefix_range(&[]) };
     if !has_member(cluster).await {
-        let keys = restored.range(Timeout::Command, count).await?.count.unsigned_abs();
-        record.comparison = record::Comparison::None;
-        record.add("restoredKeys", "Keys restored", keys);
+        record.is_unknown = true;
         record.add("notCompared", "Not compared with", cluster.endpoints().join(","));
-        return Ok(Compared { keys, cluster_revision: None });
+        return Err(Failure::error(
+            "the backup was restored, but not compared: no endpoint answers. Check --endpoints. To \
+             test only the restore, give --without-cluster",
+        ));
     }
     let count = cluster
-        .range(Timeout::Command, count)
+        .range(Timeout::Command, count_request())
         .await
         .map_err(|status| not_compared(status.into()))?;
     let pb::ResponseHeader { cluster_id, revision: newest, .. } = count.header.unwrap_or_default();
@@ -87,6 +87,21 @@ pub(super) async fn compare_keys(
         );
     }
     Err(Failure::error(text))
+}
+
+/// Counts the restored keys, for a test without a cluster.
+pub(super) async fn count_keys(
+    restored: &Client,
+    record: &mut Record,
+) -> Result<Compared, Failure> {
+    let keys = restored.range(Timeout::Command, count_request()).await?.count.unsigned_abs();
+    record.comparison = record::Comparison::None;
+    record.add("restoredKeys", "Keys restored", keys);
+    Ok(Compared { keys, cluster_revision: None })
+}
+
+fn count_request() -> pb::RangeRequest {
+    pb::RangeRequest { count_only: true, ..compare::prefix_range(&[]) }
 }
 
 /// Whether any endpoint takes a connection.
