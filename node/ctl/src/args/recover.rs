@@ -217,6 +217,9 @@ pub(crate) struct Undo {
     /// Leave every key that is no longer as it was at this revision of the cluster; the preview prints it
     #[arg(long, value_name = "REVISION")]
     pub(crate) previewed: Option<i64>,
+    /// Write although the backup is from another cluster, or the cluster was emptied since
+    #[arg(long)]
+    pub(crate) accept_other_cluster: bool,
 }
 
 #[derive(Debug, Args)]

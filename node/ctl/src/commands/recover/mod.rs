@@ -11,6 +11,7 @@ mod export;
 mod folder;
 mod in_place;
 mod look;
+mod other_cluster;
 mod plan;
 mod record;
 mod restore;

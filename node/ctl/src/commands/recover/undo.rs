@@ -12,6 +12,7 @@ use futures_util::{TryStreamExt as _, stream};
 use pb::request_op::Request as Operation;
 use serde_json::json;
 
+use super::other_cluster::is_other_cluster;
 use super::source::{self, SourceKind};
 use crate::args::Undo;
 use crate::client::{Client, Timeout};
@@ -23,6 +24,10 @@ use crate::quote::{quote, shell_word};
 use crate::show::TextOrJson;
 
 const CONCURRENT_WRITES: usize = 32;
+
+const OTHER_CLUSTER: &str = "the backup is from another cluster, or the cluster was emptied since: it \
+    has other keys from the same revisions. Check --endpoints. To write to this cluster, --apply \
+    needs --accept-other-cluster";
 
 /// The result for one key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,8 +66,16 @@ pub(super) async fn run(context: &Context, args: &Undo, work: &LongWork) -> Resu
     }
     let mut moment = source::open_source(&args.source, &work.meter)?;
     let keys = moment.keys(prefix)?;
+    let is_unaccepted =
+        !args.accept_other_cluster && is_other_cluster(client, &mut moment, prefix).await?;
     work.hide();
     source::announce(&moment);
+    if is_unaccepted {
+        if args.apply {
+            return Err(Failure::error(OTHER_CLUSTER));
+        }
+        print_error(&format!("Warning: {OTHER_CLUSTER}"));
+    }
     let count = pb::RangeRequest { count_only: true, ..compare::prefix_range(prefix) };
     let current = client.range(Timeout::Command, count).await?.header.unwrap_or_default().revision;
     let comparison =

@@ -66,3 +66,39 @@ async fn a_value_that_is_too_large_does_not_stop_the_other_keys() {
     group.refuses("recover undo old.db o/ --apply", "too large: 2; keys written: 40");
     assert_has(&group.ctl("get o/z9"), "o/z9\n1");
 }
+
+/// Regression: with wrong `--endpoints`, the keys of one cluster replaced those of another.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undo_writes_to_another_cluster_only_on_request() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.put(1, "orders/1", "production").await;
+    group.ctl("snapshot save keys.db");
+    // It has the same id, and creates `orders/1` at the same revision.
+    let other = Group::started(&ours(), 1, "").await;
+    other.put(1, "orders/1", "staging").await;
+    other.ctl("del first");
+
+    let undo = format!("recover undo keys.db orders/ --overwrite --endpoints {}", other.url(1));
+    assert_has(&group.ctl(&undo), "Warning: the backup is from another cluster");
+    group.refuses(&format!("{undo} --apply"), "--accept-other-cluster");
+    assert_eq!(other.ctl("get orders/1"), "orders/1\nstaging\n");
+    group.ctl(&format!("{undo} --apply --accept-other-cluster"));
+    assert_eq!(other.ctl("get orders/1"), "orders/1\nproduction\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_was_restored_from_an_older_backup_takes_an_undo() {
+    let group = Group::started(&ours(), 1, "").await;
+    group.ctl("snapshot save older.db");
+    while group.put(1, "orders/1", "paid").await < 9 {}
+    group.ctl("snapshot save newer.db");
+    for revisions in ["", "--bump-revision 1000 --mark-compacted"] {
+        let restored =
+            group.restored(&ours(), &format!("older.db --initial-cluster-token new {revisions}"));
+        for key in ["a", "b", "first"] {
+            restored.put(1, key, "after the restore").await;
+        }
+        let undo = format!("recover undo newer.db orders/ --apply --endpoints {}", restored.url(1));
+        assert_has(&group.ctl(&undo), "keys written: 1");
+    }
+}
