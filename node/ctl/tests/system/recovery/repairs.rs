@@ -153,7 +153,9 @@ async fn undo_without_a_backup(program: &Path) {
     group.start(1);
     group.read(0).await;
     group.shell("mv before.db keys.db");
-    assert_has(&group.shell(&book("undo.md", "Put the keys back")), "keys written: 2, skipped: 1");
+    // This cluster has one more revision than that of the book.
+    let undo = book("undo.md", "Put the keys back").replace("--previewed 42", "--previewed 43");
+    assert_has(&group.shell(&undo), "keys written: 2, skipped: 1");
     assert_has(&group.ctl(&format!("lease timetolive {living} --keys")), "orders/living");
 }
 
