@@ -168,7 +168,7 @@ impl Server {
         // Clients, metrics and telemetry.
         let copies = CopyWriter::new(shared.clone(), &config.data_dir);
         let (quota_api, quota_stop) = (api.clone(), stop.clone());
-        tasks.spawn(async move { quota_stop.run_until_cancelled(quota_api.guard_quota()).await });
+        tasks.spawn(async move { quota_stop.run_until_cancelled(quota_api.monitor_quota()).await });
         if let Some(retention) = config.auto_compaction {
             let (compactor, compactor_stop) =
                 (compactor::run(handle.clone(), retention), stop.clone());

@@ -1,4 +1,4 @@
-//! Guards the cost of a call and of a key by counting allocations and copies in a whole member.
+//! Limits the cost of a call and of a key by counting allocations and copies in a whole member.
 //!
 //! The allocator belongs to the process, so this program has only one test.
 

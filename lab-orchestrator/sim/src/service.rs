@@ -66,7 +66,7 @@ impl Service {
             Request::new(handle, |handle| {
                 publish(handle, config.name.clone(), config.client_urls())
             }),
-            Request::new(handle, |_| async move { quota.guard_quota().await }),
+            Request::new(handle, |_| async move { quota.monitor_quota().await }),
         ];
         if let Some(retention) = config.auto_compaction {
             tasks.push(Request::new(handle, |handle| compactor::run(handle, retention)));

@@ -1,4 +1,4 @@
-//! A bound port: accepts connections up to a limit, and passes their requests to the guard.
+//! A bound port: accepts connections up to a limit, and checks the access of their requests.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::{Layer, ServiceExt};
 
-use super::guard::{Access, guard};
+use super::access::{Access, check_access};
 
 /// Maximum number of open connections, without websockets; more wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
@@ -87,9 +87,9 @@ impl Listener {
 
     /// Serves until `ended` is cancelled, then closes all connections.
     pub(super) async fn serve(self, routes: Router, access: Access, ended: &CancellationToken) {
-        // The guard is around the router, not inside it, so a request is checked before it is
+        // The check is around the router, not inside it, so a request is checked before it is
         // routed.
-        let router = middleware::from_fn_with_state(Arc::new(access), guard).layer(routes);
+        let router = middleware::from_fn_with_state(Arc::new(access), check_access).layer(routes);
         // Browsers speak HTTP/2 only if the TLS handshake offers it.
         let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
         builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_DEADLINE);

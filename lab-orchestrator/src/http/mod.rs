@@ -1,7 +1,7 @@
 //! The lab's web server: the page, the book, REST, and one websocket for each browser.
 //!
 //! ```text
-//!  every request ─► guard (Host, Origin, method, token) ─► { page | book | api | websocket }
+//!  every request ─► access (Host, Origin, method, token) ─► { page | book | api | websocket }
 //! ```
 //!
 //! The server controls processes. It listens on loopback only, but any web page can make a browser
@@ -11,18 +11,18 @@
 //! also need this lab's `Origin`, or the bearer token and no `Origin`. GET changes nothing. No
 //! answer has a CORS header.
 //!
-//! A class has a second listener with the same guard, but with its own token and only with routes
+//! A class has a second listener with the same checks, but with its own token and only with routes
 //! that change no lab. Only this listener may be bound beyond loopback.
 //!
 //! Invariants: this module only submits commands and follows the journal. No events are queued for
 //! a browser: it has only a cursor in the journal, and if it is too far behind, it gets the whole
 //! state. The token is never logged and never part of a path or query.
 
+mod access;
 mod api;
 mod assets;
 mod class;
 mod course;
-mod guard;
 mod hosts;
 mod listener;
 mod own_tests;

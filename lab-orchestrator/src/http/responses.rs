@@ -16,7 +16,7 @@ struct SignIn {
     token: String,
 }
 
-/// `GET /api/session`: succeeds if this browser is signed in. The guard has checked that before.
+/// `GET /api/session`: succeeds if this browser is signed in. The listener has checked that before.
 pub(super) async fn signed_in() -> Response {
     StatusCode::NO_CONTENT.into_response()
 }

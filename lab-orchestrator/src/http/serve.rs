@@ -8,7 +8,7 @@ use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 use tokio_util::sync::CancellationToken;
 
-use super::guard::Access;
+use super::access::Access;
 use super::hosts::{AllowedHosts, loopback_only};
 use super::listener::{ListenError, Listener};
 use super::player_thread::PlayerThread;

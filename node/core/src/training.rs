@@ -112,7 +112,7 @@ pub enum PlantedBug {
     /// A member does not notice that its machine was rolled back.
     RollbackOverlooked,
     /// Members of two bootstraps with the same flags form one cluster. It needs no code of its own:
-    /// every planted bug switches the guards off.
+    /// every planted bug switches the safeguards off.
     BootstrapsMix,
     /// After `--force-new-cluster`, every call of a removed member pauses the survivor.
     AnyCallerEndsSurvivor,

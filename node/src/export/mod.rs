@@ -242,7 +242,10 @@ fn export(request: &Request, out: &mut dyn Write) -> Result<Report, ExportError>
     if let Err(refusal) = may_start.and(stay_down::check_healed(&RealFiles, directory.member_dir()))
     {
         let name = refusal.path.file_name().unwrap_or_default();
-        damage.push(Damage::Guard { file: name.display().to_string(), why: refusal.to_string() });
+        damage.push(Damage::StayDownMark {
+            file: name.display().to_string(),
+            why: refusal.to_string(),
+        });
     }
     damage.extend(crate::corruption::mark::check(&request.data_dir).err().map(|marked| {
         Damage::Reported { text: marked.to_string(), blocks_start: true, may_lose_entries: true }

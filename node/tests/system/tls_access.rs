@@ -125,7 +125,7 @@ async fn only_the_right_certificates_get_an_answer() {
 }
 
 #[tokio::test]
-async fn a_list_of_common_names_guards_the_peer_port_too() {
+async fn a_list_of_common_names_protects_the_peer_port_too() {
     let causes =
         ["but the caller's address is 127.0.0.1", "'root' has none of the allowed common names"];
     try_all_certificates("--peer-cert-allowed-cn m1,m2,m3", causes).await;

@@ -9,7 +9,7 @@ use axum::http::uri::Authority;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::super::guard::Access;
+use super::super::access::Access;
 use super::super::hosts::AllowedHosts;
 use super::super::listener::{ListenError, Listener};
 use super::super::served::ServedRun;

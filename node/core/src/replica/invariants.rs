@@ -20,7 +20,7 @@ pub(super) struct LastChecked {
 impl Replica {
     /// Checks the state at the end of a step (Raft paper, figure 2).
     pub(super) fn check_state(&mut self) {
-        if !cfg!(debug_assertions) || planted::switches_guards_off(self) {
+        if !cfg!(debug_assertions) || planted::switches_safeguards_off(self) {
             return;
         }
         let driver = &self.driver;
@@ -71,7 +71,7 @@ impl Replica {
 
     /// Checks that the messages that are about to be sent promise only what is durable.
     pub(super) fn check_promises(&self) {
-        if !cfg!(debug_assertions) || planted::switches_guards_off(self) {
+        if !cfg!(debug_assertions) || planted::switches_safeguards_off(self) {
             return;
         }
         // raft-rs lowers its index when it accepts a snapshot, but the entries are still on disk.

@@ -21,12 +21,12 @@
 mod commands;
 mod first_election;
 mod gathering;
-mod guards;
 mod handover;
 mod healing;
 mod invariants;
 mod leases;
 mod pause;
+mod safeguards;
 // Deliberate bugs for tests (see `crate::training`). In `raft-node` these functions do nothing, and
 // the program does not contain the code of the bugs.
 mod planted;
@@ -65,11 +65,11 @@ use crate::storage::wal::{Wal, WalError};
 use crate::warning;
 use commands::check_forwarded;
 use first_election::FirstElection;
-use guards::Guards;
 use invariants::LastChecked;
 use leases::LeaseRequests;
 use pause::Pause;
 use routing::Routing;
+use safeguards::Safeguards;
 use slowness::Slowness;
 use stall::Stall;
 use writing::Writes;
@@ -212,7 +212,7 @@ pub struct Replica {
     /// Peers to which this member has a connection.
     connected: BTreeSet<MemberId>,
     routing: Routing,
-    guards: Guards,
+    safeguards: Safeguards,
     /// Whether the operator has accepted the data directory, whatever the peers remember.
     is_accepted: bool,
     pause: Pause,
@@ -276,7 +276,7 @@ impl Replica {
             expiry_confirmation: None,
             connected: BTreeSet::new(),
             routing: Routing::default(),
-            guards: Guards::default(),
+            safeguards: Safeguards::default(),
             is_accepted,
             pause: Pause::default(),
             last_checked: LastChecked::default(),

@@ -15,7 +15,7 @@ use crate::kv::{Command, KvError, Op, Response};
 use crate::log_writer::LogWrite;
 use crate::recover::WentBack;
 use crate::training::PlantedBug;
-pub(super) use healing::{after_message, before_guards, before_message};
+pub(super) use healing::{after_message, before_message, before_safeguards};
 pub(super) use rules::{Hook, Point, at, hook_of_this_build};
 
 /// Time by which a lease expires too early, in microseconds.
@@ -90,16 +90,16 @@ pub(super) fn repeats_revokes(replica: &Replica) -> bool {
     replica.shared.planted.has(PlantedBug::RevokeRepeated)
 }
 
-/// Whether a bug is planted. Guards and assertions would stop the harm of many bugs before a check
-/// sees it. The bugs of the healing need the guards.
-pub(super) fn switches_guards_off(replica: &Replica) -> bool {
+/// Whether a bug is planted. Safeguards and assertions would stop the harm of many bugs before a check
+/// sees it. The bugs of the healing need the safeguards.
+pub(super) fn switches_safeguards_off(replica: &Replica) -> bool {
     replica.shared.planted.chosen().is_some_and(|bug| !bug.is_in_healing())
 }
 
 /// Whether a member goes on as if it had not gone back in time.
 pub(super) fn ignores_loss(replica: &Replica, evidence: WentBack) -> bool {
     let planted = replica.shared.planted;
-    switches_guards_off(replica)
+    switches_safeguards_off(replica)
         || planted.has(PlantedBug::HealingForgotten)
         || planted.has(PlantedBug::LostLogEndOverlooked) && evidence != WentBack::Marked
         || planted.has(PlantedBug::CopyOverlooked) && evidence == WentBack::Copied

@@ -4,7 +4,6 @@
 //! The same seed gives exactly the same trace.
 
 mod catch_up;
-mod guards;
 mod healing;
 mod hostile;
 mod known_bugs;
@@ -13,6 +12,7 @@ mod leases;
 mod limits;
 mod removed_leader;
 mod restarts;
+mod safeguards;
 mod stuck_disks;
 mod traces;
 

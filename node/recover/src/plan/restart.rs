@@ -1,6 +1,6 @@
 //! Decides whether the members can go on without a restore.
 //!
-//! A member that a guard has stopped has forgotten entries, and could help to elect a leader without
+//! A member that has stopped itself has forgotten entries, and could help to elect a leader without
 //! them. So the first members to start are just a majority, and the choice is among them. A leader
 //! then needs the vote of the choice, and so has all its entries (Raft paper §5.4.1). The same order is
 //! used if a majority lacks the last entries of the choice: a disk can have lost them after their sync.
@@ -44,7 +44,7 @@ impl<'a> Checks<'a> {
         findings: &[Finding],
     ) -> Option<(Vec<Directory<'a>>, Vec<Directory<'a>>)> {
         if self.restart_is_enough(findings) {
-            // Beside a sound majority it is safer to replace a member that a guard has stopped.
+            // Beside a sound majority it is safer to replace a member that has stopped itself.
             let is_ready = |directory: &Directory<'a>| {
                 directory.is_whole() && needs_only(directory, &[Cure::ChangeOwner])
             };
@@ -71,15 +71,15 @@ impl<'a> Checks<'a> {
                 .flat_map(|member| &member.report.damage)
                 .any(|damage| damage.kind().cure == cure)
         };
-        let has_guard = needs(Cure::DeleteFile) || needs(Cure::Accept);
+        let has_mark = needs(Cure::DeleteFile) || needs(Cure::Accept);
         let is_new_cluster = members.iter().all(|member| member.report.is_unused_restore());
-        if !(has_guard || needs(Cure::ChangeOwner) || is_new_cluster)
+        if !(has_mark || needs(Cure::ChangeOwner) || is_new_cluster)
             || members.first()?.at != self.ranking.choice
         {
             return None;
         }
         let majority = self.smallest_majority(&members, findings)?;
-        let later = if has_guard { members.split_off(majority) } else { Vec::new() };
+        let later = if has_mark { members.split_off(majority) } else { Vec::new() };
         Some((members, later))
     }
 

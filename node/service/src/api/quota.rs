@@ -34,7 +34,7 @@ impl ApiState {
 
     /// Raises the alarm when the state exceeds the quota, whichever member received the writes.
     /// Runs until the future is dropped.
-    pub async fn guard_quota(&self) {
+    pub async fn monitor_quota(&self) {
         let mut previous_bytes = 0;
         loop {
             let measured = self.handle.status().size_measured().notified();

@@ -10,7 +10,7 @@
 //! with index 5 and term 2. A message is written when it arrives or is lost. During a transcript
 //! each message takes 1 ms, so that no message overtakes another.
 //!
-//! Snapshots, and the fields that only the replica's guards use, are left out.
+//! Snapshots, and the fields that only the replica's safeguards use, are left out.
 
 use node_core::kv::brief;
 use node_core::packet::Packet;

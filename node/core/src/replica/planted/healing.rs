@@ -42,7 +42,7 @@ pub(in crate::replica) fn before_message(replica: &mut Replica, message: &mut Me
 }
 
 /// Lets a member that ignores its mark also ignore a leader that remembers its healing.
-pub(in crate::replica) fn before_guards(replica: &mut Replica, message: &Message) {
+pub(in crate::replica) fn before_safeguards(replica: &mut Replica, message: &Message) {
     if replica.shared.planted.has(PlantedBug::HealingForgotten) {
         replica.driver.assume_released(message);
     }

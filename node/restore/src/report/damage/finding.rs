@@ -6,74 +6,198 @@ use super::kind::{self, DamageKind};
 use crate::report::values::Misfit;
 
 /// One defect of a directory. A `database` is the name of a file, and a `place` is a file with an
-/// offset. The file of a guard is named without its directory `member`.
+/// offset. The file of a mark is named without its directory `member`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[expect(missing_docs, reason = "the module `kind` describes each variant")]
 pub enum Damage {
     // The log.
-    NoLog { dir: String },
-    MissingLogFile { next: String, is_at_end: bool },
-    CutLogFile { place: String, is_at_end: bool },
-    DamagedRecord { place: String, is_at_end: bool },
-    TornWrite { place: String },
-    ChangedLastWrite { place: String, blocks_start: bool },
-    LostLogEnd { place: String, blocks_start: bool },
-    MissingEntries { last: u64, committed: u64 },
-    LogBehindFile { file: String, index: u64, last: u64 },
-    MissingSnap { dir: String, is_restored: bool },
+    NoLog {
+        dir: String,
+    },
+    MissingLogFile {
+        next: String,
+        is_at_end: bool,
+    },
+    CutLogFile {
+        place: String,
+        is_at_end: bool,
+    },
+    DamagedRecord {
+        place: String,
+        is_at_end: bool,
+    },
+    TornWrite {
+        place: String,
+    },
+    ChangedLastWrite {
+        place: String,
+        blocks_start: bool,
+    },
+    LostLogEnd {
+        place: String,
+        blocks_start: bool,
+    },
+    MissingEntries {
+        last: u64,
+        committed: u64,
+    },
+    LogBehindFile {
+        file: String,
+        index: u64,
+        last: u64,
+    },
+    MissingSnap {
+        dir: String,
+        is_restored: bool,
+    },
 
     // A database that cannot be used, and the material in its place.
-    MissingDatabase { database: String },
-    InvalidDatabase { why: String },
-    CutDatabase { why: String },
-    DamagedPage { why: String },
-    DamagedState { why: String, is_replaced: bool },
-    EmptyDatabase { database: String },
-    ForeignDatabase { database: String },
-    GapBeforeLog { database: String, stored: u64, start: u64 },
+    MissingDatabase {
+        database: String,
+    },
+    InvalidDatabase {
+        why: String,
+    },
+    CutDatabase {
+        why: String,
+    },
+    DamagedPage {
+        why: String,
+    },
+    DamagedState {
+        why: String,
+        is_replaced: bool,
+    },
+    EmptyDatabase {
+        database: String,
+    },
+    ForeignDatabase {
+        database: String,
+    },
+    GapBeforeLog {
+        database: String,
+        stored: u64,
+        start: u64,
+    },
     UnfitBackup,
-    KeysInOtherFiles { revision: i64 },
-    Substituted { by: Substitute, lacks_entries: bool },
+    KeysInOtherFiles {
+        revision: i64,
+    },
+    Substituted {
+        by: Substitute,
+        lacks_entries: bool,
+    },
 
     // A database that is used.
-    OlderThanSnap { database: String, stored: u64, snap: String, index: u64 },
-    AheadOfLog { database: String, stored: u64, last: u64 },
-    StateAheadOfLog { stored: u64, last: u64 },
-    BadMetaPage { database: String, page: u64, why: String },
-    BrokenFreeList { database: String, why: String },
-    OverlappingPages { database: String, page: u64 },
-    RepairedValues { database: String, count: usize, revisions: Vec<i64> },
-    UnexplainedValues { database: String },
+    OlderThanSnap {
+        database: String,
+        stored: u64,
+        snap: String,
+        index: u64,
+    },
+    AheadOfLog {
+        database: String,
+        stored: u64,
+        last: u64,
+    },
+    StateAheadOfLog {
+        stored: u64,
+        last: u64,
+    },
+    BadMetaPage {
+        database: String,
+        page: u64,
+        why: String,
+    },
+    BrokenFreeList {
+        database: String,
+        why: String,
+    },
+    OverlappingPages {
+        database: String,
+        page: u64,
+    },
+    RepairedValues {
+        database: String,
+        count: usize,
+        revisions: Vec<i64>,
+    },
+    UnexplainedValues {
+        database: String,
+    },
 
     // Doubts that database and log belong together.
-    ContradictsLog { database: String, misfit: Misfit, is_used: bool, has_unlogged_rows: bool },
-    OtherKeysThanLog { database: String },
-    KeysBeforeLog { database: String },
-    BegunAgain { database: String },
-    UnknownToLog { database: String, stored: u64 },
-    OtherRestore { database: String },
-    DamagedBackup { misfit: Misfit },
+    ContradictsLog {
+        database: String,
+        misfit: Misfit,
+        is_used: bool,
+        has_unlogged_rows: bool,
+    },
+    OtherKeysThanLog {
+        database: String,
+    },
+    KeysBeforeLog {
+        database: String,
+    },
+    BegunAgain {
+        database: String,
+    },
+    UnknownToLog {
+        database: String,
+        stored: u64,
+    },
+    OtherRestore {
+        database: String,
+    },
+    DamagedBackup {
+        misfit: Misfit,
+    },
     UnconfirmedStart,
 
     // Entries that a start of etcd applies in another way, or not at all.
     DroppedByForce,
     ReplayAcrossForce,
-    DisarmedAlarm { database: String, is_proven: bool },
-    RestartAfterAlarm { index: u64 },
-    EarlyLease { database: String, lease: i64 },
+    DisarmedAlarm {
+        database: String,
+        is_proven: bool,
+    },
+    RestartAfterAlarm {
+        index: u64,
+    },
+    EarlyLease {
+        database: String,
+        lease: i64,
+    },
     FatalTransaction,
-    FatalPeerUrl { why: String },
+    FatalPeerUrl {
+        why: String,
+    },
     RemovedAllVoters,
 
     // Whole files on which the member does not start.
-    Guard { file: String, why: String },
-    BackupAsCopy { file: String },
-    WrongOwner { file: String, account: String },
+    #[serde(rename = "guard")] // Its name in stored reports.
+    StayDownMark {
+        file: String,
+        why: String,
+    },
+    BackupAsCopy {
+        file: String,
+    },
+    WrongOwner {
+        file: String,
+        account: String,
+    },
 
     // Findings without a kind of their own.
-    Unreadable { why: String },
-    Reported { text: String, blocks_start: bool, may_lose_entries: bool },
+    Unreadable {
+        why: String,
+    },
+    Reported {
+        text: String,
+        blocks_start: bool,
+        may_lose_entries: bool,
+    },
 }
 
 /// The material that takes the place of a member's database.
@@ -165,7 +289,7 @@ impl Damage {
             | Self::FatalTransaction
             | Self::FatalPeerUrl { .. }
             | Self::RemovedAllVoters
-            | Self::Guard { .. }
+            | Self::StayDownMark { .. }
             | Self::BackupAsCopy { .. }
             | Self::WrongOwner { .. }
             | Self::Unreadable { .. }
@@ -203,14 +327,14 @@ impl Damage {
             | Self::LogBehindFile { .. }
             | Self::AheadOfLog { .. }
             | Self::StateAheadOfLog { .. }
-            | Self::Guard { .. } => true,
+            | Self::StayDownMark { .. } => true,
             _ => false,
         }
     }
 
     /// Whether the directory can have keys that a replay with this finding lacks.
     pub fn may_leave_keys_out(&self) -> bool {
-        self.may_lose_entries() && !matches!(self, Self::Guard { .. })
+        self.may_lose_entries() && !matches!(self, Self::StayDownMark { .. })
             || matches!(
                 self,
                 Self::Substituted { .. } | Self::ContradictsLog { .. } | Self::BadMetaPage { .. }
@@ -279,8 +403,8 @@ impl Damage {
             Self::FatalTransaction => &kind::FATAL_TRANSACTION,
             Self::FatalPeerUrl { .. } => &kind::FATAL_PEER_URL,
             Self::RemovedAllVoters => &kind::REMOVED_ALL_VOTERS,
-            Self::Guard { file, .. } if file == "went-back" => &kind::HEALING,
-            Self::Guard { .. } => &kind::GUARD,
+            Self::StayDownMark { file, .. } if file == "went-back" => &kind::HEALING,
+            Self::StayDownMark { .. } => &kind::SECOND_CLUSTER,
             Self::BackupAsCopy { .. } => &kind::BACKUP_AS_COPY,
             Self::WrongOwner { .. } => &kind::WRONG_OWNER,
             Self::Unreadable { .. } | Self::Reported { .. } => &kind::OTHER_DAMAGE,

@@ -410,12 +410,12 @@ kinds! {
 
     // Whole files on which the member does not start.
 
-    GUARD = DamageKind {
-        name: "guard",
-        meaning: "was stopped by a guard",
+    SECOND_CLUSTER = DamageKind {
+        name: "second cluster",
+        meaning: "has met a second cluster with its id",
         messages: &[],
         cure: Cure::DeleteFile,
-        remark: "`raft-node` has met a second cluster with its id.",
+        remark: "`raft-node` then refuses to start.",
     };
 
     HEALING = DamageKind {

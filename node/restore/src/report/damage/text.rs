@@ -53,7 +53,7 @@ impl Damage {
             | Self::CutDatabase { why }
             | Self::DamagedPage { why }
             | Self::DamagedState { why, .. }
-            | Self::Guard { why, .. }
+            | Self::StayDownMark { why, .. }
             | Self::Unreadable { why }
             | Self::Reported { text: why, .. } => why.clone(),
             Self::EmptyDatabase { database } => {

@@ -17,8 +17,8 @@ pub(super) fn steps(plan: &RecoveryPlan, restart: &Restart, shell: &Shell) -> Ve
     let (first, later) = (directories(&restart.first), directories(&restart.later));
     let started = [&first[..], &later].concat();
     let mut steps = Vec::new();
-    let has_guard = started.iter().any(|directory| guard(directory).is_some());
-    if has_guard {
+    let has_mark = started.iter().any(|directory| stay_down_mark(directory).is_some());
+    if has_mark {
         let text = "Stop the services of all members, also of those that are not named here.";
         steps.push(Step::new(Action::Stop, text, Vec::new()));
     }
@@ -26,7 +26,7 @@ pub(super) fn steps(plan: &RecoveryPlan, restart: &Restart, shell: &Shell) -> Ve
     steps.push(start_step("Start", &first));
 
     // A copied directory of `raft-node` waits for all voters, unless it was accepted.
-    let limit = if has_guard { "" } else { ", or after a minute" };
+    let limit = if has_mark { "" } else { ", or after a minute" };
     let beginning = format!("When these have a leader{limit}, start");
     steps.extend((!later.is_empty()).then(|| start_step(&beginning, &later)));
 
@@ -80,7 +80,7 @@ fn file_step(directory: &Survivor, shell: &Shell) -> Option<Step> {
         tasks.push(format!("put the log of {name} back"));
         commands.splice(..0, site.log_moves.iter().map(|(from, to)| mv(from, to)));
     }
-    if let Some((file, cure)) = guard(directory) {
+    if let Some((file, cure)) = stay_down_mark(directory) {
         tasks.push(format!("allow {name} to start"));
         commands.push(match cure == Cure::Accept {
             true => format!("raft-node accept --data-dir {}", path_word(&site.data_dir)),
@@ -107,10 +107,10 @@ pub(super) fn start_step(beginning: &str, directories: &[&Survivor]) -> Step {
     Step { members, ..Step::new(Action::Start, text, Vec::new()) }
 }
 
-/// Returns the file of a guard that has stopped the member, and its cure.
-fn guard(directory: &Survivor) -> Option<(&String, Cure)> {
+/// Returns the file that keeps the member from starting, and its cure.
+fn stay_down_mark(directory: &Survivor) -> Option<(&String, Cure)> {
     directory.damage().iter().find_map(|damage| match damage {
-        Damage::Guard { file, .. } => Some((file, damage.kind().cure)),
+        Damage::StayDownMark { file, .. } => Some((file, damage.kind().cure)),
         _ => None,
     })
 }

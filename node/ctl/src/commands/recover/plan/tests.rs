@@ -214,6 +214,6 @@ fn files_of_root_need_only_another_owner() {
 
 #[test]
 fn members_that_went_back_need_only_to_be_accepted() {
-    let guard = [Damage::Guard { file: "went-back".into(), why: String::new() }];
-    check("guards", &[reported(1, &[]), reported(2, &guard), reported(3, &guard)], DAMAGED_WORDS);
+    let mark = [Damage::StayDownMark { file: "went-back".into(), why: String::new() }];
+    check("went-back", &[reported(1, &[]), reported(2, &mark), reported(3, &mark)], DAMAGED_WORDS);
 }

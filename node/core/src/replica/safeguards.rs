@@ -13,7 +13,7 @@
 //! | heartbeat | `request_snapshot`, `commit_term` | a member, and its [last acknowledged entry](crate::acknowledged) |
 //! | response to a vote or pre-vote | `reject_hint` | [`HAS_NO_DATA`] |
 //!
-//! A guard turns the stranger away. If this member is the one at fault, it [heals](super::healing).
+//! A safeguard turns the stranger away. If this member is the one at fault, it [heals](super::healing).
 
 use node_protocol::{Index, MemberId, Term};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -38,9 +38,9 @@ const CHECKED_BYTES: usize = 64;
 /// no result. A call takes up to three round trips, and a heartbeat interval is about one.
 const GREETING_HEARTBEATS: u64 = 3;
 
-/// The state of the guards.
+/// The state of the safeguards.
 #[derive(Debug, Default)]
-pub(super) struct Guards {
+pub(super) struct Safeguards {
     /// A leader whose entries contradict this log, and its term. Its messages of this term are
     /// ignored, so that the other members elect a new leader.
     distrusted: Option<(MemberId, Term)>,
@@ -61,7 +61,7 @@ enum Finding {
     OwnLoss(WentBack),
 }
 
-/// Why a guard has dropped a message.
+/// Why a safeguard has dropped a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum Warning {
     #[error("{}. {}", crate::kv::OTHER_BOOTSTRAP, Problem::OtherBootstrap.advice())]
@@ -79,10 +79,10 @@ enum Warning {
 }
 
 impl Replica {
-    /// Gives a message to Raft, if it passes the guards.
+    /// Gives a message to Raft, if it passes the safeguards.
     pub(super) fn handle_message(&mut self, mut message: Message) -> Result<(), Fatal> {
-        planted::before_guards(self, &message);
-        if !self.passes_guards(&mut message) {
+        planted::before_safeguards(self, &message);
+        if !self.passes_safeguards(&mut message) {
             return Ok(());
         }
         planted::at(self, planted::Point::BeforeMessage(&mut message));
@@ -98,7 +98,9 @@ impl Replica {
                 planted::after_message(self);
                 self.end_healing_if_released();
             }
-            Err(lost @ MessageError::LostEntries { .. }) if planted::switches_guards_off(self) => {
+            Err(lost @ MessageError::LostEntries { .. })
+                if planted::switches_safeguards_off(self) =>
+            {
                 return Err(Fatal::LostEntries(lost));
             }
             Err(MessageError::LostEntries { acknowledged, .. }) => {
@@ -116,10 +118,10 @@ impl Replica {
         let mark = self.shared.bootstrap_mark().encode().cast_signed();
         let log = self.driver.log();
         let term = self.driver.state().term;
-        if self.driver.is_leader() && self.guards.own_term.0 != term {
-            self.guards.own_term = (term, first_index_of(log, term).unwrap_or(Index(0)));
+        if self.driver.is_leader() && self.safeguards.own_term.0 != term {
+            self.safeguards.own_term = (term, first_index_of(log, term).unwrap_or(Index(0)));
         }
-        let (own_term, first_index) = self.guards.own_term;
+        let (own_term, first_index) = self.safeguards.own_term;
         for (_, packet) in &mut self.outgoing {
             let Packet::Raft(message) = packet else { continue };
             message.priority = mark;
@@ -134,7 +136,7 @@ impl Replica {
                 message.log_term = log.term_at(Index(message.commit)).map_or(0, |term| term.0);
                 // A release uses the first field for the id of the healing.
                 if let (0, Some((member, entry))) =
-                    (message.request_snapshot, self.guards.announced)
+                    (message.request_snapshot, self.safeguards.announced)
                     && entry.term == own_term
                 {
                     message.request_snapshot = member.0;
@@ -162,20 +164,20 @@ impl Replica {
             let entry = Position { term, index };
             self.shared.acknowledged.record(voter.into(), entry);
             if number == turn % voters.len() as u64 {
-                self.guards.announced = Some((voter.into(), entry));
+                self.safeguards.announced = Some((voter.into(), entry));
             }
         }
     }
 
     /// Returns whether raft-rs may get this message. Begins to heal if the message proves that this
     /// member has gone back in time.
-    fn passes_guards(&mut self, message: &mut Message) -> bool {
+    fn passes_safeguards(&mut self, message: &mut Message) -> bool {
         let mark = BootstrapMark::decode(std::mem::take(&mut message.priority).cast_unsigned());
-        if planted::switches_guards_off(self) {
+        if planted::switches_safeguards_off(self) {
             return true;
         }
         let from = MemberId(message.from);
-        if self.guards.distrusted == Some((from, Term(message.term)))
+        if self.safeguards.distrusted == Some((from, Term(message.term)))
             || is_part_of_an_election(message)
                 && (self.waits_for_first_members() || self.waits_for_greetings())
         {
@@ -200,7 +202,7 @@ impl Replica {
         match finding {
             None => true,
             Some(Finding::Stranger(why)) => {
-                if self.guards.last_warning.replace((from, why)) != Some((from, why)) {
+                if self.safeguards.last_warning.replace((from, why)) != Some((from, why)) {
                     warning!(IgnoredPeer, peer = %from, %why);
                 }
                 false
@@ -316,13 +318,13 @@ impl Replica {
 
     /// The newest leader and the reason, if this member ignores it.
     pub(super) fn ignored_leader(&self) -> Option<(MemberId, impl std::fmt::Display)> {
-        let (leader, term) = self.guards.distrusted?;
+        let (leader, term) = self.safeguards.distrusted?;
         (term >= self.driver.state().term).then_some((leader, Warning::OtherEntries))
     }
 
     /// Ignores the sender of this message for the rest of its term.
     fn distrust(&mut self, message: &Message) -> Finding {
-        self.guards.distrusted = Some((MemberId(message.from), Term(message.term)));
+        self.safeguards.distrusted = Some((MemberId(message.from), Term(message.term)));
         Finding::Stranger(Warning::OtherEntries)
     }
 

@@ -69,7 +69,7 @@ fn is_json(headers: &HeaderMap) -> bool {
 }
 
 /// Refuses a request or passes it on; adds the security headers to every answer.
-pub(super) async fn guard(
+pub(super) async fn check_access(
     State(access): State<Arc<Access>>,
     request: Request,
     next: Next,
