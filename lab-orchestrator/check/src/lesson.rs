@@ -163,9 +163,9 @@ impl LessonObserver {
         if self.is_drill || (moments.is_empty() && predict.iter().all(|it| it.measure.is_some())) {
             return Vec::new();
         }
-        let result = |check, guards: &str, is_valid, because| {
+        let result = |check, rule: &str, is_valid, because| {
             let judgement = if is_valid { Judgement::Valid } else { Judgement::Unknown };
-            CheckResult { check, guards: guards.to_owned(), judgement, because, evidence: vec![] }
+            CheckResult { check, rule: rule.to_owned(), judgement, because, evidence: vec![] }
         };
         let skipped = Guess { prediction: Prediction::Skipped, confidence_percent: 0 };
         let questions = predict.iter().enumerate().map(|(index, predict)| {
@@ -177,8 +177,8 @@ impl LessonObserver {
         let moments = (1..).zip(moments).zip(&self.moments).map(|((number, at), (_, found))| {
             let missing = || format!("`{}` did not hold in this run", at.when);
             let because = found.as_ref().map_or_else(missing, |found| found.text.clone());
-            let guards = "the run has this moment of the lesson";
-            result(format!("moment {number}"), guards, found.is_some() || at.rare, because)
+            let rule = "the run has this moment of the lesson";
+            result(format!("moment {number}"), rule, found.is_some() || at.rare, because)
         });
         questions.chain(moments).collect()
     }

@@ -316,7 +316,7 @@ impl Finding {
     /// Adds the name of the check, and the rule that it verifies.
     fn into_result(self, check: &str, rule: &str) -> CheckResult {
         let Self { judgement, because, evidence } = self;
-        CheckResult { check: check.into(), guards: rule.into(), judgement, because, evidence }
+        CheckResult { check: check.into(), rule: rule.into(), judgement, because, evidence }
     }
 }
 

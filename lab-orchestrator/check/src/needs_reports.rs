@@ -76,7 +76,7 @@ impl Check for NeedsReports {
             because: missing_report,
             evidence: Vec::new(),
             check: result.check,
-            guards: result.guards,
+            rule: result.rule,
         }
     }
 }

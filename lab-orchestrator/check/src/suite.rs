@@ -154,7 +154,7 @@ mod tests {
         let scenario = "title = 't'\nabout = 'a'\n[[step]]\nsay = 's'".parse().expect("a scenario");
         let result = |judgement, evidence: &[u64]| CheckResult {
             check: "name".to_owned(),
-            guards: String::new(),
+            rule: String::new(),
             judgement,
             because: String::new(),
             evidence: evidence.to_vec(),
@@ -176,7 +176,7 @@ mod tests {
         };
         let result = |check: &str, judgement| CheckResult {
             check: check.to_owned(),
-            guards: String::new(),
+            rule: String::new(),
             judgement,
             because: "there was one".to_owned(),
             evidence: Vec::new(),

@@ -78,7 +78,8 @@ pub struct Goal {
     /// The check, such as `members_equal`.
     pub check: String,
     /// The rule that it checks, in one sentence.
-    pub guards: String,
+    #[serde(rename = "guards")] // Its name in JSON and in stored files.
+    pub rule: String,
     /// The current result. Unknown means *not yet*.
     pub judgement: Judgement,
     /// The reason.

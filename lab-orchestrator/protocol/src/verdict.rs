@@ -32,7 +32,8 @@ pub struct CheckResult {
     /// Name of the check, such as `election_safety`.
     pub check: String,
     /// The rule that the check verifies, in one sentence.
-    pub guards: String,
+    #[serde(rename = "guards")] // Its name in JSON and in stored files.
+    pub rule: String,
     /// The judgement.
     pub judgement: Judgement,
     /// The reason in one sentence, with operations and times.

@@ -98,8 +98,8 @@ fn events() -> Vec<Event> {
     let texts = [LessonDetail::InFact("f".into()), LessonDetail::OnEtcd("e".into())];
     let details = parts.map(LessonDetail::Shows).into_iter().chain(texts).collect();
     events.push(Event::Lesson(LessonEvent::Details(details)));
-    let [check, guards, because] = ["c", "g", "b"].map(String::from);
-    let task = LessonDetail::Task(Goal { check, guards, judgement: Judgement::Valid, because });
+    let [check, rule, because] = ["c", "g", "b"].map(String::from);
+    let task = LessonDetail::Task(Goal { check, rule, judgement: Judgement::Valid, because });
     events.push(Event::Lesson(LessonEvent::Details(vec![task, LessonDetail::Hint("h".into())])));
     use PicturePart::*;
     let parts = [Timeline, Logs, Revisions, Lease, Watch, Quota, Backups, Zones, Disks, Traffic];
@@ -316,7 +316,7 @@ fn events_after_0_1() -> Vec<Event> {
         Event::Drill(DrillEvent::Hinted { number: 1, text: "h".into() }),
         Event::Drill(DrillEvent::Goals(vec![Goal {
             check: "c".into(),
-            guards: "g".into(),
+            rule: "g".into(),
             judgement: Judgement::Unknown,
             because: "b".into(),
         }])),

@@ -7,12 +7,12 @@ use crate::game::{Game, Rule};
 
 /// Plays the solution of a puzzle, with its rule off and on. `say` gets each move and its effects.
 pub fn perform(name: &str, scenario: &Scenario, say: &mut dyn FnMut(&str)) -> Verdict {
-    let result = |check: &str, guards: &str, found: Result<String, String>| {
+    let result = |check: &str, rule: &str, found: Result<String, String>| {
         let judgement = if found.is_ok() { Judgement::Valid } else { Judgement::Invalid };
         let (Ok(because) | Err(because)) = found;
         CheckResult {
             check: check.into(),
-            guards: guards.into(),
+            rule: rule.into(),
             judgement,
             because,
             evidence: Vec::new(),

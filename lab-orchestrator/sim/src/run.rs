@@ -124,7 +124,7 @@ fn own_violation_result(why: &str, events: usize) -> CheckResult {
     let rule = rule(why);
     CheckResult {
         check: rule.to_owned(),
-        guards: "All members keep running, converge and apply the same entries.".into(),
+        rule: "All members keep running, converge and apply the same entries.".into(),
         judgement: Judgement::Invalid,
         because: why[rule.len()..].trim_start_matches([':', ' ']).to_owned(),
         evidence: vec![events as u64],

@@ -208,7 +208,7 @@ mod tests {
     fn the_table_shows_judgement_name_and_reason() {
         let check = |name: &str, judgement, because: &str| CheckResult {
             check: name.into(),
-            guards: String::new(),
+            rule: String::new(),
             judgement,
             because: because.into(),
             evidence: vec![],

@@ -147,7 +147,7 @@ fn push_checks(html: &mut String, verdict: &Verdict) {
                 "<tr><td class=\"{word}\">{sign} {word}</td><td>{}<br><small>{}</small></td>\
                  <td>{}</td></tr>\n",
                 escape(&check.check),
-                escape(&check.guards),
+                escape(&check.rule),
                 escape(&check.because)
             ),
         );
@@ -226,7 +226,7 @@ mod tests {
         };
         let check = CheckResult {
             check: "linearizable".into(),
-            guards: "g".into(),
+            rule: "g".into(),
             judgement: Judgement::Invalid,
             because: "operation 17 <lost>".into(),
             evidence: vec![],

@@ -86,7 +86,7 @@ impl DrillSummary {
                     // A reason can contain the state that the fog hides.
                     let is_shown = goal.judgement == Judgement::Invalid && !fogged;
                     GoalSummary {
-                        what: goal.guards.clone(),
+                        what: goal.rule.clone(),
                         status: status(goal.judgement, "not known yet"),
                         because: if is_shown { goal.because.clone() } else { String::new() },
                     }
@@ -148,14 +148,14 @@ impl DrillEnd {
 impl GoalSummary {
     /// Returns a goal after the end of the drill.
     fn judged(result: &CheckResult, goals: &[Goal]) -> Self {
-        let CheckResult { check, guards, judgement, because, evidence: _ } = result;
+        let CheckResult { check, rule, judgement, because, evidence: _ } = result;
         // A failed wait names its condition in the words of scenario files, and then the members.
         let members = because.split_once("`; then ").map(|(_, members)| members);
         let because = match judgement {
             Judgement::Valid => "",
             Judgement::Invalid | Judgement::Unknown => members.unwrap_or(because),
         };
-        let (what, status) = (goal_words(check, guards, goals), status(*judgement, "unknown"));
+        let (what, status) = (goal_words(check, rule, goals), status(*judgement, "unknown"));
         Self { what, status, because: because.to_owned() }
     }
 }
@@ -168,11 +168,11 @@ fn is_listed(goal: &Goal, all: &[Goal]) -> bool {
 }
 
 /// Returns the words for a check as the player has read them, or those for a step that has failed.
-fn goal_words(check: &str, guards: &str, goals: &[Goal]) -> String {
+fn goal_words(check: &str, rule: &str, goals: &[Goal]) -> String {
     match goals.iter().find(|goal| goal.check == check) {
-        Some(goal) => &goal.guards,
+        Some(goal) => &goal.rule,
         // The condition of a step follows its text.
-        None => guards.rsplit_once(": ").map_or(guards, |(text, _)| text),
+        None => rule.rsplit_once(": ").map_or(rule, |(text, _)| text),
     }
     .to_owned()
 }
@@ -228,7 +228,7 @@ mod tests {
     }
 
     fn goal(check: &str, words: &str, judgement: Judgement) -> Goal {
-        Goal { check: check.into(), guards: words.into(), judgement, because: String::new() }
+        Goal { check: check.into(), rule: words.into(), judgement, because: String::new() }
     }
 
     #[test]
@@ -292,9 +292,9 @@ mod tests {
         apply(&mut state, 900_000_002, Event::Drill(DrillEvent::Judging { text: "Tests.".into() }));
         let judged = DrillSummary::of(&state).expect("played");
         assert_eq!((judged.open, judged.judging.as_deref()), (false, Some("Tests.")));
-        let result = |check: &str, guards: &str, judgement, because: &str| CheckResult {
+        let result = |check: &str, rule: &str, judgement, because: &str| CheckResult {
             check: check.into(),
-            guards: guards.into(),
+            rule: rule.into(),
             judgement,
             because: because.into(),
             evidence: Vec::new(),

@@ -25,7 +25,7 @@ pub fn render_card(scenario: &ScenarioSummary) -> Html {
         };
         html! {
             <div class="row" title={check.because.clone()}>
-                <dt>{check.guards.clone()}</dt><dd {class}>{word}</dd>
+                <dt>{check.rule.clone()}</dt><dd {class}>{word}</dd>
             </div>
         }
     });

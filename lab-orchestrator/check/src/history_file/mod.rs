@@ -116,8 +116,8 @@ fn check(entries: &[Entry<'_>]) -> Result<CheckResult, InputError> {
         ),
     };
     let Finding { judgement, because, evidence } = finding;
-    let (check, guards) = (check.into(), rule.into());
-    Ok(CheckResult { check, guards, judgement, because, evidence })
+    let (check, rule) = (check.into(), rule.into());
+    Ok(CheckResult { check, rule, judgement, because, evidence })
 }
 
 /// The result of a check, without the check's name. The evidence is line numbers.

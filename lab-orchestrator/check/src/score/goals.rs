@@ -38,13 +38,13 @@ const MAX_REASONS: usize = 3;
 
 /// Returns the goal that a check or a step of a drill stands for, in words for the player.
 pub fn goal_words(result: &CheckResult) -> &str {
-    let CheckResult { check, guards, .. } = result;
+    let CheckResult { check, rule, .. } = result;
     match GOALS.iter().find(|(name, _)| name == check) {
         Some((_, words)) => words,
-        None => match guards.rsplit_once(": ") {
+        None => match rule.rsplit_once(": ") {
             // The condition of a step follows its text.
             Some((text, condition)) if condition.parse::<Condition>().is_ok() => text,
-            Some(_) | None => guards,
+            Some(_) | None => rule,
         },
     }
 }

@@ -152,11 +152,11 @@ impl Runner<'_> {
                     _ => self.session.catch_up()?,
                 }
                 let done = self.perform_step(number, repetition, step).await;
-                let guards = step
+                let rule = step
                     .wait_until
                     .as_ref()
                     .map_or_else(|| text.clone(), |condition| format!("{text}: {condition}"));
-                self.record_failure(name, &guards, done)?;
+                self.record_failure(name, &rule, done)?;
             }
             self.say(&format!("     {:.1} s", (self.session.now() - began).as_secs_f64()));
         }

@@ -80,8 +80,8 @@ impl Runner<'_> {
     pub async fn offer_task(&mut self) -> Result<(), LabFailure> {
         let Some(task) = self.lesson.take().and_then(|learn| learn.task) else { return Ok(()) };
         let goal = |judgement, because: &str| {
-            let (check, guards) = (task.goal.to_string(), task.say.clone());
-            LessonDetail::Task(Goal { check, guards, judgement, because: because.into() })
+            let (check, rule) = (task.goal.to_string(), task.say.clone());
+            LessonDetail::Task(Goal { check, rule, judgement, because: because.into() })
         };
         self.session.catch_up()?;
         // The run is judged, and the person's faults are no part of it.

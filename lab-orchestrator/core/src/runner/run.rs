@@ -266,7 +266,7 @@ impl<'a> Runner<'a> {
         let result = self.failed_test.take().unwrap_or_else(|| {
             CheckResult {
                 check: PREPARATION.to_owned(),
-                guards: "the lab prepares the drill".to_owned(),
+                rule: "the lab prepares the drill".to_owned(),
                 judgement: Judgement::Unknown,
                 because: format!(
                     "the drill did not begin, so no solution and no script has run; try again, on a less busy machine: {why}"
@@ -366,15 +366,15 @@ impl<'a> Runner<'a> {
     /// Returns the current results of the checks, which a person sees as goals in a drill.
     fn goals(&self, scenario: &Scenario) -> Vec<Goal> {
         let goal = |result: CheckResult| {
-            let guards = goal_words(&result).to_owned();
+            let rule = goal_words(&result).to_owned();
             let CheckResult { check, judgement, because, .. } = result;
-            Goal { check, guards, judgement, because }
+            Goal { check, rule, judgement, because }
         };
         // The verdict has this goal only if it is missed.
         let agrees = self.session.holds(&Condition::AllAgree);
         let the_end = CheckResult {
             check: THE_END.to_owned(),
-            guards: "as it was left, the cluster converges".to_owned(),
+            rule: "as it was left, the cluster converges".to_owned(),
             judgement: if agrees { Judgement::Valid } else { Judgement::Unknown },
             because: String::new(),
             evidence: Vec::new(),
@@ -429,11 +429,11 @@ impl<'a> Runner<'a> {
         };
         let the_end = Event::Step { number: number.saturating_add(1), text: THE_END.to_owned() };
         self.session.lab.append(the_end).await?;
-        let (converge, guards) = match end {
+        let (converge, rule) = match end {
             End::Healed => (CONVERGE_TIMEOUT, "everything healed, the cluster converges"),
             End::AsLeft => (DRILL_CONVERGE_TIMEOUT, "as it was left, the cluster converges"),
         };
-        self.say(&format!("     {guards}, and is read back"));
+        self.say(&format!("     {rule}, and is read back"));
         let delay = Duration::from_millis(self.session.observed.longest_delay_millis.into());
         let within = converge + delay + self.session.unit_lengths().election_timeout * 10;
         let within = match end {
@@ -457,7 +457,7 @@ impl<'a> Runner<'a> {
         }
         .await;
         let converged = result.is_ok();
-        if let Err(ActionError::Lab(error)) = self.record_failure("the end", guards, result) {
+        if let Err(ActionError::Lab(error)) = self.record_failure("the end", rule, result) {
             return Err(error);
         }
         // Stop the writers before reading back, or their newest writes look lost.
@@ -500,7 +500,7 @@ impl<'a> Runner<'a> {
     pub(crate) fn record_failure(
         &mut self,
         check: &str,
-        guards: &str,
+        rule: &str,
         result: Result<(), ActionError>,
     ) -> Result<(), ActionError> {
         let (judgement, because) = match &result {
@@ -515,8 +515,8 @@ impl<'a> Runner<'a> {
         };
         self.say(&format!("     {because}"));
         let evidence = vec![self.session.known_state().seq];
-        let (check, guards) = (check.to_owned(), guards.to_owned());
-        self.step_results.push(CheckResult { check, guards, judgement, because, evidence });
+        let (check, rule) = (check.to_owned(), rule.to_owned());
+        self.step_results.push(CheckResult { check, rule, judgement, because, evidence });
         result
     }
 

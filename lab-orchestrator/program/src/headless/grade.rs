@@ -149,7 +149,7 @@ fn grade(rubric: &Rubric, report: &Report) -> (u32, String) {
 }
 
 fn check_test(run: &str, check: &CheckResult) -> Test {
-    let CheckResult { check, guards, judgement, because, evidence: _ } = check;
+    let CheckResult { check, rule, judgement, because, evidence: _ } = check;
     let word = match judgement {
         Judgement::Valid => "Holds",
         Judgement::Invalid => "Violated",
@@ -158,7 +158,7 @@ fn check_test(run: &str, check: &CheckResult) -> Test {
     Test {
         name: format!("{run}: {check}"),
         status: status(*judgement == Judgement::Valid),
-        output: format!("Rule: {guards}\n{word}: {because}"),
+        output: format!("Rule: {rule}\n{word}: {because}"),
         score: None,
         max_score: None,
     }

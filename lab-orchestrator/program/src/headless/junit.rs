@@ -211,7 +211,7 @@ fn add_cases(suite: &mut TestSuite, verdict: &Verdict, outcome: Outcome, class: 
         let (check, because) =
             (names.unique("the expected end"), format!("the run is {}, {how}", verdict.judgement));
         let expected = CheckResult {
-            guards: check.clone(),
+            rule: check.clone(),
             check: check.clone(),
             judgement,
             because,
@@ -234,7 +234,7 @@ fn judged_case(check: &CheckResult, name: String, class: &str, outcome: Outcome)
     }
     let mut case = TestCase::new(name, status);
     case.set_classname(class);
-    case.set_system_out(format!("{}: {}", check.guards, check.because));
+    case.set_system_out(format!("{}: {}", check.rule, check.because));
     case
 }
 
@@ -254,7 +254,7 @@ mod tests {
     fn report(seed: u64, checks: &[(&str, Judgement)]) -> Report {
         let check = |(name, judgement): &(&str, Judgement)| CheckResult {
             check: (*name).into(),
-            guards: "g".into(),
+            rule: "g".into(),
             judgement: *judgement,
             because: "operation 17 is <gone>".into(),
             evidence: vec![],

@@ -439,7 +439,7 @@ pub(super) fn report_without_run(
 ) -> Report {
     let result = CheckResult {
         check: "the engine".to_owned(),
-        guards: "the members can be as the scenario wants them".to_owned(),
+        rule: "the members can be as the scenario wants them".to_owned(),
         judgement: Judgement::Unknown,
         because: why,
         evidence: Vec::new(),

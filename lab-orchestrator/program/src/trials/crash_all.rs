@@ -163,7 +163,7 @@ fn not_recovered(verdict: Verdict, round: u32, because: String) -> Verdict {
         0,
         lab_protocol::CheckResult {
             check: format!("round {round}"),
-            guards: "the cluster recovers by itself after a crash of all members".into(),
+            rule: "the cluster recovers by itself after a crash of all members".into(),
             judgement: Judgement::Invalid,
             because,
             evidence: vec![],

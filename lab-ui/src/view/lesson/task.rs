@@ -43,7 +43,7 @@ pub(super) fn render(props: &LessonProps) -> Html {
     html! {
         <div class={classes!("verdict", if is_open { "unknown" } else { "holds" })} id="task"
             data-solved={(!is_open).to_string()}>
-            <p><b>{explained(&task.guards)}</b></p>
+            <p><b>{explained(&task.rule)}</b></p>
             <p role="status">{task.because.clone()}</p>
             if is_open && props.name.is_some() {
                 <p class="sub">{instruction(props)}</p>

@@ -378,7 +378,7 @@ impl Script for Player {
 
 fn result(name: &str, rule: &str, judgement: Judgement, because: String) -> CheckResult {
     let evidence = Vec::new();
-    CheckResult { check: name.to_owned(), guards: rule.to_owned(), judgement, because, evidence }
+    CheckResult { check: name.to_owned(), rule: rule.to_owned(), judgement, because, evidence }
 }
 
 /// Returns the exit code as a shell does: 128 plus the number of a signal.

@@ -236,7 +236,7 @@ impl Record {
     pub(in crate::headless) fn as_verdict(&self, name: &str) -> Verdict {
         let result = |check: &LabelledCheck| CheckResult {
             check: check.name.clone(),
-            guards: check.rule.clone(),
+            rule: check.rule.clone(),
             judgement: check.judgement,
             because: check.because.clone(),
             evidence: Vec::new(),

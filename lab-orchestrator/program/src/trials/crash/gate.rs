@@ -229,8 +229,8 @@ fn conclude(outcome: Outcome, because: String) -> Judged {
         Outcome::Invalid => Judgement::Invalid,
         Outcome::Unknown | Outcome::LabFailed => Judgement::Unknown,
     };
-    let (check, guards) = ("crashes".into(), "no crash loses an acknowledged write".into());
-    let result = CheckResult { check, guards, judgement, because, evidence: Vec::new() };
+    let (check, rule) = ("crashes".into(), "no crash loses an acknowledged write".into());
+    let result = CheckResult { check, rule, judgement, because, evidence: Vec::new() };
     Judged { outcome, verdict: Verdict::of("crash", vec![result]) }
 }
 

@@ -127,8 +127,8 @@ impl Rule {
         } else {
             (Judgement::Valid, format!("{cases} {unit}{notes}"))
         };
-        let (check, guards) = ((*check).to_owned(), (*guarantee).to_owned());
-        CheckResult { check, guards, judgement, because, evidence: Vec::new() }
+        let (check, rule) = ((*check).to_owned(), (*guarantee).to_owned());
+        CheckResult { check, rule, judgement, because, evidence: Vec::new() }
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) fn verdict(windows: &[Window], measured: Vec<CheckResult>) -> Verdict
     if windows.is_empty() {
         checks.push(CheckResult {
             check: "windows".into(),
-            guards: "a soak has at least one window".into(),
+            rule: "a soak has at least one window".into(),
             judgement: Judgement::Unknown,
             because: "no window was judged: it ended too early".into(),
             evidence: vec![],
@@ -74,7 +74,7 @@ mod tests {
         let window = |number, judgement, because: &str| {
             let check = CheckResult {
                 check: "c".into(),
-                guards: "g".into(),
+                rule: "g".into(),
                 judgement,
                 because: because.into(),
                 evidence: vec![],

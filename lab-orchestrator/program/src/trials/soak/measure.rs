@@ -169,7 +169,7 @@ fn check(kind: Resource, growths: &[Growth]) -> CheckResult {
     };
     CheckResult {
         check: format!("{}_bounded", kind.word().replace(' ', "_")),
-        guards: format!("{} does not grow with the length of a run", kind.word()),
+        rule: format!("{} does not grow with the length of a run", kind.word()),
         judgement,
         because,
         evidence: vec![],

@@ -261,7 +261,7 @@ impl Story {
                 self.add_line(at_micros, Tone::Asked, capitalize(&text));
                 for result in verdict.checks.iter().filter(|check| check.is_violated()) {
                     let why = capitalize(&result.because);
-                    let text = format!("This did not hold: {}. {why}", result.guards);
+                    let text = format!("This did not hold: {}. {why}", result.rule);
                     self.add_line(at_micros, Tone::Fault, text);
                 }
             }

@@ -23,11 +23,11 @@ pub(super) type History = BTreeMap<i64, Revision>;
 /// Merges the auditors' events into the history. The rule checks that the auditors received the
 /// same events and that no revision is missing.
 pub(super) fn history(observations: &Observations) -> (History, Rule) {
-    let guards = match observations.others {
+    let guarantee = match observations.others {
         None => "auditors of all keys receive every revision, with the same changes",
         Some(_) => "auditors of the proof's keys receive the same changes",
     };
-    let mut rule = Rule::new("history_is_whole", guards, "revisions", 1);
+    let mut rule = Rule::new("history_is_whole", guarantee, "revisions", 1);
     let mut history = History::new();
     for informer_run in observations.informer_runs.iter().filter(|informer_run| informer_run.audits)
     {

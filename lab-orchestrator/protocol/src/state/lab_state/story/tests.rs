@@ -322,7 +322,7 @@ fn the_story_names_a_simulation_and_the_failed_check() {
     lab.event(Event::Process { member: MemberNo(1), process: Process::Up { pid: 0 } });
     let check = |check: &str, judgement| CheckResult {
         check: "name".into(),
-        guards: check.into(),
+        rule: check.into(),
         judgement,
         because: "5 is missing".into(),
         evidence: vec![],
