@@ -78,6 +78,9 @@ pub(crate) struct Backup {
     /// Accept a cluster that is empty, has another id, or lacks writes of the last backup
     #[arg(long, help_heading = "Changing the record of a place")]
     pub(crate) accept_new_cluster: bool,
+    /// Count the state of a learner as a backup if --endpoints names no voter; it can be of any age
+    #[arg(long)]
+    pub(crate) allow_learner: bool,
     /// Make one backup and exit
     #[arg(long)]
     pub(crate) once: bool,

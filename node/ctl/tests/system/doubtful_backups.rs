@@ -110,8 +110,9 @@ fn a_doubtful_file_stays_if_a_compaction_hides_its_last_writes() {
     assert_eq!(members.files("doubtful").len(), 1);
 }
 
+/// Regression: a learner that was cut off gave good backups without any of the newer writes.
 #[test]
-fn a_learner_alone_gives_a_backup_with_a_warning() {
+fn a_learner_alone_gives_a_backup_only_on_request() {
     let both = ClusterSpec::of(2);
     let mut members = Members::new(both.first(1));
     let _voter = members.start(0, "voter", "token");
@@ -121,13 +122,12 @@ fn a_learner_alone_gives_a_backup_with_a_warning() {
     let _learner = members.start(1, "learner", "token");
     members.endpoints = both.client_url(1).to_owned();
     wait_for("the key", || members.ctl("get key --consistency=s").stdout == b"key\nvalue\n");
-    let output = members.backup("--command-timeout 60s");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && errors.contains("a learner cannot confirm"), "{errors}");
+    members.assert_backup_fails("--command-timeout 60s", "a learner cannot confirm");
+    members.assert_backup_succeeds("--allow-learner");
 
     // With a voter that does not answer, the learner is no replacement.
     members.endpoints += &format!(",{}", ClusterSpec::of(1).client_url(0));
-    members.assert_backup_fails("", "a learner cannot confirm");
+    members.assert_backup_fails("--allow-learner", "a learner cannot confirm");
 }
 
 #[test]

@@ -115,7 +115,7 @@ impl fmt::Display for Doubt {
             ),
             Self::Learner => f.write_str(
                 "a learner cannot confirm that it has all acknowledged writes. Name a voting \
-                 member in --endpoints",
+                 member in --endpoints, or name only learners and give --allow-learner",
             ),
             Self::MembersDiffer => f.write_str(
                 "the members have different revisions after the same writes. Even a majority \

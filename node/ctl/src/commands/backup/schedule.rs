@@ -286,7 +286,7 @@ impl Schedule<'_> {
     ) -> Result<(Position, Option<BackupName>), SaveError> {
         // Read first, because the recorder goes on adding revisions.
         let last = self.directory.last_backup(at).map_err(TestError::Inconclusive)?;
-        let confirmed = self.stop.run_until_signal(source.confirm()).await;
+        let confirmed = self.stop.run_until_signal(source.confirm(self.args.allow_learner)).await;
         let position = confirmed?.map_err(SaveError::Doubt)?;
         let (doubt, last) = (position.check(last).err(), last.map(|last| last.name));
         let continued = last.filter(|_| doubt.as_ref().and_then(Doubt::end_of_history).is_none());

@@ -10,7 +10,7 @@ use super::agreement::{HASH_TIMEOUT, find_minority};
 use super::doubt::{Doubt, Position};
 use super::retry::Backoff;
 use crate::client::{Client, Timeout};
-use crate::failure::{EndpointError, print_error};
+use crate::failure::EndpointError;
 
 /// Most comparisons of the members' keys for one attempt.
 const MAX_COMPARISONS: usize = 5;
@@ -23,7 +23,7 @@ pub(super) struct Source {
     pub(super) revision: i64,
     cluster: u64,
     is_learner: bool,
-    /// Whether the user has named only learners, and so has chosen backups without a confirmation.
+    /// Whether the user has named only learners.
     has_no_voter: bool,
     /// The way in which the members differ.
     dispute: Option<Doubt>,
@@ -183,10 +183,10 @@ impl Source {
     }
 
     /// Makes a linearizable read. Afterwards the member has every write that was acknowledged
-    /// before this call. A learner refuses such a read.
-    pub(super) async fn confirm(&self) -> Result<Position, Doubt> {
-        if self.has_no_voter {
-            print_error(&format!("warning: {}", Doubt::Learner));
+    /// before this call. A learner refuses such a read; with `allow_learner` it passes without one,
+    /// unless the user has named a voter too.
+    pub(super) async fn confirm(&self, allow_learner: bool) -> Result<Position, Doubt> {
+        if allow_learner && self.has_no_voter {
             return Ok(Position { cluster: self.cluster, revision: self.revision });
         }
         if self.is_learner {
