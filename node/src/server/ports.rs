@@ -69,15 +69,16 @@ impl Ports {
             let urls: Vec<&Url> = urls.iter().copied().flatten().collect();
             // The same place as in etcd.
             let directory = config.data_dir.join("fixtures").join(name);
-            TlsContext::new(security, &config.tls.protocol, &directory, &urls).map(Arc::new)
+            TlsContext::new(security, &config.tls.protocol, &directory, &urls)
         };
         let client_urls = [
             &config.listen_client_urls,
             &config.listen_client_http_urls,
             &config.advertise_client_urls,
         ];
-        let client_tls = context(&config.tls.clients, "client", &client_urls)?;
+        let client_tls = Arc::new(context(&config.tls.clients, "client", &client_urls)?);
         let peer_tls = context(&config.tls.peers, "peer", &[&config.listen_peer_urls])?;
+        let peer_tls = Arc::new(peer_tls.refusing_clients_of(&client_tls));
         let slots = ConnectionSlots::of_this_process();
         let for_clients =
             |bound| listen(with_acceptors(bound, Callers::Clients, &client_tls), &slots.clients);

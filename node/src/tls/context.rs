@@ -58,6 +58,8 @@ pub struct TlsContext {
     authorities: Option<Reloaded<Authorities>>,
     /// Read at their first use, if there is no CA file.
     system_authorities: OnceLock<Arc<Authorities>>,
+    /// The context of the client port, if this port refuses its clients.
+    clients: Option<Arc<Self>>,
     crl: Option<Reloaded<RevokedSerials>>,
     /// The newest contents of the CRL, for the open connections.
     revoked: watch::Sender<Arc<RevokedSerials>>,
@@ -105,9 +107,23 @@ impl TlsContext {
             caller: security.caller_pair.clone().map(pair).transpose()?,
             authorities: security.trusted_ca_file.clone().map(authorities).transpose()?,
             system_authorities: OnceLock::new(),
+            clients: None,
             crl: security.crl_file.clone().filter(|_| is_used).map(crl).transpose()?,
             revoked: watch::Sender::default(),
         })
+    }
+
+    /// Makes the peer port refuse a certificate that is from a CA of `clients`, and that no server
+    /// could use. No role applies on this port, and one CA often signs for members and for users.
+    ///
+    /// This has no effect if allowed names tell the members from the users, or if members call
+    /// with a second certificate, which looks like that of a user.
+    #[must_use]
+    pub fn refusing_clients_of(self, clients: &Arc<Self>) -> Self {
+        let PortSecurity { allowed_common_names, allowed_hosts, caller_pair, .. } = &*self.security;
+        let applies =
+            allowed_common_names.is_empty() && allowed_hosts.is_empty() && caller_pair.is_none();
+        Self { clients: applies.then(|| clients.clone()), ..self }
     }
 
     /// Returns the settings.
@@ -212,11 +228,13 @@ impl TlsContext {
         });
         let of_file = authorities.iter().filter(|_| self.authorities.is_some());
         let subjects = of_file.flat_map(|authorities| authorities.certificates());
+        let client_ca_file = self.clients.as_ref().and_then(|clients| clients.authorities.as_ref());
         Arc::new(Verifier {
             hints: subjects.map(|(subject, _)| subject.clone().into()).collect(),
             provider: self.provider.clone(),
             security: self.security.clone(),
             authorities,
+            client_authorities: client_ca_file.map(Reloaded::current),
             revoked: self.current_revoked(),
             cause: Mutex::default(),
         })

@@ -26,6 +26,8 @@ pub(super) struct Verifier {
     pub(super) security: Arc<PortSecurity>,
     /// The trusted CAs; `None` accepts every server, for `--peer-auto-tls`.
     pub(super) authorities: Option<Arc<Authorities>>,
+    /// The CAs of the client port, if the other side must not be one of its clients.
+    pub(super) client_authorities: Option<Arc<Authorities>>,
     /// Names of the CAs, from which a client chooses its certificate.
     pub(super) hints: Vec<DistinguishedName>,
     pub(super) revoked: Arc<RevokedSerials>,
@@ -74,6 +76,17 @@ impl Verifier {
         if !hosts.is_empty() && !hosts.iter().any(|host| facts.is_valid_for_host(host)) {
             let why = format!("is valid for none of the allowed hosts {}", hosts.join(", "));
             return refuse(CertificateError::ApplicationVerificationFailure, why);
+        }
+        if let Some(of_clients) = &self.client_authorities {
+            let has_host = !facts.dns_names.is_empty() || !facts.addresses.is_empty();
+            let can_serve =
+                has_host && authorities.verify(der, intermediates, Usage::Server, now).is_ok();
+            if !can_serve && of_clients.verify(der, intermediates, Usage::Client, now).is_ok() {
+                let why = "is that of a client: a member's certificate has a host name or an \
+                           address, and the usage serverAuth. If a member calls with it, give \
+                           --peer-cert-allowed-cn or --peer-cert-allowed-hostname";
+                return refuse(CertificateError::ApplicationVerificationFailure, why.to_owned());
+            }
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ use super::secured::{
     GUIDE, client, code_blocks, connect, count_keys, put, put_over, run, shell, wait_for_text,
 };
 
-/// The flag with which the book keeps users away from the peer ports.
+/// The flag with which the book names the certificates of members.
 const PEER_FLAG: &str = "--peer-cert-allowed-hostname localhost";
 
 /// The shell that has run the book's lines, with the members that it has started.
@@ -129,6 +129,13 @@ async fn a_list_of_common_names_protects_the_peer_port_too() {
     let causes =
         ["but the caller's address is 127.0.0.1", "'root' has none of the allowed common names"];
     try_all_certificates("--peer-cert-allowed-cn m1,m2,m3", causes).await;
+}
+
+/// With one CA and without allowed names, as kubeadm sets it up, a user was accepted as a peer.
+#[tokio::test]
+async fn the_peer_port_refuses_a_user_without_any_flag() {
+    let causes = ["but the caller's address is 127.0.0.1", "'root' is that of a client"];
+    try_all_certificates("", causes).await;
 }
 
 #[tokio::test]

@@ -164,11 +164,14 @@ impl TlsSettings {
             && peers.trusted_ca_file == clients.trusted_ca_file
             && !has_rule
         {
-            warnings.push(
-                "clients and peers have the same CA, so a client can act as a member with its \
-                 certificate: give --peer-cert-allowed-hostname or -cn, or use two CAs"
-                    .to_owned(),
-            );
+            let client = match peers.caller_pair {
+                Some(_) => "every client",
+                None => "a client whose certificate is also valid for a server",
+            };
+            warnings.push(format!(
+                "clients and peers have the same CA, so {client} can act as a member: give \
+                 --peer-cert-allowed-hostname or -cn, or use two CAs"
+            ));
         }
         let protocol = parse_protocol(flags, warnings)?;
         Ok(Self { clients, peers, protocol })
