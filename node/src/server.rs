@@ -31,6 +31,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::api::refuse_rebinding;
 use crate::control::{self, Controls};
 use crate::corruption::{self, KeyChecks, KeyHasher};
 use crate::disk::wal_dir::prepare_wal_dir;
@@ -138,7 +139,7 @@ impl Server {
         let (result_sender, replica_result) = oneshot::channel();
         let (threads, replica_runtime) = start_threads(member, &config, result_sender, controls)?;
         let api = Arc::new(ApiState::new(handle.clone(), flush, &config, secrets, stop.clone()));
-        let pages = crate::admin::pages(api.clone());
+        let pages = refuse_rebinding(crate::admin::pages(api.clone()), &config);
         let expiry = ExpiryReport::new(&MetricFactory(shared.metrics.registry()));
         let watching = TlsContext::watch_files([ports.client_tls, ports.peer_tls], expiry);
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
@@ -155,7 +156,7 @@ impl Server {
                 hasher: hasher.clone(),
                 callers: callers.clone(),
                 dialer: dialer.clone(),
-                pages: peer_pages::pages(shared.clone(), pages.clone()),
+                pages: refuse_rebinding(peer_pages::pages(shared.clone(), pages.clone()), &config),
                 read_runtime: replica_runtime.clone(),
                 metrics: shared.metrics.clone(),
                 tasks: tasks.clone(),

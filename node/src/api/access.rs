@@ -7,16 +7,26 @@
 //!
 //! Some websocket libraries send the member's own address as `Origin`. This is accepted, unless the
 //! address has a name that a website could have pointed at the member (DNS rebinding).
+//!
+//! After such a rebinding, a page reads `/metrics` or `/members` without an `Origin` header. Probes
+//! and Prometheus use host names too, so an unknown name is refused only for a browser.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use axum::Router;
+use axum::extract::State;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use http::{
-    HeaderMap, HeaderValue, Request,
+    HeaderMap, HeaderValue, Request, StatusCode,
     header::{
-        ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-        HOST, ORIGIN, VARY,
+        ACCEPT_LANGUAGE, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+        ACCESS_CONTROL_ALLOW_ORIGIN, HOST, ORIGIN, VARY,
     },
 };
+
+use node_service::config::Config;
 
 /// The entry of a list that admits everything.
 const ALL: &str = "*";
@@ -26,7 +36,7 @@ const ALL: &str = "*";
 pub(super) struct Access {
     /// Entries of `--cors`; empty for none.
     origins: Vec<String>,
-    /// Entries of `--host-whitelist`; empty for all.
+    /// Admitted host names, as of `--host-whitelist`; empty for all.
     hosts: Vec<String>,
 }
 
@@ -80,6 +90,19 @@ impl Access {
         ))
     }
 
+    /// Whether a request can come from a website that has pointed its own name at this member.
+    fn can_be_rebound<B>(&self, request: &Request<B>) -> bool {
+        let host = host_name(authority(request));
+        // The name of a website has a dot.
+        let can_name_website = host.contains('.') && host.parse::<IpAddr>().is_err();
+        let is_admitted = || {
+            has(&self.hosts, ALL)
+                || has(&self.hosts, host)
+                || !self.cors_headers(request.headers()).is_empty()
+        };
+        can_name_website && is_from_browser_without_tls(request.headers()) && !is_admitted()
+    }
+
     /// Returns the headers that let the page of a request read the response.
     pub(super) fn cors_headers(&self, request: &HeaderMap) -> HeaderMap {
         let is_listed =
@@ -97,6 +120,39 @@ impl Access {
             (VARY, text("Origin")),
         ])
     }
+}
+
+/// Makes `pages` refuse a browser that uses a host name which can belong to a website.
+pub fn refuse_rebinding(pages: Router, config: &Config) -> Router {
+    let own_urls = config.advertise_client_urls.iter().chain(&config.initial_advertise_peer_urls);
+    let mut known_hosts = config.host_whitelist.clone();
+    known_hosts.extend(own_urls.map(|url| url.host().to_owned()));
+    let access = Arc::new(Access::new(&config.cors, &known_hosts));
+    pages.layer(from_fn_with_state(access, answer_unless_rebound))
+}
+
+async fn answer_unless_rebound(
+    State(access): State<Arc<Access>>,
+    request: axum::extract::Request,
+    pages: Next,
+) -> Response {
+    if access.can_be_rebound(&request) {
+        let text = "this member does not answer a browser under this host name: use its IP \
+                    address or its advertised URL, or add the name to --host-whitelist\n";
+        return (StatusCode::MISDIRECTED_REQUEST, text).into_response();
+    }
+    pages.run(request).await
+}
+
+/// Whether a request can come from a browser without TLS.
+///
+/// A page can change `User-Agent`. But it can neither remove `Accept-Language` nor add
+/// `Sec-Fetch-Mode`, which a browser sends only with TLS or to a loopback address. The `fetch` of
+/// Node.js always sends both.
+///
+/// Source: the Fetch standard, and Fetch Metadata Request Headers §3.
+fn is_from_browser_without_tls(headers: &HeaderMap) -> bool {
+    headers.contains_key(ACCEPT_LANGUAGE) && !headers.contains_key("sec-fetch-mode")
 }
 
 fn has(list: &[String], wanted: &str) -> bool {

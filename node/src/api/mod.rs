@@ -37,6 +37,7 @@ mod timeout;
 mod unary;
 mod watch;
 
+pub use access::refuse_rebinding;
 pub use authority::ValidAuthorityStream;
 pub use call_metrics::CallMetrics;
 pub use connection_limits::ConnectionLimits;

@@ -247,7 +247,8 @@ pub(super) struct Flags {
     /// Origins of web pages that may use the JSON gateway, or * for all; default: none.
     #[arg(long, value_name = "ORIGIN,...", help_heading = "JSON gateway")]
     pub(super) cors: Option<String>,
-    /// Host names under which HTTP requests without TLS are accepted; default: all.
+    /// Host names under which HTTP requests without TLS are accepted; default: all, but from a
+    /// browser only the member's own.
     #[arg(long, value_name = "HOST,...", help_heading = "JSON gateway")]
     pub(super) host_whitelist: Option<String>,
 

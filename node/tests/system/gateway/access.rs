@@ -79,6 +79,37 @@ async fn the_host_whitelist_refuses_other_names() {
     }
 }
 
+/// A website that had pointed its name at a member could read its metrics and its member list.
+#[tokio::test]
+async fn a_browser_reads_pages_only_under_names_that_no_website_has() {
+    let ports = free_ports(3);
+    let [client, peer, metrics] = [0, 1, 2].map(|n| format!("127.0.0.1:{}", ports[n]));
+    let flags = [
+        &format!("--listen-metrics-urls=http://{metrics}"),
+        "--advertise-client-urls=http://etcd.example:2379",
+    ];
+    let _members = Member::cluster(Path::new(&raft_node()), &ports[..2], &flags).await;
+    let browser: &[(&str, &str)] = &[("accept-language", "en")];
+    let node_js: &[(&str, &str)] = &[("accept-language", "*"), ("sec-fetch-mode", "cors")];
+    let prometheus: &[(&str, &str)] = &[];
+    for (address, path) in [(&client, "/version"), (&metrics, "/metrics"), (&peer, "/members")] {
+        for (host, headers, status) in [
+            ("site.example:2379", browser, 421),
+            ("site.example:2379", node_js, 200),
+            ("site.example:2379", prometheus, 200),
+            ("etcd.example:2379", browser, 200),
+            ("etcd-1:2379", browser, 200),
+            ("10.77.0.1:2379", browser, 200),
+        ] {
+            let mut call = Call::new(address, "GET", path).header("host", host);
+            for &(name, value) in headers {
+                call = call.header(name, value);
+            }
+            assert_eq!(call.send("").await.status, status, "{host}{path} {headers:?}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn the_gateway_can_be_turned_off() {
     let member = Member::alone(&["--enable-grpc-gateway=false"]).await;
