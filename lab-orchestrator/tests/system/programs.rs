@@ -48,6 +48,20 @@ fn a_command_of_a_file_needs_the_permission_of_the_command_line() {
     assert!(folder.path().join("ran").exists());
 }
 
+/// The files `command` and `report.html` had the whole command line of the user's program.
+#[test]
+fn no_file_of_a_run_has_the_arguments_of_a_program() {
+    let folder = scenario_with("helper = true", &["wait until app down"]);
+    expect(&folder, "run own.toml -- true --token hunter2", 0, "-- true --token hunter2");
+    assert!(read_of_run(&folder, "report.html").contains("-- true …"));
+    let run = fs::read_dir(folder.path().join("runs")).expect("runs").flatten().next();
+    let paths = fs::read_dir(run.expect("a run").path()).expect("a folder").flatten();
+    for path in paths.map(|entry| entry.path()).filter(|path| path.is_file()) {
+        let bytes = fs::read(&path).expect("a file");
+        assert!(!String::from_utf8_lossy(&bytes).contains("hunter2"), "{}", path.display());
+    }
+}
+
 #[test]
 fn mistakes_about_programs_are_found_before_a_run() {
     for (action, code, words) in [

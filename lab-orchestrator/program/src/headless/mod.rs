@@ -22,6 +22,7 @@ mod report;
 mod rubric;
 mod run;
 mod runbook;
+mod saved_command;
 mod second_client;
 mod simulated;
 mod test;

@@ -14,6 +14,7 @@ use super::Report;
 use super::junit::{JUnitFile, JUnitRun};
 use super::programs::ProgramArgs;
 use super::runbook::{self, Backup, Record, Runbook};
+use super::saved_command::without_own_arguments;
 use crate::headless::second_client::{self, Calls};
 use lab_orchestrator::cli::{NodeChoice, Signalled, signalled};
 use lab_orchestrator::engine::{Engine, EngineError, EngineName};
@@ -266,6 +267,7 @@ impl Performance {
         let page = write_report(&run, &scenario.title, &recording.events, judged)?;
         let record = self.runbook.as_ref().zip(turn.as_ref()).map(|(runbook, turn)| {
             let given = (runbook, backup.as_ref(), turn);
+            let command = self.command_for_files(&command);
             Record::of(scenario, given, (&recording.events, &verdict), &command).map(Box::new)
         });
         let record = record.transpose()?;
@@ -311,9 +313,17 @@ impl Performance {
         if let Some(variant) = &self.variant {
             std::fs::write(run.join(VARIANT_FILE), variant).context("save the variant's name")?;
         }
-        std::fs::write(run.join(COMMAND_FILE), &command)
+        std::fs::write(run.join(COMMAND_FILE), self.command_for_files(&command))
             .context("save the command with the run")?;
         Ok(command)
+    }
+
+    /// Returns the command as the files of a run may have it.
+    fn command_for_files(&self, command: &str) -> String {
+        match self.programs.has_own_command() {
+            true => without_own_arguments(command),
+            false => command.to_owned(),
+        }
     }
 }
 
