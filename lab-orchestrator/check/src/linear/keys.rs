@@ -85,6 +85,9 @@ impl<'a> Keys<'a> {
                 let first = self.numbers.get(range.key.as_str()).copied().unwrap_or_else(|| {
                     self.names.partition_point(|name| *name < range.key.as_str())
                 });
+                if end == "\0" {
+                    return first..self.names.len();
+                }
                 // Most ranges are short: look at the next 1, 2, 4, … keys before the binary search.
                 let rest = &self.names[first..];
                 let mut reach = 1;

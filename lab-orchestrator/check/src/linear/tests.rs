@@ -516,3 +516,11 @@ fn a_put_with_a_revoked_lease_is_found() {
     judge(attach(revoked(), 8), Valid, "1 reads");
     judge(attach(grant(revoked(), 6), 7), Valid, "1 reads");
 }
+
+/// Regression: a range up to `\0` counted as empty, so its rows were not compared.
+#[test]
+fn a_range_without_an_end_is_compared() {
+    let keys = KeyRange { key: "a".into(), end: Some("\0".into()) };
+    let read = two_puts().txn(3, 3, vec![], vec![TxnOp::Range { keys }], vec![]);
+    judge(read.txn_answer(3, 3, true, vec![TxnResult::Range(vec![])]), Invalid, "found no k");
+}
