@@ -127,7 +127,7 @@ pub use score::{
 };
 pub use sets::SetComplete;
 pub use suite::{CheckSuite, excuse_after_refusal};
-pub use watch::WatchGuarantees;
+pub use watch::{WatchGuarantees, WatchRule, WatchViolation};
 pub use window::{EarlierEvents, MinimumCases, checks_of_window};
 
 use lab_protocol::{CheckResult, Judgement, Numbered, ReportKind, Verdict};

@@ -45,6 +45,14 @@ impl Linearizable {
         Self { only_the_lab, ..self }
     }
 
+    /// States that the journal has an acknowledged write for every change of its keys, also for the
+    /// end of a lease. Other revisions belong to other keys, and need no maker. The journal must
+    /// have one cluster, and no `RunStarted`.
+    pub fn ignoring_other_revisions(mut self) -> Self {
+        self.recorded.ignore_other_revisions();
+        self
+    }
+
     /// Starts a window of a longer run. `read` contains all keys at the start of the window.
     /// Earlier operations are ignored.
     pub fn begin_with(&mut self, read: &ReadBack) {

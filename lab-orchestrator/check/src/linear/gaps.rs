@@ -58,6 +58,9 @@ pub(crate) fn resolve<'a>(
     let placed = place_unknown_writes(run, makers)?;
     let is_placed: HashSet<Source> = placed.values().map(|(source, _, _)| *source).collect();
     let mut possible_changes = vec![PossibleChange::NEVER; keys.len()];
+    if run.ignores_other_revisions {
+        return Ok(Gaps { placed, gaps: Vec::new(), impossible: None, possible_changes });
+    }
     let mut lower_bounds = Vec::new();
     let mut leases: BTreeMap<i64, i64> = BTreeMap::new();
     for (position, operation) in run.operations().iter().enumerate() {

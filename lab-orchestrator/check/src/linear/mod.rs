@@ -57,7 +57,7 @@
 //! of small histories.
 //!
 //! Not checked: the reasons of other failures than those of rule 6, and reads of old revisions. Only
-//! `raft-lab prove kubernetes` sends such reads, and it judges them itself.
+//! `raft-lab prove kubernetes` sends such reads. It passes each list as a read at its revision.
 //! `lab-orchestrator/tests/quick/robustness.md` compares these rules with the model of etcd's
 //! robustness tests.
 

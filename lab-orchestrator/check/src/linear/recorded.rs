@@ -43,6 +43,8 @@ pub(crate) struct RecordedRun {
     /// The changes that the lab's watch over all keys received in this cluster. Empty until they
     /// are added to the history.
     seen: ClusterChanges,
+    /// Whether revisions without an acknowledged write changed none of the run's keys.
+    ignores_other_revisions: bool,
 }
 
 impl Default for RecordedRun {
@@ -59,6 +61,7 @@ impl Default for RecordedRun {
             beginning: None,
             other_clients: OtherClients::default(),
             seen: ClusterChanges::default(),
+            ignores_other_revisions: false,
         }
     }
 }
@@ -92,6 +95,13 @@ impl RecordedRun {
         let older = LowerBound::START.revision + 1..read.revision + 1;
         self.left_out = vec![older];
         self.beginning = Some(read.clone());
+    }
+
+    /// States that only acknowledged writes changed the keys of the run.
+    pub(crate) fn ignore_other_revisions(&mut self) {
+        self.ignores_other_revisions = true;
+        // The server may be another one than etcd, with a write at revision 1.
+        self.lower_bound.revision = 0;
     }
 
     fn record_return(&mut self, position: usize) {
@@ -135,6 +145,7 @@ impl RecordedRun {
             left_out: &self.left_out,
             beginning: self.beginning.as_ref(),
             seen: &self.seen,
+            ignores_other_revisions: self.ignores_other_revisions,
         }
     }
 

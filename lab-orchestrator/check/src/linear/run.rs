@@ -65,6 +65,8 @@ pub(crate) struct Run<'a> {
     pub(crate) beginning: Option<&'a ReadBack>,
     /// The changes that the lab's watch over all keys received.
     pub(crate) seen: &'a ClusterChanges,
+    /// Whether revisions without an acknowledged write changed none of the run's keys.
+    pub(crate) ignores_other_revisions: bool,
 }
 
 impl<'a> Run<'a> {

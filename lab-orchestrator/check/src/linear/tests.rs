@@ -524,3 +524,18 @@ fn a_range_without_an_end_is_compared() {
     let read = two_puts().txn(3, 3, vec![], vec![TxnOp::Range { keys }], vec![]);
     judge(read.txn_answer(3, 3, true, vec![TxnResult::Range(vec![])]), Invalid, "found no k");
 }
+
+#[test]
+fn revisions_of_other_keys_can_be_ignored() {
+    let written = || Script::new(3).put(1, 1, "k", "one").ok(1, 10, None).get(2, 1, "k", false);
+    let verdict = |script: Script| {
+        let mut check = Linearizable::new(1).ignoring_other_revisions();
+        let events = script.events.iter();
+        let events = events.filter(|numbered| !matches!(numbered.event, Event::RunStarted { .. }));
+        events.for_each(|numbered| check.observe(numbered));
+        check.verdict().judgement
+    };
+    assert_eq!(verdict(written().ok(2, 20, Some(("one", 10)))), Valid);
+    assert_eq!(verdict(written().ok(2, 20, None)), Invalid);
+    check(&mut Linearizable::new(1), written().ok(2, 20, Some(("one", 10))), Invalid, "revision 2");
+}

@@ -27,10 +27,13 @@ pub struct WatchGuarantees {
     violation: Option<WatchViolation>,
 }
 
-/// The result if no watch shows a violation.
+/// The results of all watches of one cluster.
 struct WatchSummary {
+    /// Number of watches without a violation.
     watches: usize,
     counts: WatchCounts,
+    /// The first violation of each other watch.
+    violations: Vec<WatchViolation>,
     /// The reason why the operations have no valid order; `None` if they have one.
     why_no_order: Option<String>,
 }
@@ -48,10 +51,34 @@ impl WatchGuarantees {
         self.recorded.begin_with(read);
     }
 
+    /// States the same as [`crate::Linearizable::ignoring_other_revisions`].
+    pub fn ignoring_other_revisions(mut self) -> Self {
+        self.recorded.ignore_other_revisions();
+        self
+    }
+
+    /// Returns the first violation of each watch of the current cluster.
+    ///
+    /// # Errors
+    /// The reason why the operations have no valid order, so that the right events are unknown.
+    pub fn violations(&self) -> Result<Vec<WatchViolation>, String> {
+        let WatchSummary { violations, why_no_order, .. } = self.judge_watches();
+        why_no_order.map_or(Ok(violations), Err)
+    }
+
+    /// Returns the earliest violation of the run as an error.
     fn evaluate(&self) -> Result<WatchSummary, WatchViolation> {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
+        let summary = self.judge_watches();
+        match summary.violations.iter().min_by_key(|violation| violation.seq) {
+            Some(earliest) => Err(earliest.clone()),
+            None => Ok(summary),
+        }
+    }
+
+    fn judge_watches(&self) -> WatchSummary {
         let mut recorded = self.recorded.complete();
         if recorded.order().is_err()
             && let Some(explained) = recorded.with_copies_written_back()
@@ -75,7 +102,7 @@ impl WatchGuarantees {
             })
             .collect();
         let (mut watches, mut counts) = (0, WatchCounts::default());
-        let mut violation: Option<WatchViolation> = None;
+        let mut violations = Vec::new();
         for watch in self.watches.iter() {
             match judge(watch, &known_changes, run, &compactions) {
                 Ok(WatchCounts { events, bookmarks, resumed, compacted }) => {
@@ -85,13 +112,10 @@ impl WatchGuarantees {
                     counts.resumed += resumed;
                     counts.compacted += compacted;
                 }
-                Err(found) if violation.as_ref().is_none_or(|first| found.seq < first.seq) => {
-                    violation = Some(found);
-                }
-                Err(_) => {}
+                Err(violation) => violations.push(violation),
             }
         }
-        violation.map_or(Ok(WatchSummary { watches, counts, why_no_order }), Err)
+        WatchSummary { watches, counts, violations, why_no_order }
     }
 }
 
@@ -117,11 +141,13 @@ impl Check for WatchGuarantees {
             Ok(WatchSummary { counts, .. }) if counts.events < self.at_least as usize => {
                 Finding::too_few(counts.events, self.at_least, "events received by watches")
             }
-            Ok(WatchSummary { watches, counts, why_no_order: None }) => Finding::valid(format!(
-                "{} events and {} bookmarks received by {watches} watches, all correct, {} resumed, {} \
+            Ok(WatchSummary { watches, counts, why_no_order: None, .. }) => {
+                Finding::valid(format!(
+                    "{} events and {} bookmarks received by {watches} watches, all correct, {} resumed, {} \
                  compacted",
-                counts.events, counts.bookmarks, counts.resumed, counts.compacted
-            )),
+                    counts.events, counts.bookmarks, counts.resumed, counts.compacted
+                ))
+            }
         };
         finding.into_result(self.name(), "a watch receives every event once, complete and in order")
     }

@@ -7,7 +7,7 @@ use lab_protocol::{MemberNo, Row, WatchContent, WatchEvent, WatchEventKind, Watc
 use super::known_changes::{Change, KnownChanges, KnownFrom, RevisionChanges};
 use super::received::{Step, Watch};
 use super::rows::{KeyState, StoredRow, is_plausible};
-use super::rule::{Rule, WatchViolation};
+use super::rule::{WatchRule, WatchViolation};
 use crate::linear::Run;
 
 /// A compaction that happened or may have happened: the event of its invocation, and the revision
@@ -165,7 +165,13 @@ impl<'a> Judge<'a> {
         };
         let why = format!("{} got a bookmark for revision {revision}, {why}", self.describe());
         let evidence = [self.opened, seq].into_iter().chain(earlier).collect();
-        Err(WatchViolation { seq, rule: Rule::Bookmarkable, why, evidence })
+        Err(WatchViolation {
+            watch: self.watch.id,
+            seq,
+            rule: WatchRule::Bookmarkable,
+            why,
+            evidence,
+        })
     }
 
     fn receive_events(
@@ -197,7 +203,7 @@ impl<'a> Judge<'a> {
         let (key, revision) = (event.row.key.as_str(), event.row.mod_revision);
         if !self.watch.matches(key, event.kind) {
             return Err(self.event_violation(
-                Rule::Filtered,
+                WatchRule::Filtered,
                 seq,
                 event,
                 "which it did not ask for",
@@ -206,28 +212,28 @@ impl<'a> Judge<'a> {
         }
         if let Some(&earlier) = self.received_changes.get(&(revision, key)) {
             let why = format!("which it had already received in event {earlier} of the journal");
-            return Err(self.event_violation(Rule::Unique, seq, event, why, [earlier]));
+            return Err(self.event_violation(WatchRule::Unique, seq, event, why, [earlier]));
         }
         if let Some((last, earlier)) = self.last.filter(|(last, _)| revision < *last) {
             let why = format!("after revision {last}");
-            return Err(self.event_violation(Rule::Ordered, seq, event, why, [earlier]));
+            return Err(self.event_violation(WatchRule::Ordered, seq, event, why, [earlier]));
         }
         if let Some(from) = self.from.filter(|from| revision < *from) {
-            let rule = if self.is_resumed { Rule::Resumable } else { Rule::Filtered };
+            let rule = if self.is_resumed { WatchRule::Resumable } else { WatchRule::Filtered };
             let why = format!("but had asked for events from revision {from} on");
             return Err(self.event_violation(rule, seq, event, why, []));
         }
         if let Some((bookmark, earlier)) = self.bookmark.filter(|(mark, _)| revision <= *mark) {
             let why = format!("after a bookmark for revision {bookmark}");
-            return Err(self.event_violation(Rule::Bookmarkable, seq, event, why, [earlier]));
+            return Err(self.event_violation(WatchRule::Bookmarkable, seq, event, why, [earlier]));
         }
         if let Some((_, earlier)) = self.last.filter(|last| last.0 == revision && last.1 != seq) {
             let why = "although another response had events of the same revision";
-            return Err(self.event_violation(Rule::Atomic, seq, event, why, [earlier]));
+            return Err(self.event_violation(WatchRule::Atomic, seq, event, why, [earlier]));
         }
         if revision > at {
             let why = format!("at revision {at}, before it happened");
-            return Err(self.event_violation(Rule::Reliable, seq, event, why, []));
+            return Err(self.event_violation(WatchRule::Reliable, seq, event, why, []));
         }
         if self.known_changes.is_known {
             self.check_content(seq, event)?;
@@ -241,10 +247,10 @@ impl<'a> Judge<'a> {
     fn check_content(&self, seq: u64, event: &WatchEvent) -> Result<(), WatchViolation> {
         let Some(known_revision) = self.known_changes.at(event.row.mod_revision) else {
             let why = "but there is no such revision";
-            return Err(self.event_violation(Rule::Reliable, seq, event, why, []));
+            return Err(self.event_violation(WatchRule::Reliable, seq, event, why, []));
         };
         let wrong = |why: String, by: KnownFrom| {
-            Err(self.event_violation(Rule::Reliable, seq, event, why, self.evidence(by)))
+            Err(self.event_violation(WatchRule::Reliable, seq, event, why, self.evidence(by)))
         };
         if let Some((why, by)) = &known_revision.unexplained {
             return wrong(format!("but {why}"), by.map_or(known_revision.by, KnownFrom::Operation));
@@ -263,7 +269,12 @@ impl<'a> Judge<'a> {
         match (&change.now, new_row) {
             (Some(stored), Some(row)) => {
                 if let Some(why) = differs(row, stored) {
-                    return wrong(format!("with {why}, as {by} wrote it"), known_revision.by);
+                    let is_same_write = row.value == stored.value && row.lease == stored.lease;
+                    let rule =
+                        if is_same_write { WatchRule::Versioned } else { WatchRule::Reliable };
+                    let why = format!("with {why}, as {by} wrote it");
+                    let evidence = self.evidence(known_revision.by);
+                    return Err(self.event_violation(rule, seq, event, why, evidence));
                 }
             }
             (None, None) => {}
@@ -320,7 +331,7 @@ impl<'a> Judge<'a> {
         match why {
             None => Ok(()),
             Some(why) => Err(self.event_violation(
-                Rule::PrevKv,
+                WatchRule::PrevKv,
                 seq,
                 event,
                 why,
@@ -342,9 +353,9 @@ impl<'a> Judge<'a> {
                 (known_revision.revision, "")..(known_revision.revision.saturating_add(1), ""),
             );
             let rule = match of_revision.next() {
-                Some(_) => Rule::Atomic,
-                None if self.is_resumed && self.is_fresh => Rule::Resumable,
-                None => Rule::Reliable,
+                Some(_) => WatchRule::Atomic,
+                None if self.is_resumed && self.is_fresh => WatchRule::Resumable,
+                None => WatchRule::Reliable,
             };
             let what = describe(missing.kind(), missing.key, known_revision.revision);
             let why = format!(
@@ -354,7 +365,7 @@ impl<'a> Judge<'a> {
             );
             let mut evidence = vec![self.opened, seq];
             evidence.extend(self.evidence(known_revision.by));
-            return Err(WatchViolation { seq, rule, why, evidence });
+            return Err(WatchViolation { watch: self.watch.id, seq, rule, why, evidence });
         }
         Ok(())
     }
@@ -378,7 +389,13 @@ impl<'a> Judge<'a> {
         );
         let requested = requested.map(|(requested, _)| *requested);
         let evidence = [self.opened, seq].into_iter().chain(requested);
-        Err(WatchViolation { seq, rule: Rule::Compacted, why, evidence: evidence.collect() })
+        Err(WatchViolation {
+            watch: self.watch.id,
+            seq,
+            rule: WatchRule::Compacted,
+            why,
+            evidence: evidence.collect(),
+        })
     }
 
     /// Ends the current stream: all events up to its bookmark must have been received.
@@ -393,7 +410,7 @@ impl<'a> Judge<'a> {
 
     fn event_violation(
         &self,
-        rule: Rule,
+        rule: WatchRule,
         seq: u64,
         event: &WatchEvent,
         why: impl AsRef<str>,
@@ -402,7 +419,7 @@ impl<'a> Judge<'a> {
         let what = describe(event.kind, &event.row.key, event.row.mod_revision);
         let why = format!("{} got the {what}, {}", self.describe(), why.as_ref());
         let evidence = [self.opened, seq].into_iter().chain(evidence).collect();
-        WatchViolation { seq, rule, why, evidence }
+        WatchViolation { watch: self.watch.id, seq, rule, why, evidence }
     }
 
     /// Describes the watch: `watch 3 (a to k through m2, from revision 5)`.
@@ -410,6 +427,7 @@ impl<'a> Judge<'a> {
         let keys = &self.watch.request.keys;
         let range = match &keys.end {
             None => keys.key.clone(),
+            Some(end) if end == "\0" => keys.to_string(),
             Some(end) => format!("{} to {end}", keys.key),
         };
         let from = self.from.map_or(String::new(), |from| format!(", from revision {from}"));

@@ -9,6 +9,7 @@
 //! | unique | never receives an event twice |
 //! | atomic | receives all events of one revision in one response |
 //! | reliable | receives every event up to the last one it received, with the right content |
+//! | versioned | receives the create revision and the version that follow from the earlier changes of a key |
 //! | resumable | receives all events from its new start revision after it resumes |
 //! | bookmarkable | receives no event at or before the revision of an earlier bookmark, and no bookmark below a revision that it has reached |
 //! | filtered | receives only events of its keys and kinds, from its start revision on |
@@ -74,3 +75,4 @@ mod rule;
 mod tests;
 
 pub use check::WatchGuarantees;
+pub use rule::{WatchRule, WatchViolation};

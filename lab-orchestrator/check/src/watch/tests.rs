@@ -173,6 +173,7 @@ fn missing_and_wrong_events_are_found() {
     let wrong = |row| watched(vec![vec![put(row)]]);
     judge(wrong(Row { value: "else".into(), ..a2() }), Invalid, "watch reliable: watch 1");
     judge(wrong(Row { version: 2, ..a2() }), Invalid, "with creation at revision 2 and version 2");
+    judge(wrong(Row { version: 2, ..a2() }), Invalid, "watch versioned: watch 1");
     judge(wrong(Row { lease: 7, ..a2() }), Invalid, "with lease 7, not 0, as operation 1");
     judge(wrong(row("b", "one", 2, 2, 1)), Invalid, "but operation 1 (put a through m1) did not");
     judge(wrong(row("c", "five", 7, 7, 1)), Invalid, "at revision 6, before it happened");
