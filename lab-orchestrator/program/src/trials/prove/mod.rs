@@ -1,4 +1,4 @@
-//! Proofs: long runs of real processes under one kind of load, each judged by rules of its own.
+//! Proofs: long runs of real processes under one kind of load, each with its own list of rules.
 //!
 //! ```text
 //!  command ─► a lab of real members ◄── faults: leaders crash, or transfer their leadership
@@ -12,6 +12,9 @@
 //! because it tests a certain way of using the cluster: informers that list and watch, holders of
 //! leases, ten thousand watchers. The lab provides the processes, ports and faults; the proof
 //! controls the lab by commands.
+//!
+//! A rule is decided by a check of `lab-check` wherever one is as strict: [`journal`] passes the
+//! observations to it. The module of each other rule says why it has no such check.
 //!
 //! Each client has a [`contact`]: its connection to a member, and the other members that it tries
 //! when the connection breaks. [`written`] lists the keys and leases that the clients have written,
@@ -33,7 +36,9 @@ mod command;
 mod common;
 mod contact;
 mod existing;
+mod journal;
 mod kubernetes;
+mod lease_end;
 mod leases;
 mod rule;
 mod watchers;

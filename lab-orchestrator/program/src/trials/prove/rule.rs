@@ -67,6 +67,14 @@ impl Rule {
         self.judge(holds, || violation.unwrap_or_default());
     }
 
+    /// Counts cases that a check has judged together, and the violations that it has reported. A
+    /// check stops at a violation, so there may be more.
+    pub(super) fn judge_all(&mut self, cases: usize, violations: impl IntoIterator<Item = String>) {
+        let all_cases = self.cases + cases as u64;
+        violations.into_iter().for_each(|violation| self.judge(false, || violation));
+        self.cases = all_cases;
+    }
+
     /// Notes that data is missing. The rule is then *invalid* if there are violations, otherwise
     /// *unknown*.
     pub(super) fn mark_incomplete(&mut self, why: String) {

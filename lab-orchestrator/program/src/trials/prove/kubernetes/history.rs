@@ -1,14 +1,15 @@
-//! The history of a run, merged from the events of the auditors, and functions that compare events
-//! and rows.
+//! The history of a run, merged from the events of the auditors.
+//!
+//! The checks of `lab-check` take the history as given, so `history_is_whole` is judged here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_api::mvccpb::{Event, KeyValue, event::EventType};
 
 use super::super::rule::Rule;
-use super::observations::{InformerEvent, Observations, Scope};
+use super::observations::{InformerEvent, Observations};
 
 /// One revision of the history.
 #[derive(Clone, Debug)]
@@ -18,7 +19,44 @@ pub(super) struct Revision {
     pub(super) at: Duration,
 }
 
-pub(super) type History = BTreeMap<i64, Revision>;
+/// All changes that the auditors received.
+pub(super) struct History {
+    pub(super) revisions: BTreeMap<i64, Revision>,
+    /// Whether the server counts the versions of a key. Kine reports version 0 for every key; its
+    /// versions are then counted in `rows`.
+    pub(super) counts_versions: bool,
+    /// For each key, its row after each change; `None` after a deletion.
+    rows: HashMap<Bytes, BTreeMap<i64, Option<KeyValue>>>,
+}
+
+impl History {
+    fn of(revisions: BTreeMap<i64, Revision>) -> Self {
+        let events = || revisions.values().flat_map(|revised| &revised.events);
+        let counts_versions = events().flat_map(|event| &event.kv).any(|kv| kv.version > 0);
+        let mut rows: HashMap<Bytes, BTreeMap<i64, Option<KeyValue>>> = HashMap::new();
+        for event in events() {
+            let Some(mut row) = event.kv.clone() else { continue };
+            let changes = rows.entry(row.key.clone()).or_default();
+            if !counts_versions {
+                let before = changes.values().next_back().and_then(Option::as_ref);
+                row.version = before.map_or(1, |before| before.version + 1);
+            }
+            changes.insert(row.mod_revision, is_put(event).then_some(row));
+        }
+        Self { revisions, counts_versions, rows }
+    }
+
+    /// Returns the row of a key at a revision; `None` if the key did not exist.
+    pub(super) fn row_at(&self, key: &[u8], revision: i64) -> Option<&KeyValue> {
+        let (_, row) = self.rows.get(key)?.range(..=revision).next_back()?;
+        row.as_ref()
+    }
+
+    /// Returns the row that a key had before the changes of a revision.
+    pub(super) fn row_before(&self, key: &[u8], revision: i64) -> Option<&KeyValue> {
+        self.row_at(key, revision - 1)
+    }
+}
 
 /// Merges the auditors' events into the history. The rule checks that the auditors received the
 /// same events and that no revision is missing.
@@ -28,7 +66,7 @@ pub(super) fn history(observations: &Observations) -> (History, Rule) {
         Some(_) => "auditors of the proof's keys receive the same changes",
     };
     let mut rule = Rule::new("history_is_whole", guarantee, "revisions", 1);
-    let mut history = History::new();
+    let mut history = BTreeMap::new();
     for informer_run in observations.informer_runs.iter().filter(|informer_run| informer_run.audits)
     {
         let mut received: BTreeMap<i64, (Vec<Event>, Duration)> = BTreeMap::new();
@@ -70,7 +108,7 @@ pub(super) fn history(observations: &Observations) -> (History, Rule) {
         rule.judge(true, String::new);
         next = Some(revision + 1);
     }
-    (history, rule)
+    (History::of(history), rule)
 }
 
 /// Returns a text about the first revisions that no auditor received, because another client
@@ -96,12 +134,6 @@ pub(super) fn find_unwatched(observations: &Observations) -> Option<String> {
     None
 }
 
-/// Whether the server counts the versions of a key. Kine reports version 0 for every key.
-pub(super) fn counts_versions(history: &History) -> bool {
-    let mut events = history.values().flat_map(|revised| &revised.events);
-    events.any(|event| event.kv.as_ref().is_some_and(|kv| kv.version > 0))
-}
-
 pub(super) fn is_put(event: &Event) -> bool {
     event.r#type() == EventType::Put
 }
@@ -114,7 +146,7 @@ pub(super) fn events_in(informer_event: &InformerEvent) -> impl Iterator<Item = 
     }
 }
 
-pub(super) fn without_prev_kv(event: &Event) -> Event {
+fn without_prev_kv(event: &Event) -> Event {
     Event { prev_kv: None, ..event.clone() }
 }
 
@@ -131,35 +163,4 @@ pub(super) fn describe_event(event: &Event) -> String {
     let kv = event.kv.clone().unwrap_or_default();
     let what = if is_put(event) { "put" } else { "delete" };
     format!("{what} of {} at {}", key_text(&kv.key), kv.mod_revision)
-}
-
-pub(super) fn describe_row(row: Option<&KeyValue>) -> String {
-    row.map_or("nothing".to_owned(), |row| {
-        format!("version {} of revision {}", row.version, row.mod_revision)
-    })
-}
-
-/// Returns the first difference between the rows that a client has of `scope` and the state.
-pub(super) fn first_difference(
-    scope: &Scope,
-    rows: &[KeyValue],
-    state: &BTreeMap<Bytes, KeyValue>,
-) -> Option<String> {
-    let mut expected =
-        state.range(scope.key.clone()..).map(|(_, row)| row).filter(|row| scope.contains(&row.key));
-    let mut actual = rows.iter();
-    loop {
-        let (row, expected_row) = (actual.next(), expected.next());
-        if row == expected_row {
-            // Both are `None` at the end: there is no difference.
-            row?;
-            continue;
-        }
-        let describe = |row: Option<&KeyValue>| {
-            row.map_or("nothing more".to_owned(), |row| {
-                format!("{} of revision {}", key_text(&row.key), row.mod_revision)
-            })
-        };
-        return Some(format!("{} instead of {}", describe(row), describe(expected_row)));
-    }
 }

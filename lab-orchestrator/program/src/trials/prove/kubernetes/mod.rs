@@ -12,16 +12,27 @@
 //! and every other answer is compared with it. The history has no undetected gaps, because every
 //! revision changes a key.
 //!
+//! ```text
+//!  history ─► operations ─┬─ with `writes`  ─► linearizable ─────┐
+//!                         ├─ with `lists`   ─► linearizable ─────┼─► the rules of `judge`
+//!                         └─ with `watches` ─► watch_guarantees ─┘
+//! ```
+//!
 //! On the user's cluster the auditors watch only the keys of the proof, and nothing is compacted.
 
-mod caches;
 mod calls;
+mod expiry;
 mod history;
 mod informer;
+mod informers;
 mod judge;
+mod lists;
 mod observations;
+mod operations;
 mod run;
 #[cfg(test)]
 mod tests;
+mod watches;
+mod writes;
 
 pub(super) use run::{FLAGS, KubernetesArgs, perform};

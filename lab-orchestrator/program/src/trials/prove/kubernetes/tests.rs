@@ -236,18 +236,16 @@ fn different_events_of_two_auditors_are_violations() {
 
 #[test]
 fn missing_repeated_and_swapped_events_of_an_informer_are_violations() {
-    // Without the update the cache has an old value when the delete arrives.
     let gapless = "watch_goes_on_from_list";
-    let prev = "prev_kv_is_the_cache";
-    check(|observations| drop(informer(observations).remove(2)), &[gapless, prev]);
+    check(|observations| drop(informer(observations).remove(2)), &[gapless]);
     let twice = |observations: &mut Observations| {
         let again = informer(observations)[2].clone();
         informer(observations).insert(3, again);
     };
-    check(twice, &[gapless, prev]);
+    check(twice, &[gapless]);
     check(
         |observations| informer(observations).swap(2, 3),
-        &[gapless, prev, "caches_equal_a_final_list"],
+        &[gapless, "caches_equal_a_final_list"],
     );
     // The last change is missing, although a bookmark for a later revision follows.
     check(
@@ -267,6 +265,39 @@ fn a_wrong_previous_value_is_a_violation() {
         |observations| events(&mut informer(observations)[2])[0].prev_kv = None,
         &["prev_kv_is_the_cache"],
     );
+}
+
+#[test]
+fn only_an_earlier_compaction_excuses_a_missing_previous_value() {
+    // The update at revision 4 has no previous value. One response arrives after a compaction at 4.
+    let compaction_before = |response: usize| {
+        move |observations: &mut Observations| {
+            events(&mut informer(observations)[2])[0].prev_kv = None;
+            let InformerEvent::Events { compaction_requested, .. } =
+                &mut informer(observations)[response]
+            else {
+                panic!("events")
+            };
+            *compaction_requested = 4;
+        }
+    };
+    check(compaction_before(2), &[]);
+    check(compaction_before(3), &["prev_kv_is_the_cache"]);
+}
+
+#[test]
+fn a_wrong_version_is_a_violation() {
+    let mut observations = valid_run();
+    let update = &mut events(&mut observations.informer_runs[0].informer_events[2])[0];
+    update.kv.as_mut().expect("a row").version = 3;
+    let rules = judge(&observations, MIN_CASES);
+    let judgement = |name| {
+        let rule = rules.iter().find(|rule| rule.name() == name).expect("a rule");
+        rule.result().judgement
+    };
+    assert_eq!(judgement("versions_count"), lab_protocol::Judgement::Invalid);
+    // The later events of this auditor were not judged.
+    assert_eq!(judgement("watch_goes_on_from_list"), lab_protocol::Judgement::Unknown);
 }
 
 #[test]
@@ -369,6 +400,21 @@ fn a_lost_or_repeated_write_and_one_against_its_guard_are_violations() {
         },
         guarded,
     );
+}
+
+#[test]
+fn a_write_of_unknown_outcome_happens_only_if_its_guard_holds() {
+    let unknown = |index: usize, guard| {
+        move |observations: &mut Observations| {
+            observations.writes[index].outcome = Outcome::Unknown("lost".into());
+            observations.writes[index].guard = Guard::ModRevision(guard);
+        }
+    };
+    let (update, delete) = (2, 4);
+    check(unknown(update, 2), &[]);
+    check(unknown(update, 0), &["guarded_writes"]);
+    check(unknown(delete, 4), &[]);
+    check(unknown(delete, 2), &["guarded_writes"]);
 }
 
 #[test]

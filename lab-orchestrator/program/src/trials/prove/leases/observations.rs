@@ -1,8 +1,13 @@
 //! The requests and ends of each lease, and the rules that judge them.
+//!
+//! The check `lease_not_early` decides `none_ends_early`. The other two rules have no equal in
+//! `lab-check`: no check requires that a lease ends in time, and `watch_guarantees` would need the
+//! revision of each write, which these clients do not learn when they repeat one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::super::lease_end::LeaseEnd;
 use super::super::rule::Rule;
 
 /// Allowance for the end of a lease after the last change of leader: the election timeout (1 s)
@@ -13,10 +18,6 @@ pub(super) const ALLOWANCE: Duration = Duration::from_secs(6);
 /// Name in the result for the transaction that writes both keys of a lease. A server that refuses
 /// it, such as kine, has no real leases: each key expires by itself.
 pub(super) const TWO_WRITES: &str = "a transaction with two writes";
-
-/// The clocks of the client and of a member may differ by a lease's time to live, divided by this
-/// number.
-const CLOCK_DRIFT_DIVISOR: u32 = 1000;
 
 /// An answered request that gave the lease its full time to live: the grant or a keep-alive.
 #[derive(Clone, Copy, Debug)]
@@ -46,12 +47,20 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Earliest time at which the lease may end, computed from the renewals that were answered
-    /// until `at`.
-    fn earliest_end(&self, at: Duration) -> Duration {
-        let answered = self.renewals.iter().filter(|renewal| renewal.answered <= at);
-        let ttl = self.ttl - self.ttl / CLOCK_DRIFT_DIVISOR;
-        answered.map(|renewal| renewal.sent + ttl).max().unwrap_or_default()
+    /// Describes the violation if an observed end of this lease was early.
+    fn ended_early(&self, id: i64, end: &EndObserved) -> Option<String> {
+        let (grant, keep_alives) = self.renewals.split_first()?;
+        let answered = keep_alives.iter().filter(|renewal| renewal.answered <= end.at);
+        let kept_alive = answered.map(|renewal| renewal.sent).collect();
+        let lease_end =
+            LeaseEnd { lease: id, ttl: self.ttl, granted: grant.sent, kept_alive, ended: end.at };
+        let why = lease_end.violation()?;
+        let what = end.key.as_ref().map_or_else(
+            || "it has ended".to_owned(),
+            |(key, revision)| format!("{key} is deleted at revision {revision}"),
+        );
+        let (observer, at) = (&end.observer, end.at.as_secs_f64());
+        Some(format!("lease {id:x}: {observer} learnt at {at:.2} s that {what}: {why}"))
     }
 
     /// Time at which the last key of the lease was deleted; `None` while a key exists.
@@ -125,20 +134,7 @@ impl Leases {
         let (mut ended_after_quiet, mut longest_delay) = (0, Duration::ZERO);
         for (id, lease) in &self.by_id {
             for end in &lease.observed_ends {
-                let earliest = lease.earliest_end(end.at);
-                early.judge(end.at >= earliest, || {
-                    let what = end.key.as_ref().map_or_else(
-                        || "the lease has ended".to_owned(),
-                        |(key, revision)| format!("{key} is deleted at revision {revision}"),
-                    );
-                    format!(
-                        "lease {id:x} of {} s: {} learnt at {:.2} s that {what}, {:.2} s too early",
-                        lease.ttl.as_secs(),
-                        end.observer,
-                        end.at.as_secs_f64(),
-                        (earliest - end.at).as_secs_f64()
-                    )
-                });
+                early.judge_violation(lease.ended_early(*id, end));
             }
             let revisions: BTreeSet<_> =
                 lease.observed_ends.iter().filter_map(|end| Some(end.key.as_ref()?.1)).collect();

@@ -1,4 +1,8 @@
 //! The events of each watch, and the rules that judge them.
+//!
+//! The check `watch_guarantees` does not decide these rules. It keeps each event with its rows,
+//! while ten thousand watches here keep only revisions. It also accepts a watch whose last events
+//! are missing, which is how a stalled stream fails. No check measures delays or memory.
 
 use std::collections::BTreeMap;
 
