@@ -2,27 +2,21 @@
 //! the cluster after each crash.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::Args;
 use lab_check::{AckedNotLost, Check, ElectionSafety, Linearizable, MembersEqual};
-use lab_orchestrator::cli::{Judged, NodeChoice, Signalled, draw_seed, print_result, signalled};
-use lab_orchestrator::lab::{Lab, LabPlan};
+use lab_orchestrator::cli::{Judged, NodeChoice, draw_seed, print_result, signalled};
+use lab_orchestrator::lab::LabPlan;
 use lab_orchestrator::session::{ActionError, Session};
-use lab_orchestrator::workload;
-use lab_protocol::{Command, Judgement, MemberNo, Verdict, WorkloadSpec};
+use lab_protocol::{CheckResult, Command, Judgement, MemberNo, Verdict, WorkloadSpec};
 use lab_scenario::Condition;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-/// Time limit for the cluster to recover after a crash of all members.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Minimum number of acknowledged puts before each crash. With fewer, a valid verdict would prove
-/// little.
-const MIN_PUTS: u32 = 30;
+use crate::rounds::{self, FaultSource, MIN_PUTS, TrialLab};
 
 /// Crash all members at once under load, restart them, and check that no acknowledged write is
 /// lost.
@@ -51,123 +45,139 @@ pub(crate) struct CrashAllArgs {
 /// valid.
 pub(crate) async fn crash_all(args: CrashAllArgs) -> Result<Judged> {
     let seed = args.seed.unwrap_or_else(draw_seed);
-    let node_args: Vec<OsString> = args.node.node_args.clone();
     let plan = LabPlan {
         members: Some(args.members),
-        node_args,
-        clients: Some(workload::make_clients()),
+        node_args: args.node.node_args.clone(),
         ..LabPlan::of(args.node.program()?, seed)
     };
     eprintln!("crash-all: {} rounds, {} members, seed {seed}", args.rounds, args.members);
-    let lab = Lab::start(plan).await.context("start the lab")?;
-    let performed = tokio::select! {
-        performed = rounds(&lab, &args, seed) => performed,
-        () = signalled() => Err(Signalled.into()),
-    };
-    lab.shutdown().await;
-    let verdict = performed?;
-    print_result(args.json, &verdict, &verdict);
-    Ok(verdict.into())
-}
-
-/// Crashes the cluster in each round and judges it. Returns the first verdict that is not valid, or
-/// the last one.
-async fn rounds(lab: &Lab, args: &CrashAllArgs, seed: u64) -> Result<Verdict> {
+    let trial = TrialLab::start(plan).await?;
     let checks: Vec<Box<dyn Check>> = vec![
         Box::new(ElectionSafety::default()),
         Box::new(AckedNotLost::new(MIN_PUTS)),
         Box::new(Linearizable::new(MIN_PUTS)),
         Box::new(MembersEqual::default()),
     ];
-    let mut session = Session::with_checks(lab.handle().clone(), checks);
-    let mut draws = ChaCha8Rng::seed_from_u64(seed);
-    let formed = session.wait_for(&Condition::AllAgree, RECOVERY_TIMEOUT).await;
-    formed.context("form the cluster")?;
-    for number in 1..=args.rounds {
-        let line = match round(&mut session, &mut draws, args).await {
-            Ok(line) => line,
+    let mut crashes = CrashesOfAll {
+        args: &args,
+        seed,
+        session: Session::with_checks(trial.lab.handle().clone(), checks),
+        draws: ChaCha8Rng::seed_from_u64(seed),
+        writes_before: (0, 0),
+        recovery_time: Duration::ZERO,
+        not_recovered: None,
+    };
+    let done = rounds::run(&mut crashes, signalled()).await;
+    trial.end().await?;
+    done?;
+    let verdict = crashes.verdict();
+    print_result(args.json, &verdict, &verdict);
+    Ok(verdict.into())
+}
+
+/// The source of faults: in each round, all members crash and restart.
+struct CrashesOfAll<'a> {
+    args: &'a CrashAllArgs,
+    seed: u64,
+    session: Session,
+    draws: ChaCha8Rng,
+    /// Numbers of acknowledged and unknown writes before this round.
+    writes_before: (u64, u64),
+    /// Time from the restart to the first acknowledgement in this round.
+    recovery_time: Duration,
+    /// The violation, if the cluster did not recover in the last round.
+    not_recovered: Option<CheckResult>,
+}
+
+impl FaultSource for CrashesOfAll<'_> {
+    const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+
+    fn session(&mut self) -> &mut Session {
+        &mut self.session
+    }
+
+    async fn inject(&mut self) -> Result<(), ActionError> {
+        let session = &mut self.session;
+        self.writes_before = (session.observed.acked, session.observed.unknown);
+        session.observed.hashes.clear();
+        let spec = WorkloadSpec {
+            puts_per_second: self.args.rate,
+            reads_per_second: self.args.rate / 4,
+            // With many keys, a later write to the same key seldom hides a lost write.
+            keys: 4096,
+            ..WorkloadSpec::default()
+        };
+        session.submit(Command::SetWorkload { spec }).await?;
+        session.wait_for(&Condition::Acked(MIN_PUTS), Self::RECOVERY_TIMEOUT).await?;
+        // Crash at a random moment.
+        let pause = Duration::from_millis(self.draws.random_range(0..400));
+        session.follow_for(pause, |_| false).await?;
+
+        let all: BTreeSet<_> = (1..=self.args.members).map(MemberNo).collect();
+        session.submit_each(&all, |member| Command::Crash { member }).await?;
+        let began = Instant::now();
+        session.submit_each(&all, |member| Command::Restart { member }).await?;
+        // The workload continues, so the first acknowledgement shows that the cluster works again.
+        session.wait_for(&Condition::Acked(1), Self::RECOVERY_TIMEOUT).await?;
+        self.recovery_time = began.elapsed();
+        Ok(())
+    }
+
+    async fn judge(
+        &mut self,
+        round: u32,
+        performed: Result<(), ActionError>,
+    ) -> Result<ControlFlow<()>> {
+        match performed {
+            Ok(()) => eprintln!("round {round}: {}", self.describe_round()),
             Err(ActionError::Lab(error)) => return Err(error).context("continue with the lab"),
             Err(ActionError::Inconclusive(why)) => {
-                anyhow::bail!("perform round {number} (seed {seed}): {why}")
+                bail!("perform round {round} (seed {}): {why}", self.seed)
             }
-            // A cluster that does not recover is invalid. The verdict gives the reason.
-            Err(ActionError::Violated(why)) => {
-                eprintln!("round {number}: {why}");
-                return Ok(not_recovered(session.verdict("crash-all"), number, why));
+            Err(ActionError::Violated(because)) => {
+                eprintln!("round {round}: {because}");
+                self.not_recovered = Some(CheckResult {
+                    check: format!("round {round}"),
+                    guards: "the cluster recovers by itself after a crash of all members".into(),
+                    judgement: Judgement::Invalid,
+                    because,
+                    evidence: vec![],
+                });
             }
-        };
-        eprintln!("round {number}: {line}");
-        let verdict = session.verdict("crash-all");
-        if verdict.judgement != Judgement::Valid {
-            return Ok(verdict);
         }
+        if round == self.args.rounds || self.verdict().judgement != Judgement::Valid {
+            return Ok(ControlFlow::Break(()));
+        }
+        Ok(ControlFlow::Continue(()))
     }
-    Ok(session.verdict("crash-all"))
 }
 
-/// Writes keys, crashes and restarts all members, and waits until they have the same keys. Returns
-/// the results as a line of text.
-async fn round(
-    session: &mut Session,
-    draws: &mut ChaCha8Rng,
-    args: &CrashAllArgs,
-) -> Result<String, ActionError> {
-    let (acked_before, unknown_before) = (session.observed.acked, session.observed.unknown);
-    let spec = WorkloadSpec {
-        puts_per_second: args.rate,
-        reads_per_second: args.rate / 4,
-        // With many keys, a later write to the same key seldom hides a lost write.
-        keys: 4096,
-        ..WorkloadSpec::default()
-    };
-    session.submit(Command::SetWorkload { spec }).await?;
-    session.wait_for(&Condition::Acked(MIN_PUTS), RECOVERY_TIMEOUT).await?;
-    // Crash at a random moment.
-    let pause = Duration::from_millis(draws.random_range(0..400));
-    session.follow_for(pause, |_| false).await?;
+impl CrashesOfAll<'_> {
+    /// Returns the verdict on all rounds so far. A failure to recover is in first place.
+    fn verdict(&self) -> Verdict {
+        let Verdict { scenario, checks, .. } = self.session.verdict("crash-all");
+        Verdict::of(scenario, self.not_recovered.iter().cloned().chain(checks).collect())
+    }
 
-    let all: BTreeSet<_> = (1..=args.members).map(MemberNo).collect();
-    session.submit_each(&all, |member| Command::Crash { member }).await?;
-    let began = Instant::now();
-    session.submit_each(&all, |member| Command::Restart { member }).await?;
-    // The workload continues, so the first acknowledgement shows that the cluster works again.
-    session.catch_up()?;
-    session.wait_for(&Condition::Acked(1), RECOVERY_TIMEOUT).await?;
-    let recovery_time = began.elapsed();
-    session.stop_workload().await?;
-    session.wait_for(&Condition::Converged, RECOVERY_TIMEOUT).await?;
-    session.observed.hashes.clear();
-    session.submit(Command::ReadBack).await?;
-    session.catch_up()?;
-
-    let hashes: BTreeSet<_> = session.observed.hashes.values().copied().collect();
-    let hash = match hashes.iter().collect::<Vec<_>>().as_slice() {
-        [(revision, hash)] => format!(
-            "hash {hash:08x} at revision {revision} on {} members",
-            session.observed.hashes.len()
-        ),
-        _ => "hashes differ".to_owned(),
-    };
-    Ok(format!(
-        "{} acknowledged, {} unknown, recovered after {:.2} s, {hash}",
-        session.observed.acked - acked_before,
-        session.observed.unknown - unknown_before,
-        recovery_time.as_secs_f64()
-    ))
-}
-
-/// Returns the verdict with a violation in first place: the cluster did not recover in this round.
-fn not_recovered(verdict: Verdict, round: u32, because: String) -> Verdict {
-    let mut checks = verdict.checks;
-    checks.insert(
-        0,
-        lab_protocol::CheckResult {
-            check: format!("round {round}"),
-            rule: "the cluster recovers by itself after a crash of all members".into(),
-            judgement: Judgement::Invalid,
-            because,
-            evidence: vec![],
-        },
-    );
-    Verdict::of(verdict.scenario, checks)
+    /// Returns the results of a complete round as a line of text.
+    fn describe_round(&self) -> String {
+        let observed = &self.session.observed;
+        let hashes: BTreeSet<_> = observed.hashes.values().copied().collect();
+        let hash = match hashes.iter().collect::<Vec<_>>().as_slice() {
+            [(revision, hash)] => {
+                format!(
+                    "hash {hash:08x} at revision {revision} on {} members",
+                    observed.hashes.len()
+                )
+            }
+            _ => "hashes differ".to_owned(),
+        };
+        let (acked_before, unknown_before) = self.writes_before;
+        format!(
+            "{} acknowledged, {} unknown, recovered after {:.2} s, {hash}",
+            observed.acked - acked_before,
+            observed.unknown - unknown_before,
+            self.recovery_time.as_secs_f64()
+        )
+    }
 }

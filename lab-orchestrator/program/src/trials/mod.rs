@@ -10,6 +10,8 @@
 //! | `soak` | every fault that a cluster survives, drawn at random | the same checks, for each time window |
 //! | `prove` | leaders crash or hand over | rules for the answers that its own clients received |
 //!
+//! The first three are sources of faults for one loop, in `rounds`.
+//!
 //! All of them act through a [`Session`](lab_orchestrator::session::Session) and end with an exit code of
 //! [`Outcome`](lab_orchestrator::cli::Outcome).
 
@@ -18,6 +20,7 @@ mod crash;
 mod crash_all;
 pub(crate) mod doctor;
 mod prove;
+mod rounds;
 mod soak;
 
 pub(crate) use crash::{CrashArgs, crash};

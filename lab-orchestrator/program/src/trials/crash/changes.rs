@@ -20,11 +20,8 @@ use tokio::time::{Instant, timeout};
 
 use super::change::{Change, possible_changes};
 use super::ledger::EndKind;
-use super::life::{JUDGE_EVERY, Life, RECOVERY_TIMEOUT};
-
-/// Maximum number of changes for each cluster. It is small because a lab can have only few members,
-/// and removed members count, too.
-const CHANGES_PER_CLUSTER: u32 = 8;
+use super::life::Life;
+use crate::rounds::FaultSource as _;
 
 /// Maximum number of times that the member reaches its failpoint until it ends there. Under load it
 /// reaches most failpoints about this often during a change.
@@ -40,27 +37,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Life<'_> {
-    /// Runs the cluster from its first start to its last verdict, with membership changes.
-    pub(super) async fn run_with_changes(&mut self) -> Result<(), ActionError> {
-        self.wait_until_agreed().await?;
-        self.start_workload().await?;
-        for change in 1..=CHANGES_PER_CLUSTER {
-            if !self.ledger.lock().assign_change() {
-                break;
-            }
-            self.change_members().await?;
-            if change % JUDGE_EVERY == 0 {
-                self.judge().await?;
-                self.start_workload().await?;
-            }
-        }
-        self.judge().await?;
-        self.restart_all().await
-    }
-
     /// Makes a membership change during which one member ends. Then waits until all members have
     /// the same configuration.
-    async fn change_members(&mut self) -> Result<(), ActionError> {
+    pub(super) async fn change_members(&mut self) -> Result<(), ActionError> {
         let state = self.session.known_state();
         let (possible, voters) = (possible_changes(state), self.voters());
         if possible.is_empty() || voters.is_empty() {
@@ -212,7 +191,7 @@ impl Life<'_> {
     /// Waits until all members run and report the same configuration, in their telemetry and in
     /// their member lists.
     async fn wait_for_one_configuration(&mut self) -> Result<(), ActionError> {
-        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        let deadline = Instant::now() + Self::RECOVERY_TIMEOUT;
         loop {
             let may_be_down: Vec<MemberNo> = self.being_removed.iter().copied().collect();
             self.wait_until(CHECK_INTERVAL, &may_be_down, |_| false).await?;
@@ -232,7 +211,7 @@ impl Life<'_> {
             if Instant::now() > deadline {
                 return Err(ActionError::Violated(format!(
                     "the members did not agree on one configuration within {} s: {why}; {}",
-                    RECOVERY_TIMEOUT.as_secs(),
+                    Self::RECOVERY_TIMEOUT.as_secs(),
                     convergence::describe(self.session.known_state())
                 )));
             }
@@ -295,7 +274,7 @@ impl Life<'_> {
     }
 
     /// Crashes all members at the same time, and restarts them. The configuration must not change.
-    async fn restart_all(&mut self) -> Result<(), ActionError> {
+    pub(super) async fn restart_all(&mut self) -> Result<(), ActionError> {
         let before = self.session.known_state().configuration.clone();
         let all: BTreeSet<MemberNo> =
             self.session.known_state().current_members().map(|(no, _)| no).collect();

@@ -13,11 +13,10 @@ use lab_check::{AckedNotLost, Check, ElectionSafety, Linearizable, MembersEqual,
 use lab_orchestrator::cli::{
     Judged, Outcome, ProgressLine, Signalled, draw_seed, print_line, signalled,
 };
-use lab_orchestrator::lab::{Lab, LabPlan};
-use lab_orchestrator::record::Recorder;
+use lab_orchestrator::lab::LabPlan;
 use lab_orchestrator::security::{ROOT, Security, credentials};
 use lab_orchestrator::session::{ActionError, Session};
-use lab_orchestrator::workload::{self, Dialler};
+use lab_orchestrator::workload::Dialler;
 use lab_protocol::MemberNo;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
@@ -26,8 +25,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::accounts::AccountClient;
 use super::ledger::Ledger;
-use super::life::{Life, MIN_PUTS};
+use super::life::{Life, MAX_CHANGES, MAX_ENDS};
 use super::points::points_of;
+use crate::rounds::{self, MIN_PUTS, TrialLab};
 
 /// Maximum size of a cluster's recording, bytes.
 const RECORDING_BYTES: u64 = 512 * 1024 * 1024;
@@ -242,34 +242,33 @@ async fn run_clusters(shared: &Shared, cluster: u8) -> Result<(), Failure> {
         let name = format!("cluster-{cluster}-life-{number}");
         let dir = shared.folder.join(&name);
         let seed = shared.seed ^ (u64::from(cluster) << 32) ^ number;
-        let result = run_cluster(shared, &dir, seed).await;
-        let (outcome, why) = match result {
-            Ok(Ok(())) => {
-                shared.ledger.lock().lives += 1;
-                if let Err(error) = std::fs::remove_dir_all(&dir) {
-                    tracing::warn!(dir = %dir.display(), %error, "cluster files not deleted");
-                }
-                continue;
+        let Err(error) = run_cluster(shared, &dir, seed).await else {
+            shared.ledger.lock().lives += 1;
+            if let Err(error) = std::fs::remove_dir_all(&dir) {
+                tracing::warn!(dir = %dir.display(), %error, "cluster files not deleted");
             }
-            Ok(Err(ActionError::Violated(why))) => (Outcome::Invalid, why),
-            Ok(Err(ActionError::Inconclusive(why))) => (Outcome::Unknown, why),
-            Ok(Err(ActionError::Lab(error))) => {
-                (Outcome::LabFailed, format!("{:#}", anyhow::Error::from(error)))
-            }
-            Err(error) if error.is::<Signalled>() => {
-                // An interrupted run has no result, so its files are deleted.
-                std::fs::remove_dir_all(&dir).ok();
-                return Ok(());
-            }
-            Err(error) => (Outcome::LabFailed, format!("{error:#}")),
+            continue;
         };
-        return Err(Failure { outcome, why: format!("{name}: {why} (kept in {})", dir.display()) });
+        if error.is::<Signalled>() {
+            // An interrupted run has no result, so its files are deleted.
+            std::fs::remove_dir_all(&dir).ok();
+            break;
+        }
+        let outcome = match error.downcast_ref() {
+            Some(ActionError::Violated(_)) => Outcome::Invalid,
+            Some(ActionError::Inconclusive(_)) => Outcome::Unknown,
+            Some(ActionError::Lab(_)) | None => Outcome::LabFailed,
+        };
+        let why = format!("{name}: {error:#} (kept in {})", dir.display());
+        return Err(Failure { outcome, why });
     }
     Ok(())
 }
 
 /// Runs one cluster in a new lab. The run is recorded, so that a failure can be replayed.
-async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<(), ActionError>> {
+///
+/// Errors: an [`ActionError`] if the cluster is not valid; [`Signalled`]; a failure of the lab.
+async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<()> {
     let mut draws = ChaCha8Rng::seed_from_u64(seed);
     let held_back = MemberNo(draws.random_range(1..=shared.members));
     let changes_members = shared.ledger.lock().changes_members();
@@ -282,14 +281,10 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
         hold_back: if changes_members { [].into() } else { [held_back].into() },
         security: if shared.users { Security::Users } else { Security::Plain },
         power: true,
-        clients: Some(workload::make_clients()),
         ..LabPlan::of(shared.program.clone(), seed)
     };
-    let lab = Lab::start(plan).await.context("start the lab")?;
-    let handle = lab.handle().clone();
-    let recording = dir.join("runs").join("life");
-    let recorder = Recorder::start(handle.journal(), &recording, RECORDING_BYTES)
-        .with_context(|| format!("record the run in {}", recording.display()))?;
+    let mut trial = TrialLab::start(plan).await?;
+    trial.record(&dir.join("runs").join("life"), RECORDING_BYTES)?;
     let checks: Vec<Box<dyn Check>> = vec![
         Box::new(ElectionSafety::default()),
         Box::new(AckedNotLost::new(MIN_PUTS)),
@@ -297,11 +292,11 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
         Box::new(WatchGuarantees::new(MIN_PUTS)),
         Box::new(MembersEqual::default()),
     ];
-    let root = Dialler::new(credentials(lab.certificates(), ROOT));
+    let root = Dialler::new(credentials(trial.lab.certificates(), ROOT));
     let result = {
         let mut life = Life {
-            lab: &lab,
-            session: Session::with_checks(handle.clone(), checks),
+            lab: &trial.lab,
+            session: Session::with_checks(trial.lab.handle().clone(), checks),
             ledger: &shared.ledger,
             draws,
             members: shared.members,
@@ -309,6 +304,8 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
             held_back,
             being_removed: [].into(),
             counted: (0, 0),
+            remaining_ends: if changes_members { MAX_CHANGES } else { MAX_ENDS },
+            is_last_round: false,
         };
         life.session.catch_up().context("read the journal")?;
         let members = life.session.known_state().members.values();
@@ -319,13 +316,11 @@ async fn run_cluster(shared: &Shared, dir: &Path, seed: u64) -> Result<Result<()
             ledger: &shared.ledger,
         };
         tokio::select! {
-            result = life.run() => Ok(result),
-            why = Box::pin(accounts.run()), if shared.users => Ok(Err(ActionError::Violated(why))),
-            () = shared.stop.cancelled() => Err(Signalled.into()),
+            result = Box::pin(rounds::run(&mut life, shared.stop.cancelled())) => result,
+            why = Box::pin(accounts.run()), if shared.users => Err(ActionError::Violated(why).into()),
         }
     };
     root.shutdown().await;
-    lab.shutdown().await;
-    recorder.finish().await.context("record the run")?;
+    trial.end().await?;
     result
 }

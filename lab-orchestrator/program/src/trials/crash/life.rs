@@ -1,9 +1,11 @@
 //! The run of one cluster (a *life*), from its first start to its last verdict.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Result;
 use lab_check::convergence;
 use lab_orchestrator::engine::control::{self, Order};
 use lab_orchestrator::lab::Lab;
@@ -16,28 +18,26 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::ledger::{EndKind, Ledger};
+use crate::rounds::{FaultSource, MIN_PUTS};
 
 /// Maximum number of ends of members for each cluster. It is limited because the journal and the
 /// checks keep the whole run in memory.
-const MAX_ENDS: u32 = 40;
+pub(super) const MAX_ENDS: u32 = 40;
+
+/// Maximum number of membership changes for each cluster. It is small because a lab can have only
+/// few members, and removed members count, too.
+pub(super) const MAX_CHANGES: u32 = 8;
 
 /// Time for a member to reply to an order at its control socket.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Number of ends of members between two verdicts.
-pub(super) const JUDGE_EVERY: u32 = 8;
-
-/// Minimum number of acknowledged puts for a verdict. With fewer, a valid verdict would prove
-/// little.
-pub(super) const MIN_PUTS: u32 = 30;
-
-/// Time limit for a cluster to recover.
-pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+const ENDS_PER_ROUND: u32 = 8;
 
 /// Maximum time for which a member stays down, milliseconds.
 const MAX_DOWN_MILLIS: u64 = 1_200;
 
-/// One cluster with its session and random source.
+/// The source of faults for one cluster: it ends members as the ledger assigns.
 pub(super) struct Life<'a> {
     pub(super) lab: &'a Lab,
     pub(super) session: Session,
@@ -53,35 +53,76 @@ pub(super) struct Life<'a> {
     pub(super) being_removed: BTreeSet<MemberNo>,
     /// Numbers of acknowledged and unknown writes that were already added to the ledger.
     pub(super) counted: (u64, u64),
+    /// Number of further ends that this cluster can take.
+    pub(super) remaining_ends: u32,
+    /// Whether this round has run out of ends.
+    pub(super) is_last_round: bool,
+}
+
+impl FaultSource for Life<'_> {
+    const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+
+    fn session(&mut self) -> &mut Session {
+        &mut self.session
+    }
+
+    /// A first start has failpoints too, so a cluster that does not form is a violation.
+    async fn form(&mut self) -> Result<()> {
+        if !self.changes_members() {
+            self.end_at_first_starts().await?;
+        }
+        Ok(self.wait_until_agreed().await?)
+    }
+
+    async fn inject(&mut self) -> Result<(), ActionError> {
+        self.session.submit(self.workload()).await?;
+        self.session.submit(Command::SetWatches { count: 3 }).await?;
+        self.session.wait_for(&Condition::Acked(MIN_PUTS), Self::RECOVERY_TIMEOUT).await?;
+        for _ in 0..ENDS_PER_ROUND {
+            if self.remaining_ends == 0 || !self.end_next_member().await? {
+                self.is_last_round = true;
+                break;
+            }
+            self.remaining_ends -= 1;
+        }
+        Ok(())
+    }
+
+    /// A round that is not valid is an [`ActionError`]. The report is about all clusters together.
+    async fn judge(
+        &mut self,
+        _round: u32,
+        performed: Result<(), ActionError>,
+    ) -> Result<ControlFlow<()>> {
+        performed?;
+        self.count_verdict()?;
+        if !self.is_last_round {
+            return Ok(ControlFlow::Continue(()));
+        }
+        if self.changes_members() {
+            self.restart_all().await?;
+        }
+        Ok(ControlFlow::Break(()))
+    }
 }
 
 impl Life<'_> {
-    /// Runs the cluster from its first start to its last verdict.
-    pub(super) async fn run(&mut self) -> Result<(), ActionError> {
-        let changes_members = self.ledger.lock().changes_members();
-        if changes_members {
-            self.run_with_changes().await
-        } else {
-            self.run_with_failpoints().await
-        }
+    fn changes_members(&self) -> bool {
+        self.ledger.lock().changes_members()
     }
 
-    async fn run_with_failpoints(&mut self) -> Result<(), ActionError> {
-        self.end_at_first_starts().await?;
-        self.wait_until_agreed().await?;
-        self.start_workload().await?;
-        let mut unjudged = 0;
-        for _ in 0..MAX_ENDS {
-            let Some(planned) = self.ledger.lock().assign(self.members) else { break };
-            self.end_as_planned(planned).await?;
-            unjudged += 1;
-            if unjudged == JUDGE_EVERY {
-                unjudged = 0;
-                self.judge().await?;
-                self.start_workload().await?;
+    /// Performs the next end that the ledger assigns. Returns false if it has none.
+    async fn end_next_member(&mut self) -> Result<bool, ActionError> {
+        if self.changes_members() {
+            if !self.ledger.lock().assign_change() {
+                return Ok(false);
             }
+            self.change_members().await?;
+        } else {
+            let Some(planned) = self.ledger.lock().assign(self.members) else { return Ok(false) };
+            self.end_as_planned(planned).await?;
         }
-        self.judge().await
+        Ok(true)
     }
 
     /// Starts one member with an empty directory, and ends it at each failpoint of a first start.
@@ -117,19 +158,8 @@ impl Life<'_> {
         Command::SetWorkload { spec }
     }
 
-    /// Starts the workload and waits for acknowledged writes.
-    pub(super) async fn start_workload(&mut self) -> Result<(), ActionError> {
-        self.session.submit(self.workload()).await?;
-        self.session.submit(Command::SetWatches { count: 3 }).await?;
-        self.session.wait_for(&Condition::Acked(MIN_PUTS), RECOVERY_TIMEOUT).await
-    }
-
-    /// Stops the workload, reads all keys, and judges the run so far.
-    pub(super) async fn judge(&mut self) -> Result<(), ActionError> {
-        self.session.stop_workload().await?;
-        self.session.wait_for(&Condition::Converged, RECOVERY_TIMEOUT).await?;
-        self.session.submit(Command::ReadBack).await?;
-        self.session.catch_up()?;
+    /// Judges the run so far, and adds it to the ledger.
+    fn count_verdict(&mut self) -> Result<(), ActionError> {
         let verdict = self.session.verdict("crash");
         let reasons = || {
             let not_valid =
@@ -153,15 +183,15 @@ impl Life<'_> {
     }
 
     /// Waits until every member is up and follows one leader.
-    pub(super) async fn wait_until_agreed(&mut self) -> Result<(), ActionError> {
+    async fn wait_until_agreed(&mut self) -> Result<(), ActionError> {
         let agreed = |state: &LabState| convergence::agreed_leader(state).is_some();
-        if self.wait_until(RECOVERY_TIMEOUT, &[], agreed).await? {
+        if self.wait_until(Self::RECOVERY_TIMEOUT, &[], agreed).await? {
             return Ok(());
         }
         let differences = convergence::describe(self.session.known_state());
         Err(ActionError::Violated(format!(
             "the cluster did not recover within {} s: {differences}",
-            RECOVERY_TIMEOUT.as_secs()
+            Self::RECOVERY_TIMEOUT.as_secs()
         )))
     }
 

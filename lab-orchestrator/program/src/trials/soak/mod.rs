@@ -32,5 +32,6 @@ mod measure;
 mod nemesis;
 mod observations;
 mod results;
+mod windows;
 
 pub(crate) use command::{SoakArgs, soak};

@@ -1,5 +1,5 @@
-//! The nemesis: performs the windows of a soak. It starts the workload, injects and ends faults,
-//! and reads all keys at the end of a window.
+//! The nemesis: starts the workload of a soak, injects and ends faults, and cleans up between two
+//! windows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout};
 use super::fault::{RandomFaults, ShuffledKinds, TimedFault};
 use super::measure::{LAB, Measures};
 use super::observations::SharedObservations;
+use crate::rounds;
 
 /// Maximum number of faults at a time.
 const MAX_FAULTS: usize = 3;
@@ -31,7 +32,7 @@ const MAX_FAULTS: usize = 3;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time limit for a healed cluster to recover.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The default heartbeat interval of a member. It is enough for a round trip of this length.
 const DEFAULT_HEARTBEAT_MILLIS: u32 = 100;
@@ -130,11 +131,6 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Waits for the cluster to form.
-    pub(super) async fn wait_until_formed(&mut self) -> Result<(), ActionError> {
-        self.session.wait_for(&Condition::AllAgree, RECOVERY_TIMEOUT).await
-    }
-
     /// Runs the workload and injects faults for this time, then undoes all faults.
     pub(super) async fn inject_faults(&mut self, length: Duration) -> Result<(), ActionError> {
         let until = Instant::now() + length;
@@ -159,9 +155,8 @@ impl<'a> Nemesis<'a> {
         self.heal().await
     }
 
-    /// Stops the workload, waits until all operations and leases have ended, and reads all keys.
-    pub(super) async fn finish_window(&mut self) -> Result<(), ActionError> {
-        self.session.stop_workload().await?;
+    /// Ends the watches, and waits until all requests have expired and all leases have ended.
+    pub(super) async fn wait_until_idle(&mut self) -> Result<(), ActionError> {
         self.session.submit(Command::SetWatches { count: 0 }).await?;
         self.follow_for(self.settings.requests_expired()).await?;
         let no_leases = |state: &LabState| {
@@ -179,8 +174,7 @@ impl<'a> Nemesis<'a> {
                 (self.settings.requests_expired() + LEASE_TIMEOUT).as_secs()
             )));
         }
-        self.session.wait_for(&Condition::Converged, RECOVERY_TIMEOUT).await?;
-        self.read_back().await
+        Ok(())
     }
 
     /// Deletes the remaining keys of sequences, compacts, and reads the initial keys of the next
@@ -210,14 +204,12 @@ impl<'a> Nemesis<'a> {
             // This waits for the answer. The call may fail: the revision may already be compacted.
             self.session.submit(command).await?;
         }
-        self.session.wait_for(&Condition::Converged, RECOVERY_TIMEOUT).await?;
-        self.read_back().await
+        rounds::read_back(&mut self.session, RECOVERY_TIMEOUT).await?;
+        self.wait_until_observed().await
     }
 
-    /// Reads all keys at every member, and waits until `observations` contains them.
-    async fn read_back(&mut self) -> Result<(), ActionError> {
-        self.session.submit(Command::ReadBack).await?;
-        self.session.catch_up()?;
+    /// Waits until `observations` contains all events that the session has read.
+    pub(super) async fn wait_until_observed(&self) -> Result<(), ActionError> {
         let seq = self.session.known_state().seq;
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while self.observations.borrow_mut().seq < seq {

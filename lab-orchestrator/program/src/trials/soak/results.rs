@@ -145,22 +145,18 @@ pub(super) fn sections(results: &SoakResults, measures: &Measures) -> Vec<Sectio
     sections
 }
 
-/// Formats the progress as one line with a bar.
-pub(super) fn progress(
-    seconds: f64,
-    total_seconds: f64,
-    window: u32,
-    windows: &[Window],
-) -> String {
+/// Formats the progress as one line with a bar. `windows` are those that were judged.
+pub(super) fn progress(seconds: f64, total_seconds: f64, windows: &[Window]) -> String {
     const BAR_WIDTH: usize = 24;
     let share = (seconds / total_seconds).clamp(0.0, 1.0);
     let full = (share * BAR_WIDTH as f64) as usize;
     let bar: String = (0..BAR_WIDTH).map(|at| if at < full { '█' } else { '░' }).collect();
     let valid = windows.iter().filter(|one| one.verdict.judgement == Judgement::Valid).count();
     format!(
-        "soak {bar} {:.0} % of {:.0} min, window {window}, {valid} of {} valid",
+        "soak {bar} {:.0} % of {:.0} min, window {}, {valid} of {} valid",
         share * 100.0,
         total_seconds / 60.0,
+        windows.len() + 1,
         windows.len()
     )
 }
