@@ -16,7 +16,7 @@ use lab_scenario::Condition;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use crate::rounds::{self, FaultSource, MIN_PUTS, TrialLab};
+use crate::trials::rounds::{self, FaultSource, MIN_PUTS, TrialLab};
 
 /// Crash all members at once under load, restart them, and check that no acknowledged write is
 /// lost.

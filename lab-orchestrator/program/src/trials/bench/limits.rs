@@ -1,18 +1,10 @@
-//! Measures what limits a member on this machine: fsyncs, cores, memory and disk space.
+//! Measures what limits a member on this machine: cores, memory and disk space.
 
-use std::fs::File;
-use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::samples::{Figures, Samples};
-
-/// Number of syncs in each measurement.
-const SYNCS: usize = 60;
-
-/// Bytes written before each sync: about the size of a small put's log entry.
-const SYNC_BYTES: usize = 512;
+use super::samples::Figures;
 
 /// Unit of processor time that Linux reports to programs (USER_HZ is 100).
 const MILLIS_PER_TICK: u64 = 10;
@@ -20,25 +12,6 @@ const MILLIS_PER_TICK: u64 = 10;
 /// Indexes of two times in `/proc/PID/stat`, counted after the name.
 const OWN_TIME_FIELD: usize = 11;
 const CHILDREN_TIME_FIELD: usize = 13;
-
-/// Measures how long a small write to a preallocated file takes, including its sync. No durable
-/// write can be faster.
-pub(super) fn fsync_figures(dir: &Path) -> io::Result<Figures> {
-    let mut file = File::create(dir.join("fsync-probe"))?;
-    // The file gets its full size before the measurement, so each sync writes only data.
-    file.write_all(&vec![0; SYNCS * SYNC_BYTES])?;
-    file.sync_all()?;
-    io::Seek::rewind(&mut file)?;
-    let mut samples = Samples::with_capacity(SYNCS);
-    let began = Instant::now();
-    for _ in 0..SYNCS {
-        let sync_began = Instant::now();
-        file.write_all(&[1; SYNC_BYTES])?;
-        file.sync_data()?;
-        samples.add(sync_began.elapsed());
-    }
-    Ok(samples.figures(began.elapsed().as_secs_f64()))
-}
 
 /// Returns the processor time that a process has used so far; `None` if the system does not report
 /// it.

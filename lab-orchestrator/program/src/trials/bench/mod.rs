@@ -22,6 +22,7 @@ mod curves;
 mod distance;
 mod features;
 mod floor;
+pub(crate) mod fsync;
 mod groups;
 mod kubernetes;
 mod large;

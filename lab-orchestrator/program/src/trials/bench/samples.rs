@@ -27,17 +27,17 @@ pub(super) struct Samples {
 
 /// The results of one case on one side in one round.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Figures {
+pub(crate) struct Figures {
     /// Number of answers per second.
-    pub(super) per_second: f64,
+    pub(crate) per_second: f64,
     /// Median latency, milliseconds.
-    pub(super) p50_millis: f64,
+    pub(crate) p50_millis: f64,
     /// 99th percentile of the latency, milliseconds.
-    pub(super) p99_millis: f64,
+    pub(crate) p99_millis: f64,
     /// Highest latency, milliseconds.
-    pub(super) max_millis: f64,
+    pub(crate) max_millis: f64,
     /// Number of answers.
-    pub(super) answers: usize,
+    pub(crate) answers: usize,
     /// Number of calls without an answer or with an error.
     pub(super) errors: u64,
     /// Number of cores that the members used. `None` if the members were not started for the
@@ -60,10 +60,6 @@ impl Figures {
 }
 
 impl Samples {
-    pub(super) fn with_capacity(samples: usize) -> Self {
-        Self { micros: Vec::with_capacity(samples), ..Self::default() }
-    }
-
     pub(super) fn add(&mut self, took: Duration) {
         self.micros.push(u32::try_from(took.as_micros()).unwrap_or(u32::MAX));
     }

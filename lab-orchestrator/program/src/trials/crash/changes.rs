@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::change::{Change, possible_changes};
 use super::ledger::EndKind;
 use super::life::Life;
-use crate::rounds::FaultSource as _;
+use crate::trials::rounds::FaultSource as _;
 
 /// Maximum number of times that the member reaches its failpoint until it ends there. Under load it
 /// reaches most failpoints about this often during a change.

@@ -27,7 +27,7 @@ use super::accounts::AccountClient;
 use super::ledger::Ledger;
 use super::life::{Life, MAX_CHANGES, MAX_ENDS};
 use super::points::points_of;
-use crate::rounds::{self, MIN_PUTS, TrialLab};
+use crate::trials::rounds::{self, MIN_PUTS, TrialLab};
 
 /// Maximum size of a cluster's recording, bytes.
 const RECORDING_BYTES: u64 = 512 * 1024 * 1024;

@@ -18,7 +18,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::ledger::{EndKind, Ledger};
-use crate::rounds::{FaultSource, MIN_PUTS};
+use crate::trials::rounds::{FaultSource, MIN_PUTS};
 
 /// Maximum number of ends of members for each cluster. It is limited because the journal and the
 /// checks keep the whole run in memory.

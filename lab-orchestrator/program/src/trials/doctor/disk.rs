@@ -1,19 +1,15 @@
 //! Measures how fast a disk makes small appends durable, and how fast it stores a large write.
 
-use std::fs::File;
-use std::io::{self, Write as _};
-use std::os::unix::fs::FileExt as _;
+use std::io;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::trials::bench::fsync::FsyncProbe;
+
 /// Size of an append under moderate load, as in etcd's guide to disks.
 const APPEND_BYTES: usize = 2_300;
-
-/// Size of the part of the test file that the appends overwrite. The large write has already
-/// written this part, so each sync of an append writes only data.
-const OVERWRITTEN_BYTES: u64 = 22 << 20;
 
 /// Size of the large write, which creates the test file.
 const LARGE_BYTES: usize = 64 << 20;
@@ -44,47 +40,17 @@ pub(super) fn measure(
     time: Duration,
     mut progress: impl FnMut(Duration),
 ) -> io::Result<Disk> {
-    // The file has no name, so the system deletes it when the program ends.
-    let mut file = tempfile::tempfile_in(dir)?;
-    let large = vec![0x5a; LARGE_BYTES];
-    let since = Instant::now();
-    file.write_all(&large)?;
-    file.sync_data()?;
-    let megabytes_per_second = LARGE_BYTES as f64 / 1e6 / since.elapsed().as_secs_f64();
-    let mut micros = measure_appends(&file, time, &mut progress)?;
-    micros.sort_unstable();
-    let seconds = micros.iter().sum::<u64>() as f64 / 1e6;
-    let percentile_millis = |share: f64| {
-        let rank = (micros.len() as f64 * share).ceil() as usize;
-        micros[rank.clamp(1, micros.len()) - 1] as f64 / 1e3
-    };
+    let probe = FsyncProbe::create(dir, LARGE_BYTES)?;
+    let figures = probe.measure(APPEND_BYTES, |_, passed| {
+        progress(passed);
+        passed >= time
+    })?;
     Ok(Disk {
-        syncs: micros.len(),
-        sync_p50_millis: percentile_millis(0.5),
-        sync_p99_millis: percentile_millis(0.99),
-        sync_max_millis: percentile_millis(1.0),
-        syncs_per_second: micros.len() as f64 / seconds,
-        megabytes_per_second,
+        syncs: figures.answers,
+        sync_p50_millis: figures.p50_millis,
+        sync_p99_millis: figures.p99_millis,
+        sync_max_millis: figures.max_millis,
+        syncs_per_second: figures.per_second,
+        megabytes_per_second: LARGE_BYTES as f64 / 1e6 / probe.fill_time.as_secs_f64(),
     })
-}
-
-/// Makes durable appends for this time, at least one, and returns the microseconds that each took.
-fn measure_appends(
-    file: &File,
-    time: Duration,
-    progress: &mut impl FnMut(Duration),
-) -> io::Result<Vec<u64>> {
-    let append = vec![0xa5; APPEND_BYTES];
-    let mut micros = Vec::new();
-    let begun = Instant::now();
-    let mut offset = 0;
-    while micros.is_empty() || begun.elapsed() < time {
-        progress(begun.elapsed());
-        let since = Instant::now();
-        file.write_all_at(&append, offset)?;
-        file.sync_data()?;
-        micros.push(u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX));
-        offset = (offset + APPEND_BYTES as u64) % (OVERWRITTEN_BYTES - APPEND_BYTES as u64);
-    }
-    Ok(micros)
 }

@@ -26,7 +26,7 @@ use super::nemesis::{Nemesis, NemesisSettings};
 use super::observations::{self, Observations, SharedObservations};
 use super::results::{self, SoakResults};
 use super::windows::{Progress, Windows};
-use crate::rounds::{self, TrialLab};
+use crate::trials::rounds::{self, TrialLab};
 
 /// Flags of every member. With them members take several snapshots in each window.
 const MEMBER_FLAGS: [&str; 1] = ["--snapshot-count=5000"];

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout};
 use super::fault::{RandomFaults, ShuffledKinds, TimedFault};
 use super::measure::{LAB, Measures};
 use super::observations::SharedObservations;
-use crate::rounds;
+use crate::trials::rounds;
 
 /// Maximum number of faults at a time.
 const MAX_FAULTS: usize = 3;

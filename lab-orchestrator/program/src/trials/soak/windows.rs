@@ -20,7 +20,7 @@ use super::judge::Window;
 use super::measure::Measures;
 use super::nemesis::{self, Nemesis};
 use super::observations::SharedObservations;
-use crate::rounds::FaultSource;
+use crate::trials::rounds::FaultSource;
 
 /// Minimum numbers of operations in a window for the result *valid*.
 const MINIMUM: MinimumCases = MinimumCases { operations: 200, of_each_kind: 5 };

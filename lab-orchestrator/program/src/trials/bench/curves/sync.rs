@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::cluster::LoadedCluster;
 use super::draw::{Line, Picture};
 use super::{Settings, format_latency, format_table};
-use crate::trials::bench::limits::fsync_figures;
+use crate::trials::bench::fsync::fsync_figures;
 
 /// Delays added to each fsync, milliseconds.
 const ADDED_MILLIS: [u32; 11] = [0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000];

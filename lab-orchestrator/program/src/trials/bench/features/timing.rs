@@ -10,7 +10,8 @@ use lab_orchestrator::workload::Dialler;
 
 use crate::trials::bench::client::Kind;
 use crate::trials::bench::floor;
-use crate::trials::bench::limits::{fsync_figures, own_processor_time};
+use crate::trials::bench::fsync::fsync_figures;
+use crate::trials::bench::limits::own_processor_time;
 use crate::trials::bench::load::{Length, Load};
 use crate::trials::bench::samples::median;
 
