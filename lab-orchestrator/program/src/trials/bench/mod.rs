@@ -20,6 +20,7 @@ mod client;
 mod cluster;
 mod curves;
 mod distance;
+mod draw;
 mod features;
 mod floor;
 pub(crate) mod fsync;

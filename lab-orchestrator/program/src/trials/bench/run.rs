@@ -167,7 +167,8 @@ fn print_and_save(args: &BenchArgs, results: &Results) -> Result<()> {
     let tables = summary(results);
     print!("{}", if args.json { &json } else { &tables });
     let Some(dir) = &args.report else { return Ok(()) };
-    for (extension, text) in [("txt", tables), ("json", json), ("html", page::page(results))] {
+    let html = page::page(results).context("draw the plots")?;
+    for (extension, text) in [("txt", tables), ("json", json), ("html", html)] {
         let path = dir.join("bench").with_extension(extension);
         std::fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;
     }

@@ -7,9 +7,9 @@ use lab_orchestrator::workload::Dialler;
 
 use super::Settings;
 use super::cluster::VALUE_BYTES;
-use super::draw::{Line, Picture};
 use crate::trials::bench::client::Kind;
 use crate::trials::bench::cluster::{Program, Side};
+use crate::trials::bench::draw::{Line, Picture};
 use crate::trials::bench::limits::memory_bytes;
 use crate::trials::bench::load::{Length, Load};
 use crate::trials::bench::table::{format_table, number};

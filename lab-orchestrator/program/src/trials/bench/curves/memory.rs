@@ -4,8 +4,8 @@ use anyhow::{Context, Result};
 use serde::Serialize;
 
 use super::cluster::{LoadedCluster, VALUE_BYTES};
-use super::draw::{Line, Picture};
 use super::{Settings, format_table};
+use crate::trials::bench::draw::{Line, Picture};
 use crate::trials::bench::limits::memory_bytes;
 use crate::trials::bench::load::Load;
 

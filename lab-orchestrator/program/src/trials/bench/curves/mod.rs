@@ -14,7 +14,6 @@
 //! of this machine.
 
 mod cluster;
-mod draw;
 mod growth;
 mod memory;
 mod round_trip;
@@ -30,6 +29,7 @@ use clap::{Args, ValueEnum};
 use lab_orchestrator::cli::{ProgressLine, Signalled, signalled, wants_json};
 use serde::Serialize;
 
+use super::draw;
 use super::table::format_table;
 use growth::Growth;
 

@@ -4,8 +4,8 @@ use anyhow::Result;
 use serde::Serialize;
 
 use super::cluster::{LoadResults, LoadedCluster};
-use super::draw::{Line, Picture};
 use super::{Settings, format_latency, format_table};
+use crate::trials::bench::draw::{Line, Picture};
 
 /// Milliseconds that are added to the real round-trip time between two members.
 const ROUND_TRIPS: [u32; 7] = [0, 2, 10, 20, 50, 100, 200];

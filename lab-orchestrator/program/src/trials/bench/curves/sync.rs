@@ -4,8 +4,8 @@ use anyhow::{Context, Result};
 use serde::Serialize;
 
 use super::cluster::LoadedCluster;
-use super::draw::{Line, Picture};
 use super::{Settings, format_latency, format_table};
+use crate::trials::bench::draw::{Line, Picture};
 use crate::trials::bench::fsync::fsync_figures;
 
 /// Delays added to each fsync, milliseconds.

@@ -1,13 +1,18 @@
-//! Draws the chart of a curve as SVG.
+//! Draws as SVG: the chart of a curve, and the bars of a benchmark.
 
 use anyhow::{Result, anyhow};
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::prelude::*;
 
+use super::cluster::Side;
+
 /// Width and height of a picture, pixels.
 const SIZE: (u32, u32) = (720, 360);
 
-/// Colours of the lines: readable on white, and distinct for colour-blind readers.
+/// Width and height of a bar, pixels.
+const BAR_SIZE: (u32, u32) = (272, 13);
+
+/// Colours of lines and bars: readable on white, and distinct for colour-blind readers.
 const COLOURS: [RGBColor; 2] = [RGBColor(0, 90, 160), RGBColor(190, 80, 0)];
 
 /// A picture with axes and lines.
@@ -99,9 +104,37 @@ where
     Ok(())
 }
 
+/// Draws the bar of a side up to its median, with a dot for each round. The full width is
+/// `highest`.
+pub(super) fn bar(side: Side, median: f64, rounds: &[f64], highest: f64) -> Result<String> {
+    let colour = if side == Side::Etcd { COLOURS[1] } else { COLOURS[0] };
+    let x = |value: f64| (value / highest * f64::from(BAR_SIZE.0)).round() as i32;
+    let height = BAR_SIZE.1.cast_signed();
+    let mut svg = String::new();
+    {
+        let area = SVGBackend::with_string(&mut svg, BAR_SIZE).into_drawing_area();
+        area.draw(&Rectangle::new([(0, 0), (x(median), height)], colour.filled()))?;
+        for value in rounds {
+            let centre = (x(*value), height / 2);
+            area.draw(&Circle::new(centre, 3, WHITE.filled()))?;
+            area.draw(&Circle::new(centre, 3, BLACK))?;
+        }
+        area.present()?;
+    }
+    Ok(svg)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bar_ends_at_the_median_and_has_a_dot_for_each_round() {
+        let svg = bar(Side::Etcd, 2.0, &[1.0, 2.0, 4.0], 4.0).expect("drawn");
+        for part in [r#"width="136""#, "#BE5000", r#"cx="68""#, r#"cx="136""#, r#"cx="272""#] {
+            assert!(svg.contains(part), "{part} in {svg}");
+        }
+    }
 
     #[test]
     fn a_picture_has_its_labels_and_a_line_for_each_curve() {
