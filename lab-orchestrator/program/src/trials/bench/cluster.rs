@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use http::Uri;
+use lab_orchestrator::engine::control;
 use lab_orchestrator::supervisor::{
     Launch, Order, Output, ProcessEvent, Reservation, Supervisor, reserve,
 };
@@ -23,6 +24,9 @@ const QUOTA_BYTES: u64 = 32 << 30;
 
 /// Capacity of the queue of process events. It is emptied whenever members are ended.
 const PROCESS_EVENTS_CAPACITY: usize = 64;
+
+/// Time for a member to reply to an order at its control socket.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cluster that is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -60,6 +64,10 @@ pub(super) struct Program {
     pub(super) path: PathBuf,
     /// The flags for TLS; empty for plaintext.
     pub(super) tls_flags: Vec<String>,
+    /// Further flags of every member.
+    pub(super) flags: Vec<String>,
+    /// Whether the members have a control socket. Only our node can have one.
+    pub(super) has_control_socket: bool,
     pub(super) members: u8,
     /// A command that runs the program in its own process; empty for none.
     pub(super) wrapper: Vec<OsString>,
@@ -77,7 +85,7 @@ pub(super) struct Cluster {
     supervisor: Option<Supervisor>,
     data: Option<TempDir>,
     /// One for each member, if the members are far apart.
-    _relays: Vec<Relay>,
+    relays: Vec<Relay>,
     /// Keeps other labs from the ports of a member that is starting or down.
     _reservation: Reservation,
 }
@@ -98,6 +106,8 @@ impl Program {
             side,
             path,
             tls_flags: Vec::new(),
+            flags: Vec::new(),
+            has_control_socket: false,
             members: 3,
             wrapper: Vec::new(),
             round_trip: None,
@@ -137,7 +147,7 @@ impl Program {
         for ((number, ports), advertised) in (1..=self.members).zip(ports).zip(advertised_ports) {
             let client = url(ports.client);
             let mut args = command.clone();
-            args.extend(self.tls_flags.iter().map(Into::into));
+            args.extend(self.tls_flags.iter().chain(&self.flags).map(Into::into));
             let mut flag = |name: &str, value: &str| {
                 args.push(name.into());
                 args.push(value.into());
@@ -152,6 +162,10 @@ impl Program {
             flag("--initial-cluster-token", &token);
             flag("--initial-cluster-state", "new");
             flag("--quota-backend-bytes", &QUOTA_BYTES.to_string());
+            if self.has_control_socket {
+                let socket = data.path().join(format!("m{number}.control"));
+                flag("--lab-control", &socket.to_string_lossy());
+            }
             match self.side {
                 Side::Ours => args.push("--exit-on-stdin-eof".into()),
                 // Log only errors: writing warnings about slow disks would take time, too.
@@ -174,7 +188,7 @@ impl Program {
             members,
             supervisor: Some(supervisor),
             data: Some(data),
-            _relays: relays,
+            relays,
             _reservation: reservation,
         })
     }
@@ -224,6 +238,24 @@ impl Cluster {
         }
     }
 
+    /// Changes the time that is added to each round trip, if the program has such a time.
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        for relay in &self.relays {
+            relay.set_round_trip(round_trip);
+        }
+    }
+
+    /// Makes each fsync of each member slower by `millis`. Panics without control sockets.
+    pub(super) async fn slow_syncs(&self, millis: u32) -> Result<()> {
+        let order = control::Order::SlowSyncs { millis };
+        for member in &self.members {
+            let socket = Path::new(member.value_of("--lab-control"));
+            let sent = control::send_order(socket, &order, REPLY_TIMEOUT).await;
+            sent.with_context(|| format!("slow the disk of {}", member.number))?;
+        }
+        Ok(())
+    }
+
     /// Starts each member that has no process.
     pub(super) async fn start_ended_members(&mut self) {
         let Some(supervisor) = &self.supervisor else { return };
@@ -262,12 +294,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until all members run; returns their process ids.
+    /// Waits until all members run; returns their process ids in the order of the endpoints.
     pub(super) async fn pids(&mut self) -> Result<Vec<u32>> {
-        let mut pids = Vec::new();
+        let mut pids = BTreeMap::new();
         while pids.len() < self.members.len() {
             match self.events.recv().await {
-                Some(ProcessEvent::Up { pid, .. }) => pids.push(pid),
+                Some(ProcessEvent::Up { member, pid, .. }) => {
+                    pids.insert(member, pid);
+                }
                 Some(ProcessEvent::Ended { member, ended, .. }) => {
                     bail!("start {member}, which ended: {ended:?}\n{}", self.last_lines());
                 }
@@ -275,7 +309,7 @@ impl Cluster {
                 None => bail!("receive the members' processes"),
             }
         }
-        Ok(pids)
+        Ok(pids.into_values().collect())
     }
 
     /// Mean disk space of a member, in bytes.

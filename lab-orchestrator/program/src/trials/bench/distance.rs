@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -23,6 +23,8 @@ const CHUNKS_UNDER_WAY: usize = 4_096;
 #[derive(Debug)]
 pub(super) struct Relay {
     pub(super) port: u16,
+    /// Delay in each direction.
+    one_way: watch::Sender<Duration>,
     _task: JoinSet<()>,
 }
 
@@ -31,28 +33,38 @@ impl Relay {
     pub(super) async fn start(target_port: u16, round_trip: Duration) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let port = listener.local_addr()?.port();
+        let (one_way, delay) = watch::channel(round_trip / 2);
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((caller, _)) = listener.accept().await {
                 // An error ends one connection, and its member sees that.
                 while connections.try_join_next().is_some() {}
-                connections.spawn(connect(caller, target_port, round_trip / 2));
+                connections.spawn(connect(caller, target_port, delay.clone()));
             }
         });
-        Ok(Self { port, _task: task })
+        Ok(Self { port, one_way, _task: task })
+    }
+
+    /// Changes the added time, also for open connections.
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        self.one_way.send_replace(round_trip / 2);
     }
 }
 
-async fn connect(mut caller: TcpStream, target_port: u16, one_way: Duration) -> io::Result<()> {
+async fn connect(
+    mut caller: TcpStream,
+    target_port: u16,
+    one_way: watch::Receiver<Duration>,
+) -> io::Result<()> {
     let mut target = TcpStream::connect((Ipv4Addr::LOCALHOST, target_port)).await?;
     caller.set_nodelay(true)?;
     target.set_nodelay(true)?;
     let (from_caller, to_caller) = caller.split();
     let (from_target, to_target) = target.split();
     tokio::try_join!(
-        copy_late(from_caller, to_target, one_way),
-        copy_late(from_target, to_caller, one_way)
+        copy_late(from_caller, to_target, &one_way),
+        copy_late(from_target, to_caller, &one_way)
     )?;
     Ok(())
 }
@@ -61,14 +73,14 @@ async fn connect(mut caller: TcpStream, target_port: u16, one_way: Duration) -> 
 async fn copy_late(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    delay: Duration,
+    delay: &watch::Receiver<Duration>,
 ) -> io::Result<()> {
     let (sender, mut under_way) = mpsc::channel(CHUNKS_UNDER_WAY);
     let read = async move {
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
             let count = from.read(&mut buffer).await?;
-            let chunk = (Instant::now() + delay, buffer[..count].to_vec());
+            let chunk = (Instant::now() + *delay.borrow(), buffer[..count].to_vec());
             if count == 0 || sender.send(chunk).await.is_err() {
                 return Ok(());
             }
@@ -94,11 +106,14 @@ mod tests {
         let (mut sender, from) = tokio::io::duplex(64);
         let (to, mut receiver) = tokio::io::duplex(64);
         let began = Instant::now();
+        let (set_delay, delay) = watch::channel(millis(75));
         let send = async move {
             for byte in 0..3 {
                 sender.write_u8(byte).await?;
                 tokio::time::sleep(millis(10)).await;
             }
+            set_delay.send_replace(millis(100));
+            sender.write_u8(3).await?;
             Ok(())
         };
         let receive = async {
@@ -109,7 +124,7 @@ mod tests {
             Ok(arrivals)
         };
         let ((), (), arrivals) =
-            tokio::try_join!(send, copy_late(from, to, millis(75)), receive).expect("no error");
-        assert_eq!(arrivals, [(0, millis(75)), (1, millis(85)), (2, millis(95))]);
+            tokio::try_join!(send, copy_late(from, to, &delay), receive).expect("no error");
+        assert_eq!(arrivals, [(0, millis(75)), (1, millis(85)), (2, millis(95)), (3, millis(130))]);
     }
 }

@@ -84,6 +84,11 @@ impl Target {
         connection.map_err(Into::into).flatten().context("connect to a member")
     }
 
+    /// The members, if they were started for the measurement.
+    pub(super) fn own_cluster(&self) -> Result<&Cluster> {
+        self.cluster.as_ref().context("find the members' processes")
+    }
+
     /// Closes all connections, and ends the members that were started.
     pub(super) async fn end(self) {
         self.dialler.shutdown().await;

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use lab_orchestrator::workload::Dialler;
 
 use super::Settings;
-use super::cluster::VALUE_BYTES;
+use super::puts::VALUE_BYTES;
 use crate::trials::bench::client::Kind;
-use crate::trials::bench::cluster::{Program, Side};
+use crate::trials::bench::cluster::Program;
 use crate::trials::bench::draw::{Line, Picture};
 use crate::trials::bench::limits::memory_bytes;
 use crate::trials::bench::load::{Length, Load};
@@ -58,7 +57,6 @@ impl Growth {
     }
 
     pub(super) async fn measure(self, settings: &Settings) -> Result<Vec<Point>> {
-        let root = tempfile::tempdir().context("make a directory for the members' data")?;
         let (name, [unit, _], counts) = self.plan();
         let mut points = Vec::new();
         // One member gets all the data. The other curves have a new cluster for each point.
@@ -68,8 +66,8 @@ impl Growth {
                 Self::Data => 1,
                 Self::Clients | Self::Watchers | Self::Leases => 3,
             };
-            let program = Program { members, ..Program::new(Side::Ours, settings.node.clone()) };
-            let mut target = Target::start(&program, &Dialler::default(), root.path()).await?;
+            let mut target =
+                settings.start(&Program { members, ..settings.program.clone() }).await?;
             for (previous, count) in [0].iter().chain(counts).zip(counts) {
                 settings.progress.show(&format!("{name}: {count} {unit}"));
                 let point = Box::pin(self.point(settings, &mut target, *previous, *count)).await;

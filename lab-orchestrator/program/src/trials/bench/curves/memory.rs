@@ -3,11 +3,12 @@
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use super::cluster::{LoadedCluster, VALUE_BYTES};
+use super::puts::VALUE_BYTES;
 use super::{Settings, format_table};
 use crate::trials::bench::draw::{Line, Picture};
 use crate::trials::bench::limits::memory_bytes;
 use crate::trials::bench::load::Load;
+use crate::trials::bench::target::{Target, find_leader};
 
 /// Numbers of keys at which memory is measured.
 const KEY_COUNTS: [u64; 8] = [0, 10_000, 30_000, 100_000, 200_000, 300_000, 500_000, 1_000_000];
@@ -20,33 +21,37 @@ pub(super) struct Point {
     follower_bytes: u64,
 }
 
-pub(super) async fn measure(settings: &Settings) -> Result<Vec<Point>> {
-    let cluster = LoadedCluster::start(settings, &[]).await?;
-    let points = measure_while_filling(settings, &cluster).await;
-    cluster.end().await;
-    points
-}
-
 /// Writes keys, and measures memory at each number in `KEY_COUNTS`.
-async fn measure_while_filling(settings: &Settings, cluster: &LoadedCluster) -> Result<Vec<Point>> {
+pub(super) async fn measure(settings: &Settings) -> Result<Vec<Point>> {
+    let target = settings.start(&settings.program).await?;
     let resident_bytes = |pid| memory_bytes(pid, "VmRSS").context("read a member's memory");
     let mut points = Vec::new();
     let mut written = 0;
     for keys in KEY_COUNTS {
         settings.progress.show(&format!("memory: {keys} keys of {VALUE_BYTES} bytes"));
-        let filled = cluster.observe(Load::filling(written..keys, VALUE_BYTES)).await;
+        let filled = Load::filling(written..keys, VALUE_BYTES).observe(&target).await;
         filled.with_context(|| format!("put {keys} keys"))?;
         written = keys;
         // Give the members time to finish delayed writes and to return freed memory.
         tokio::time::sleep(settings.duration).await;
-        let (leader, follower) = cluster.processes().context("find the leader")?;
+        let (leader, follower) = leader_and_follower(&target).await?;
         points.push(Point {
             keys,
             leader_bytes: resident_bytes(leader)?,
             follower_bytes: resident_bytes(follower)?,
         });
     }
+    target.end().await;
     Ok(points)
+}
+
+/// Returns the process ids of the leader and of a follower.
+async fn leader_and_follower(target: &Target) -> Result<(u32, u32)> {
+    let endpoints = &target.own_cluster()?.endpoints;
+    let leader = find_leader(endpoints, target.credentials()).await?;
+    let position = endpoints.iter().position(|endpoint| *endpoint == leader);
+    let position = position.context("find the leader")?;
+    Ok((target.pids[position], target.pids[(position + 1) % target.pids.len()]))
 }
 
 pub(super) fn table(points: &[Point]) -> Option<String> {

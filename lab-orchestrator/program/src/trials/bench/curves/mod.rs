@@ -9,13 +9,13 @@
 //!  members, clients, watchers, leases, data: see `growth`
 //! ```
 //!
-//! The first three use clusters of three members on this machine. The slow-disk fault makes the
-//! fsyncs longer, and the lab's network delays the messages. The results also depend on the speed
-//! of this machine.
+//! The first three use clusters of three members on this machine. An order at the members' control
+//! sockets makes the fsyncs longer, and relays delay the messages. The results also depend on the
+//! speed of this machine.
 
-mod cluster;
 mod growth;
 mod memory;
+mod puts;
 mod round_trip;
 mod sync;
 
@@ -27,10 +27,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use lab_orchestrator::cli::{ProgressLine, Signalled, signalled, wants_json};
+use lab_orchestrator::workload::Dialler;
 use serde::Serialize;
+use tempfile::TempDir;
 
+use super::cluster::{Program, Side};
 use super::draw;
 use super::table::format_table;
+use super::target::Target;
 use growth::Growth;
 
 /// A curve that can be measured.
@@ -92,10 +96,20 @@ struct CurvePoints {
 
 /// Settings that all curves share.
 struct Settings {
-    node: PathBuf,
+    /// Three of our members.
+    program: Program,
+    /// Directory for the members' data.
+    root: TempDir,
     /// Duration of each measurement.
     duration: Duration,
     progress: ProgressLine,
+}
+
+impl Settings {
+    /// Starts the members of a program, and waits until they have a leader.
+    async fn start(&self, program: &Program) -> Result<Target> {
+        Target::start(program, &Dialler::default(), self.root.path()).await
+    }
 }
 
 /// Measures the curves, prints the results and draws them. Before it returns, it ends all members
@@ -115,11 +129,15 @@ pub(crate) async fn curves(args: CurvesArgs) -> Result<ExitCode> {
         "find the node program {}: `cargo build --release -p raft-node` builds it",
         node.display()
     );
-    let duration = Duration::from_secs(args.seconds);
-    let settings = Settings { node, duration, progress: ProgressLine::new() };
+    let settings = Settings {
+        program: Program::new(Side::Ours, node),
+        root: tempfile::tempdir().context("make a directory for the members' data")?,
+        duration: Duration::from_secs(args.seconds),
+        progress: ProgressLine::new(),
+    };
     let points = tokio::select! {
         points = measure_all(&args.curves, &settings) => points?,
-        // Dropping a lab kills its processes.
+        // Dropping a cluster kills its processes.
         () = signalled() => return Err(Signalled.into()),
     };
     settings.progress.finish();

@@ -1,10 +1,13 @@
 //! The curve of round trips: how a slower network affects puts and election timeouts.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use serde::Serialize;
 
-use super::cluster::{LoadResults, LoadedCluster};
+use super::puts::{self, LoadResults};
 use super::{Settings, format_latency, format_table};
+use crate::trials::bench::cluster::Program;
 use crate::trials::bench::draw::{Line, Picture};
 
 /// Milliseconds that are added to the real round-trip time between two members.
@@ -69,19 +72,16 @@ async fn load(
     round_trip_millis: u32,
     timeout_millis: u32,
 ) -> Result<LoadResults> {
-    let flags = [
+    let flags = vec![
         format!("--election-timeout={timeout_millis}"),
         format!("--heartbeat-interval={}", timeout_millis / 10),
     ];
-    let cluster = LoadedCluster::start(settings, &flags).await?;
-    let results = async {
-        if round_trip_millis > 0 {
-            cluster.delay(round_trip_millis / 2).await?;
-        }
-        cluster.load(settings.duration).await
-    }
-    .await;
-    cluster.end().await;
+    // The delay begins after the start: with a timeout that is too short, no cluster would form.
+    let round_trip = (round_trip_millis > 0).then_some(Duration::ZERO);
+    let target = settings.start(&Program { flags, round_trip, ..settings.program.clone() }).await?;
+    target.own_cluster()?.set_round_trip(Duration::from_millis(round_trip_millis.into()));
+    let results = puts::measure(&target, settings.duration).await;
+    target.end().await;
     results
 }
 

@@ -3,8 +3,8 @@
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-use super::cluster::LoadedCluster;
-use super::{Settings, format_latency, format_table};
+use super::{Settings, format_latency, format_table, puts};
+use crate::trials::bench::cluster::Program;
 use crate::trials::bench::draw::{Line, Picture};
 use crate::trials::bench::fsync::fsync_figures;
 
@@ -25,16 +25,15 @@ pub(super) struct Point {
 }
 
 pub(super) async fn measure(settings: &Settings) -> Result<Vec<Point>> {
-    let folder = tempfile::tempdir().context("make a directory for the disk's own fsync")?;
-    let disk_millis = fsync_figures(folder.path()).context("measure this disk")?.p50_millis;
+    let disk_millis = fsync_figures(settings.root.path()).context("measure this disk")?.p50_millis;
+    let program = Program { has_control_socket: true, ..settings.program.clone() };
     let mut points = Vec::new();
     for added_millis in ADDED_MILLIS {
         settings.progress.show(&format!("sync: {added_millis} ms longer"));
-        let cluster = LoadedCluster::start(settings, &[]).await?;
-        cluster.slow_syncs(added_millis).await?;
-        let results = cluster.load(settings.duration).await;
-        cluster.end().await;
-        let results = results?;
+        let target = settings.start(&program).await?;
+        target.own_cluster()?.slow_syncs(added_millis).await?;
+        let results = puts::measure(&target, settings.duration).await?;
+        target.end().await;
         points.push(Point {
             fsync_millis: disk_millis + f64::from(added_millis),
             puts_per_second: results.figures.per_second,
