@@ -138,7 +138,7 @@ impl FaultSource for CrashesOfAll<'_> {
                 eprintln!("round {round}: {because}");
                 self.not_recovered = Some(CheckResult {
                     check: format!("round {round}"),
-                    guards: "the cluster recovers by itself after a crash of all members".into(),
+                    rule: "the cluster recovers by itself after a crash of all members".into(),
                     judgement: Judgement::Invalid,
                     because,
                     evidence: vec![],

@@ -130,7 +130,7 @@ impl Windows<'_> {
         };
         let problem = problem.map(|(judgement, because)| CheckResult {
             check: "the window".into(),
-            guards: "after the end of all faults the cluster recovers by itself".into(),
+            rule: "after the end of all faults the cluster recovers by itself".into(),
             judgement,
             because,
             evidence: vec![],
