@@ -152,6 +152,9 @@ fn read_scenarios(dir: &Path) -> Result<Vec<Listed>> {
     let mut folders = vec![dir.to_owned()];
     while let Some(folder) = folders.pop() {
         for path in entries(&folder).context("list scenarios; --dir names another folder")? {
+            if is_course(&path) {
+                continue;
+            }
             if path.is_dir() {
                 folders.push(path);
             } else if path.extension().is_some_and(|ending| ending == "toml") {
@@ -166,6 +169,11 @@ fn read_scenarios(dir: &Path) -> Result<Vec<Listed>> {
     // Files of the folder itself come before those of the folders in it.
     found.sort_by_key(|listed| (listed.file.components().count(), listed.file.clone()));
     Ok(found)
+}
+
+/// Returns whether this is `scenarios/course` of a clone or a tarball, which has no scenario files.
+fn is_course(path: &Path) -> bool {
+    path.join("course.toml").is_file() && path.join("track").is_dir()
 }
 
 /// Reads the runs that are recorded in a folder, newest first. The list is never empty.
@@ -256,6 +264,15 @@ mod tests {
         assert!(listed("drills/DR-02-two-disks.toml").drill);
         let text = table_of_scenarios(&found[..1], Kind::Scenarios);
         assert!(text.contains(&found[0].title) && text.contains("raft-lab run "), "{text}");
+    }
+
+    #[test]
+    fn the_files_of_the_course_are_not_read_as_scenarios() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
+        assert!(is_course(&folder.join("course")));
+        let on_disk = read_scenarios(&folder).expect("the repository has scenarios");
+        let built_in = built_in_scenarios().expect("each built-in file is a scenario");
+        assert_eq!(built_in.len(), on_disk.len());
     }
 
     #[test]

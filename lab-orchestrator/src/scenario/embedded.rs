@@ -56,6 +56,8 @@ impl BuiltIn {
     /// Returns all built-in scenarios, ordered by path.
     pub fn all() -> Vec<Self> {
         let files = Files::iter().filter(|file| file.ends_with(".toml"));
+        // The outline of the course and the lessons that are played by hand are no scenarios.
+        let files = files.filter(|file| !file.starts_with("course/"));
         let mut all: Vec<_> = files.map(|file| Self { file: file.into_owned() }).collect();
         all.sort();
         all

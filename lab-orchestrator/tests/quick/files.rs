@@ -12,7 +12,7 @@ pub(crate) fn scenarios() -> Vec<(String, Scenario)> {
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder).expect("the repository has scenarios") {
             let path = entry.expect("an entry").path();
-            if path.is_dir() {
+            if path.is_dir() && !path.ends_with("course") {
                 folders.push(path);
             } else if path.extension().is_some_and(|ending| ending == "toml") {
                 let (_, scenario) = read_scenario(&path).unwrap_or_else(|error| panic!("{error}"));

@@ -1,4 +1,4 @@
-//! Plays every file of `lab-ui/track`, and compares each text with its picture.
+//! Plays every file of `scenarios/course/track`, and compares each text with its picture.
 
 use std::path::Path;
 
@@ -41,8 +41,8 @@ pub(crate) fn tests() -> Vec<Trial> {
 }
 
 fn file(name: &str) -> String {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../lab-ui/track/{name}.toml"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join(format!("../../scenarios/course/track/{name}.toml"));
     std::fs::read_to_string(path).expect("a file")
 }
 

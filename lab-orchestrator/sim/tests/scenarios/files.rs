@@ -14,20 +14,23 @@ use parking_lot::RwLock;
 /// a simulation that can arm a failpoint takes this lock to write, and all others take it to read.
 pub(crate) static FAILPOINTS: RwLock<()> = RwLock::new(());
 
+/// `lab-puzzle` tests the course's first track and the puzzles. Situations and disasters need a
+/// program or a script.
+const OTHER_FOLDERS: [&str; 4] = ["course", "puzzles", "situations", "disasters"];
+
 /// Returns the folder `scenarios` of the repository.
 pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios")
 }
 
-/// Returns the paths of all scenario files, relative to [`folder`] and sorted. `lab-puzzle` tests
-/// the puzzles. Situations and disasters need a program or a script.
+/// Returns the paths of all scenario files, relative to [`folder`] and sorted.
 pub(crate) fn all() -> Vec<String> {
     let (mut files, mut folders) = (Vec::new(), vec![String::new()]);
     while let Some(below) = folders.pop() {
         for entry in fs::read_dir(folder().join(&below)).expect("the repository has scenarios") {
             let entry = entry.expect("the folder can be read");
             let path = format!("{below}{}", entry.file_name().display());
-            if entry.path().is_dir() && !["puzzles", "situations", "disasters"].contains(&&*path) {
+            if entry.path().is_dir() && !OTHER_FOLDERS.contains(&&*path) {
                 folders.push(path + "/");
             } else if path.ends_with(".toml") {
                 files.push(path);

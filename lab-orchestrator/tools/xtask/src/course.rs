@@ -1,4 +1,4 @@
-//! Joins the outline of the course, `lab-ui/course.toml`, with the titles of its scenario files.
+//! Joins the outline of the course, `scenarios/course/course.toml`, with the titles of its files.
 //!
 //! The result is `course.json`. It has the fields of `Course` in `lab-ui/src/model/course.rs`.
 
@@ -115,8 +115,8 @@ pub(crate) fn file() -> Result<(String, String)> {
 }
 
 fn course() -> Result<Course> {
-    let outline = read_toml(&places::ui().join("course.toml"))?;
-    let outline = Outline::deserialize(outline).context("read lab-ui/course.toml")?;
+    let outline = read_toml(&places::course().join("course.toml"))?;
+    let outline = Outline::deserialize(outline).context("read scenarios/course/course.toml")?;
     let files = [places::lessons()?, places::drills()?, places::puzzles()?].concat();
     let mut course = Course::default();
     for Section { title, about, entries: listed, .. } in outline.track {
@@ -151,7 +151,7 @@ fn read_entry(name: &str, files: &[PathBuf]) -> Result<Entry> {
     let path: &Path = path.with_context(|| {
         format!("find `{name}` of course.toml among the lessons, drills and puzzles")
     })?;
-    let by_hand = places::ui().join(format!("track/{name}.toml"));
+    let by_hand = places::course().join(format!("track/{name}.toml"));
     let is_by_hand = by_hand.is_file();
     let file = read_toml(if is_by_hand { &by_hand } else { path })?;
     let first_step = &file["scene"][0]["step"][0]["say"];

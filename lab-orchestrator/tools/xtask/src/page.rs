@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  lab-ui ── cargo, profile `page` ──► lab-ui.wasm ── wasm-bindgen ────────────┐
-//!  lab-ui/{index.html,boot.js,style/,fonts/,course.toml,track/,messages/} ─────┤
+//!  lab-ui/{index.html,boot.js,style/,fonts/,messages/} ────────────────────────┤
+//!  scenarios/{course/,puzzles/} ───────────────────────────────────────────────┤
 //!                                                          lab-orchestrator/page, each with .br
 //! ```
 //!
@@ -281,7 +282,7 @@ fn copy_static(ui: &Path, folder: &Path, names: &mut Vec<PathBuf>) -> Result<()>
     }
     for (name, source) in [
         ("fonts", ui.join("fonts")),
-        ("track", ui.join("track")),
+        ("track", places::course().join("track")),
         ("puzzles", places::root().join("scenarios/puzzles")),
     ] {
         let mut files = Vec::new();

@@ -61,9 +61,14 @@ pub(crate) fn lessons() -> anyhow::Result<Vec<PathBuf>> {
     files(&root().join("scenarios").join("lessons"))
 }
 
+/// The folder with the outline of the course and with its first track.
+pub(crate) fn course() -> PathBuf {
+    root().join("scenarios").join("course")
+}
+
 /// The lessons that are played by hand, and the scene of the start page.
 pub(crate) fn track() -> anyhow::Result<Vec<PathBuf>> {
-    files(&ui().join("track"))
+    files(&course().join("track"))
 }
 
 /// The puzzles, in the order in which they are played.

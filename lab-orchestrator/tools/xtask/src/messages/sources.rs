@@ -67,7 +67,7 @@ pub(super) fn areas() -> Result<Areas> {
         let texts = source.split(call).skip(1).filter_map(|rest| rest.split('"').next());
         found.add(area, &path, &texts.map(literals::with_plain_placeholders).collect::<Vec<_>>());
     }
-    let course = places::ui().join("course.toml");
+    let course = places::course().join("course.toml");
     found.add("course", &course, &shown_texts(&course)?);
     for (kind, paths) in [("lessons", places::lessons()?), ("drills", places::drills()?)] {
         for path in paths {
