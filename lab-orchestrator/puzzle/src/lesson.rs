@@ -22,7 +22,6 @@ const HEARTBEAT: Span = Span::Millis(200);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LessonFile {
-    title: String,
     /// Name of the puzzle that ends the lesson.
     #[serde(default)]
     puzzle: String,
@@ -73,7 +72,7 @@ struct Step {
 /// # Errors
 /// A mistake in the file, or a move that is not possible.
 pub fn play_lesson(file: &[u8]) -> Result<LessonView, String> {
-    let LessonFile { title, puzzle, scenes } =
+    let LessonFile { puzzle, scenes } =
         toml::from_slice(file).map_err(|error| error.to_string())?;
     let length = |scene: &Scene| scene.steps.len() + scene.setup.len() + scene.moves().count();
     if scenes.iter().map(|scene| length(scene).max(1)).sum::<usize>() > MAX_LENGTH {
@@ -84,7 +83,7 @@ pub fn play_lesson(file: &[u8]) -> Result<LessonView, String> {
     for scene in &scenes {
         scene.play(&mut signs, &mut steps)?;
     }
-    Ok(LessonView { title, steps, puzzle, problem: String::new() })
+    Ok(LessonView { steps, puzzle, problem: String::new() })
 }
 
 impl Scene {

@@ -18,6 +18,7 @@ use crate::model::fragment;
 #[derive(Default)]
 pub struct LessonPage {
     name: String,
+    title: String,
     view: LessonView,
     /// Position of the step that is shown, or to which the film leads.
     at: usize,
@@ -63,7 +64,7 @@ impl Component for LessonPage {
         match lessons.find(|entry| entry.name.eq_ignore_ascii_case(value("lesson"))) {
             Some(entry) => {
                 page.name.clone_from(&entry.name);
-                page.view.title.clone_from(&entry.title);
+                page.title.clone_from(&entry.title);
                 play::request_lesson(&entry.name, &context.link().callback(LessonInput::Loaded));
             }
             None => page.view.problem = "The first track has no lesson with this name.".into(),
@@ -104,7 +105,13 @@ impl Component for LessonPage {
             }
             LessonInput::Guess(_) | LessonInput::GoOn => return false,
         }
-        self.class.follow(&self.name, &self.view, self.told(), self.told() >= self.reached);
+        self.class.follow(
+            &self.name,
+            &self.title,
+            &self.view,
+            self.told(),
+            self.told() >= self.reached,
+        );
         true
     }
 
@@ -124,8 +131,8 @@ impl Component for LessonPage {
                 {render_top(html! { <span class="muted">{track}</span> })}
                 <main>
                     <div class="mission">
-                        if !self.view.title.is_empty() {
-                            <h1>{self.view.title.clone()}</h1>
+                        if !self.title.is_empty() {
+                            <h1>{self.title.clone()}</h1>
                         }
                         if !self.view.problem.is_empty() {
                             <p class="banner" role="alert">{self.view.problem.clone()}</p>

@@ -70,6 +70,7 @@ impl TrackClass {
     pub(super) fn follow(
         &mut self,
         name: &str,
+        title: &str,
         lesson: &LessonView,
         position: usize,
         is_open: bool,
@@ -77,7 +78,7 @@ impl TrackClass {
         let Some(step) = lesson.steps.get(position).filter(|_| self.is_taught()) else { return };
         let question = TrackQuestion {
             name: format!("{name}/{}", position + 1),
-            title: lesson.title.clone(),
+            title: title.to_owned(),
             ask: step.ask.clone(),
             choices: step.choices.iter().map(|choice| choice.say.clone()).collect(),
             is_open,

@@ -57,8 +57,6 @@ pub struct Twin {
 /// A lesson that is played by hand. Each step offers one move, so all steps are known at the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LessonView {
-    /// Title.
-    pub title: String,
     /// The steps, in order; none if the file cannot be used.
     pub steps: Vec<LessonStep>,
     /// Name of the puzzle that switches the lesson's rule off; empty if there is none.

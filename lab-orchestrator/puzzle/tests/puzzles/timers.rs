@@ -7,7 +7,7 @@ use lab_sim::{LabSettings, SimulatedLab};
 use libtest_mimic::Trial;
 use node_protocol::Status;
 
-use crate::track::{LESSONS, flying, play};
+use crate::track::{all_files, flying, play};
 
 /// A tenth of the time between two heartbeats in a lesson.
 const TICK_MICROS: u64 = 20_000;
@@ -70,7 +70,7 @@ fn each_arc_is_the_timer_of_its_driver() {
         let lengths = timers_of_free_lab(seed);
         let race = |first: usize| {
             let file = format!(
-                "title = ''\n[[scene]]\nmembers = 3\nseed = {seed}\nsetup = ['hold m2-m3', 'crash m1']\n\
+                "[[scene]]\nmembers = 3\nseed = {seed}\nsetup = ['hold m2-m3', 'crash m1']\n\
                  step = [{{ say = '', shows = ['roles', 'timers'], do = ['timeout m{first}'] }}, {{ say = '' }}]"
             );
             play_lesson(file.as_bytes()).map(|lesson| lesson.steps)
@@ -118,7 +118,7 @@ fn a_vote_fills_the_arc() {
 
 /// An arc grows only after a message has flown to its member, or after it has run out.
 fn no_arc_grows_without_a_cause() {
-    for name in LESSONS.into_iter().chain(["start"]) {
+    for name in &all_files() {
         for pair in play(name).steps.windows(2).filter(|pair| pair[0].offer.is_some()) {
             let boards =
                 [&pair[0].board].into_iter().chain(&pair[1].frames).chain([&pair[1].board]);

@@ -1,22 +1,10 @@
 //! Plays every file of `scenarios/course/track`, and compares each text with its picture.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use lab_protocol::state::puzzle::{Board, BoardMember, Choice, LessonStep, LessonView, Piece};
 use lab_puzzle::play_lesson;
 use libtest_mimic::Trial;
-
-/// The lessons, in the order of the course.
-pub(crate) const LESSONS: [&str; 8] = [
-    "why-copies",
-    "one-write",
-    "one-election",
-    "higher-term",
-    "logs-match",
-    "stale-log",
-    "old-term",
-    "one-at-a-time",
-];
 
 /// A way to choose an answer without reading the question.
 type Strategy = fn(&[Choice]) -> Option<&Choice>;
@@ -34,16 +22,37 @@ pub(crate) fn tests() -> Vec<Trial> {
         trial("sides_count_the_voters".into(), Box::new(sides_count_the_voters)),
         trial("mistakes_are_named".into(), Box::new(mistakes_are_named)),
     ];
-    for name in LESSONS.into_iter().chain(["start"]) {
-        tests.push(trial(name.into(), Box::new(move || texts_agree_with_pictures(name))));
+    for name in all_files() {
+        tests.push(trial(name.clone(), Box::new(move || texts_agree_with_pictures(&name))));
     }
     tests
 }
 
+fn course_folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/course")
+}
+
+fn path(name: &str) -> PathBuf {
+    course_folder().join(format!("track/{name}.toml"))
+}
+
+/// Returns the names of the lessons that are played by hand, in the order of the course.
+fn lessons() -> Vec<String> {
+    let text = std::fs::read_to_string(course_folder().join("course.toml")).expect("the outline");
+    let outline: toml::Table = toml::from_str(&text).expect("the outline is TOML");
+    let tracks = outline["track"].as_array().expect("a list of tracks");
+    let entries = tracks.iter().flat_map(|track| track["entries"].as_array().expect("entries"));
+    let names = entries.map(|entry| entry["name"].as_str().expect("a name"));
+    names.filter(|name| path(name).is_file()).map(str::to_owned).collect()
+}
+
+/// Returns the names of the lessons, and that of the start page's scene.
+pub(crate) fn all_files() -> Vec<String> {
+    lessons().into_iter().chain(["start".to_owned()]).collect()
+}
+
 fn file(name: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("../../scenarios/course/track/{name}.toml"));
-    std::fs::read_to_string(path).expect("a file")
+    std::fs::read_to_string(path(name)).expect("a file")
 }
 
 pub(crate) fn play(name: &str) -> LessonView {
@@ -196,7 +205,7 @@ fn answers_follow_requests(before: &LessonStep, step: &LessonStep) {
 
 /// No sign comes before its word, no blind strategy wins, and the track is short.
 fn as_a_whole() {
-    let steps = Vec::from_iter(LESSONS.into_iter().flat_map(|name| play(name).steps));
+    let steps = Vec::from_iter(lessons().iter().flat_map(|name| play(name).steps));
     let first = |test: &dyn Fn(&LessonStep) -> bool| steps.iter().position(test).expect("a step");
     let first_member = |test: fn(&BoardMember) -> bool| {
         first(&|step| step.frames.iter().chain([&step.board]).flat_map(|it| &it.members).any(test))
@@ -245,7 +254,7 @@ fn as_a_whole() {
 
 /// A message named "entry 2 of term 3" beside an entry 3 of term 2, and two entries had one name.
 fn numbers_of_entries_are_no_terms() {
-    for step in LESSONS.into_iter().flat_map(|name| play(name).steps) {
+    for step in lessons().iter().flat_map(|name| play(name).steps) {
         let Board { members, messages, .. } = &step.board;
         let entries = Vec::from_iter(members.iter().flat_map(|member| &member.log));
         for entry in &entries {
@@ -267,7 +276,7 @@ fn sides_count_the_voters() {
     assert_eq!(play("why-copies").steps.last().map(count), Some((2, 3)));
     let shrinking = Vec::from_iter(play("one-at-a-time").steps.iter().map(count));
     assert_eq!(shrinking, [(5, 5), (5, 5), (5, 5), (4, 4), (4, 4), (3, 3)]);
-    for name in LESSONS.into_iter().skip(1) {
+    for name in &lessons()[1..] {
         assert!(play(name).steps.iter().all(|step| step.board.voters > 0), "{name}");
     }
 }
@@ -283,7 +292,7 @@ fn mistakes_are_named() {
         ("members = 3", "members = 0", "1 to 5 members"),
         ("entries = [2]", "entries = [9]", "no log has an entry 9"),
         ("voted_for = 2", "voted_for = 1", "there is no VotedFor(1)"),
-        ("title", "titel", "unknown field `titel`"),
+        ("setup", "set_up", "unknown field `set_up`"),
     ] {
         let why = play_lesson(text.replace(old, new).as_bytes()).err().unwrap_or_default();
         assert!(why.contains(cause), "{cause}: {why}");

@@ -31,7 +31,7 @@ for code in lab-ui_bg.wasm puzzle-worker/puzzle-worker_bg.wasm; do
 done
 get /book/drills.html | grep -i drill >/dev/null || fail "the book"
 for file in track/logs-match.toml puzzles/P-01-no-majority.toml; do
-  get /$file | grep '^title = ' >/dev/null || fail "$file is missing"
+  get /$file | grep -E '^\[(\[scene\]|puzzle)\]' >/dev/null || fail "$file is missing"
 done
 get /api/run | grep leader-dies >/dev/null || fail "the lesson"
 kill $lab

@@ -39,6 +39,8 @@ struct OutlineEntry {
     name: String,
     level: u32,
     minutes: u32,
+    /// A title in place of that of its file.
+    title: Option<String>,
     /// Other names in a learner's stored progress that count for this entry.
     #[serde(default)]
     merged: Vec<String>,
@@ -121,8 +123,9 @@ fn course() -> Result<Course> {
     let mut course = Course::default();
     for Section { title, about, entries: listed, .. } in outline.track {
         let mut entries = Vec::new();
-        for OutlineEntry { name, level, minutes, merged } in listed {
-            entries.push(Entry { level, minutes, ..read_entry(&name, &files)? });
+        for OutlineEntry { name, level, minutes, title, merged } in listed {
+            let entry = read_entry(&name, &files)?;
+            entries.push(Entry { title: title.unwrap_or(entry.title), level, minutes, ..entry });
             course.merged.extend(merged.into_iter().map(|other| (other, name.clone())));
         }
         course.tracks.push(Track { title, about, entries });
@@ -153,11 +156,15 @@ fn read_entry(name: &str, files: &[PathBuf]) -> Result<Entry> {
     })?;
     let by_hand = places::course().join(format!("track/{name}.toml"));
     let is_by_hand = by_hand.is_file();
-    let file = read_toml(if is_by_hand { &by_hand } else { path })?;
-    let first_step = &file["scene"][0]["step"][0]["say"];
-    let texts = [&file["learn"]["hook"], &file["drill"]["brief"], first_step, &file["about"]];
+    let file = read_toml(path)?;
+    let about = if is_by_hand {
+        read_toml(&by_hand)?["scene"][0]["step"][0]["say"].as_str().map(str::to_owned)
+    } else {
+        let texts = [&file["learn"]["hook"], &file["drill"]["brief"], &file["about"]];
+        texts.into_iter().find_map(|text| text.as_str()).map(str::to_owned)
+    };
     Ok(Entry {
-        about: texts.into_iter().find_map(|text| text.as_str()).unwrap_or_default().to_owned(),
+        about: about.unwrap_or_default(),
         name: name.to_owned(),
         title: file["title"].as_str().with_context(|| format!("find the title of {name}"))?.into(),
         is_drill: file["drill"].is_object(),
@@ -189,6 +196,17 @@ mod tests {
         for Entry { name, title, .. } in course.topics.iter().flat_map(|topic| &topic.entries) {
             assert!(name.is_empty() || stems.contains(&name.as_str()), "{title}");
         }
+    }
+
+    #[test]
+    fn a_lesson_by_hand_has_the_title_of_its_scenario_or_of_the_outline() {
+        let course = course().expect("the course");
+        let title = |name: &str| {
+            let entry = course.tracks[0].entries.iter().find(|entry| entry.name == name);
+            entry.filter(|entry| entry.is_by_hand).expect(name).title.as_str()
+        };
+        assert_eq!(title("one-election"), "One election");
+        assert_eq!(title("one-at-a-time"), "One change at a time");
     }
 
     #[test]
