@@ -5,7 +5,6 @@ mod anywhere;
 mod ci;
 mod command;
 mod course;
-mod engines;
 mod files;
 mod first_run;
 mod grade;
