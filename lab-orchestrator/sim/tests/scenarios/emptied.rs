@@ -9,12 +9,10 @@ use lab_scenario::check_file;
 use libtest_mimic::{Failed, Trial};
 
 use crate::files::{self, describe, perform};
+use crate::not_simulated;
 
 /// Beginnings of the names of drills whose data at the player's turn need not stay.
 const WITHOUT_OLD_DATA: [&str; 4] = ["B-02", "B-03", "B-04", "DR-10"];
-
-/// The same for drills that need real processes.
-const NOT_SIMULATED: [&str; 2] = ["E-01", "K-"];
 
 /// A drill in which even one key counts.
 const WITH_RESERVED_KEYS: &str = "drills/DR-17-undo-a-deletion.toml";
@@ -22,8 +20,8 @@ const WITH_RESERVED_KEYS: &str = "drills/DR-17-undo-a-deletion.toml";
 pub(crate) fn tests() -> Vec<Trial> {
     let test = |file: String| {
         let name = file.strip_prefix("drills/")?.strip_suffix(".toml")?;
-        let mut left_out = WITHOUT_OLD_DATA.iter().chain(&NOT_SIMULATED);
-        if left_out.any(|beginning| name.starts_with(beginning)) {
+        let may_lose_data = WITHOUT_OLD_DATA.iter().any(|beginning| name.starts_with(beginning));
+        if may_lose_data || not_simulated::lists_all_runs(&file) {
             return None;
         }
         Some(Trial::test(format!("emptied::{name}"), move || {

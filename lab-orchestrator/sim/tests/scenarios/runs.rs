@@ -111,14 +111,14 @@ fn check_all(runs: &[Run], seeds: Seeds) -> Result<(), Failed> {
 fn check(run: &Run, seed: u64) -> Result<(), String> {
     let Run { scenario, way, .. } = run;
     let result = perform(scenario, way.as_ref().unwrap_or(&Play::Solution), seed);
-    let (verdict, score) = match (result, not_simulated::listed(run)) {
-        (Err(NoVerdict::NotSimulated { missing, .. }), Some(what)) if missing.what == what => {
-            return Ok(());
+    let (verdict, score) = match result {
+        Ok(judged) => judged,
+        Err(NoVerdict::NotSimulated { missing, .. }) => {
+            return not_simulated::check_run(run, Some(&missing.what));
         }
-        (Err(error), _) => return Err(format!("no verdict: {error}")),
-        (Ok(_), Some(_)) => return Err("it is simulated: remove it from not-simulated.txt".into()),
-        (Ok(judged), None) => judged,
+        Err(error @ NoVerdict::Lab(_)) => return Err(format!("no verdict: {error}")),
     };
+    not_simulated::check_run(run, None)?;
     let Some(play) = way else {
         return if verdict.judgement == Judgement::Valid {
             Ok(())
