@@ -130,10 +130,8 @@ pub use suite::{CheckSuite, excuse_after_refusal};
 pub use watch::{WatchGuarantees, WatchRule, WatchViolation};
 pub use window::{EarlierEvents, MinimumCases, checks_of_window};
 
-use lab_protocol::{CheckResult, Judgement, Numbered, ReportKind, Verdict};
-use lab_scenario::{OnlyTheLab, Scenario};
-
-use needs_reports::NeedsReports;
+use lab_protocol::{CheckResult, Judgement, Numbered, ReadBack, ReportKind, Verdict};
+use lab_scenario::{Checks, LongRun, OnlyTheLab, Scenario};
 
 /// A checker that reads a run.
 pub trait Check {
@@ -145,6 +143,10 @@ pub trait Check {
         None
     }
 
+    /// Starts a window of a longer run, with all keys of that moment. A check needs this only if it
+    /// assumes that a run begins without keys.
+    fn begin_with(&mut self, _keys: &ReadBack) {}
+
     /// Takes the next event of the journal. No event may be left out.
     fn observe(&mut self, numbered: &Numbered);
 
@@ -154,7 +156,7 @@ pub trait Check {
 
 /// The checks that a scenario asks for, in the order of [`lab_scenario::CHECK_NAMES`].
 fn checks_of(scenario: &Scenario) -> Vec<Box<dyn Check>> {
-    let lab_scenario::Checks {
+    let Checks {
         election_safety,
         acked_not_lost,
         linearizable,
@@ -198,12 +200,7 @@ fn checks_of(scenario: &Scenario) -> Vec<Box<dyn Check>> {
     } = &scenario.checks;
     let unit_lengths = scenario.cluster.unit_lengths();
     let mut checks: Vec<Box<dyn Check>> = Vec::new();
-    let mut add = |check: Option<Box<dyn Check>>| {
-        checks.extend(check.map(|check| {
-            let needs = check.needs();
-            Box::new(NeedsReports::new(check, needs)) as Box<dyn Check>
-        }));
-    };
+    let mut add = |check: Option<Box<dyn Check>>| checks.extend(check);
     add(election_safety.map(|_| Box::new(ElectionSafety::default()) as _));
     add(acked_not_lost.map(|p| Box::new(AckedNotLost::new(p.at_least)) as _));
     let OnlyTheLab { writes, changes_its_keys, .. } = &scenario.only_the_lab;
@@ -253,6 +250,12 @@ fn checks_of(scenario: &Scenario) -> Vec<Box<dyn Check>> {
     add(append_order.map(|p| Box::new(AppendOrder::new(p.at_least)) as _));
     add(lock_fenced.map(|p| Box::new(LockFenced::new(p.at_least)) as _));
     checks
+}
+
+/// Creates the checks that judge a random lifetime of the simulation.
+pub fn checks_of_lifetime() -> Vec<Box<dyn Check>> {
+    let checks = Checks::of_long_run(LongRun::Lifetimes, 0);
+    checks_of(&Scenario { checks, ..Scenario::default() })
 }
 
 /// Judges a whole run.

@@ -6,6 +6,7 @@ use lab_protocol::{CheckResult, EngineKind, Event, Judgement, Numbered, THE_END,
 use lab_scenario::Scenario;
 
 use crate::expectations::Expectations;
+use crate::needs_reports::NeedsReports;
 use crate::programs::{Judge, ProgramFacts};
 use crate::{Check, checks_of};
 
@@ -70,8 +71,12 @@ impl CheckSuite {
     /// Creates the checks of a scenario in the order of [`lab_scenario::CHECK_NAMES`],
     /// then its expectations in the order of the file.
     pub fn of(scenario: &Scenario) -> Self {
+        let with_its_needs = |check: Box<dyn Check>| -> Box<dyn Check> {
+            let needs = check.needs();
+            Box::new(NeedsReports::new(check, needs))
+        };
         Self {
-            checks: checks_of(scenario),
+            checks: checks_of(scenario).into_iter().map(with_its_needs).collect(),
             programs: ProgramFacts::of(scenario),
             expectations: Expectations::of(scenario),
             expected_violations: scenario.violated.clone(),

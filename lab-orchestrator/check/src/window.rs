@@ -12,11 +12,9 @@ use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::Role;
 use lab_protocol::{Event, MemberNo, Numbered, Process, ReadBack};
+use lab_scenario::{AtLeast, Checks, LongRun, Scenario};
 
-use crate::{
-    AckedNotLost, AppendOrder, Check, Converged, ElectionSafety, LeaseNotEarly, Linearizable,
-    LockFenced, MembersEqual, SetComplete, WatchGuarantees,
-};
+use crate::{Check, checks_of};
 
 /// The older events that a check needs when it begins in the middle of a run.
 #[derive(Clone, Debug, Default)]
@@ -107,29 +105,21 @@ pub fn checks_of_window(
     minimum: MinimumCases,
 ) -> Vec<Box<dyn Check>> {
     let MinimumCases { operations, of_each_kind } = minimum;
-    let mut linearizable = Linearizable::new(operations);
-    let mut watches = WatchGuarantees::new(of_each_kind);
-    let mut checks: Vec<Box<dyn Check>> = vec![
-        Box::new(ElectionSafety::default()),
-        Box::new(AckedNotLost::new(operations)),
-        Box::new(MembersEqual::default()),
-        Box::new(Converged::default()),
-        Box::new(LeaseNotEarly::new(of_each_kind)),
-        Box::new(SetComplete::new(of_each_kind)),
-        Box::new(AppendOrder::new(of_each_kind)),
-        Box::new(LockFenced::new(of_each_kind)),
-    ];
-    for event in earlier.events() {
-        checks.iter_mut().for_each(|check| check.observe(event));
-        linearizable.observe(event);
-        watches.observe(event);
+    let of_operations = Some(AtLeast { at_least: operations });
+    let wanted = Checks {
+        acked_not_lost: of_operations,
+        linearizable: of_operations,
+        ..Checks::of_long_run(LongRun::Soak, of_each_kind)
+    };
+    let mut checks = checks_of(&Scenario { checks: wanted, ..Scenario::default() });
+    for check in &mut checks {
+        for event in earlier.events() {
+            check.observe(event);
+        }
+        if let Some(keys) = beginning {
+            check.begin_with(keys);
+        }
     }
-    if let Some(read) = beginning {
-        linearizable.begin_with(read);
-        watches.begin_with(read);
-    }
-    checks.push(Box::new(linearizable));
-    checks.push(Box::new(watches));
     checks
 }
 

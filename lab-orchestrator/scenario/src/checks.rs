@@ -133,8 +133,43 @@ within = TIME     the longest allowed time
 since_step = N    number of a step, counted from 1
 ";
 
+/// A kind of run that has no scenario file to name its checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LongRun {
+    /// `raft-lab soak`. Its checks begin again in each window of the run.
+    Soak,
+    /// The random lifetimes of `cargo sim`.
+    Lifetimes,
+}
+
+/// The parameters of a check that can judge a [`LongRun`].
+trait FromMinimum {
+    fn from_minimum(at_least: u32) -> Self;
+}
+
+impl FromMinimum for NoParameters {
+    fn from_minimum(_: u32) -> Self {
+        Self {}
+    }
+}
+
+impl FromMinimum for AtLeast {
+    fn from_minimum(at_least: u32) -> Self {
+        Self { at_least }
+    }
+}
+
+/// Describes each check: its rule, its name, and the type and usual value of its parameters.
+///
+/// Two attributes can follow the rule, in this order. `goal` has plainer words for the player of a
+/// drill. `also_in` names the kinds of [`LongRun`] that the check judges.
 macro_rules! checks {
-    ($($(#[doc = $doc:literal])* $name:ident: $parameters:ty = $usual:literal,)*) => {
+    ($(
+        $(#[doc = $doc:literal])*
+        $(#[goal = $goal:literal])?
+        $(#[also_in($($run:ident),+)])?
+        $name:ident: $parameters:ty = $usual:literal,
+    )*) => {
         /// The checks of a scenario. Only these are judged.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -153,7 +188,24 @@ macro_rules! checks {
             rule: concat!($($doc),*),
         }),*];
 
+        /// Returns the check with this name as the goal of a drill, if it has words for that.
+        pub fn goal_of_check(name: &str) -> Option<&'static str> {
+            match name {
+                $($(stringify!($name) => Some($goal),)?)*
+                _ => None,
+            }
+        }
+
         impl Checks {
+            /// Returns the checks of a long run. Those that count cases need `at_least` of them.
+            pub fn of_long_run(run: LongRun, at_least: u32) -> Self {
+                let mut checks = Self::default();
+                $($(if [$(LongRun::$run),+].contains(&run) {
+                    checks.$name = Some(FromMinimum::from_minimum(at_least));
+                })?)*
+                checks
+            }
+
             /// Returns the names of the checks that the scenario asks for.
             pub fn names(&self) -> Vec<&'static str> {
                 let mut names = Vec::new();
@@ -166,14 +218,23 @@ macro_rules! checks {
 
 checks! {
     /// There is at most one leader in each term.
+    #[goal = "No term has two leaders"]
+    #[also_in(Soak, Lifetimes)]
     election_safety: NoParameters = "{}",
     /// Every acknowledged write is present or overwritten. If disks are lost, add `lost_writes`.
+    #[goal = "The members have every write that they must have"]
+    #[also_in(Soak, Lifetimes)]
     acked_not_lost: AtLeast = "{ at_least = 40 }",
     /// Writes and reads happened in one order that agrees with real time.
+    #[goal = "Clients see the writes in one order"]
+    #[also_in(Soak, Lifetimes)]
     linearizable: AtLeast = "{ at_least = 40 }",
     /// At the end all members have the same data.
+    #[goal = "All members have the same data"]
+    #[also_in(Soak, Lifetimes)]
     members_equal: NoParameters = "{}",
     /// After healing all members follow one leader and have applied its whole log.
+    #[also_in(Soak)]
     converged: NoParameters = "{}",
     /// The term of the leader did not change after the first fault.
     no_term_change: NoParameters = "{}",
@@ -190,6 +251,7 @@ checks! {
     /// Plain puts with a deadline before the end of the election have an unknown outcome.
     short_deadline_ends_unknown: AtLeast = "{ at_least = 4 }",
     /// No lease ended before its time, as far as answers about it show. The keys of a lease from a step count too, if only the lab writes and nothing is restored.
+    #[also_in(Soak, Lifetimes)]
     lease_not_early: AtLeast = "{ at_least = 1 }",
     /// A new leader renewed every lease that was 3 s old, and that a step asked about.
     lease_extended: AtLeast = "{ at_least = 1 }",
@@ -205,49 +267,69 @@ checks! {
     /// Measures the repair of a failed bootstrap, and a new bootstrap.
     bootstrap_measured: BootstrapSteps = "{ repair_step = 2, anew_step = 3 }",
     /// A leader only appended to its log.
+    #[also_in(Lifetimes)]
     leader_append_only: NoParameters = "{}",
     /// Logs with a common entry are equal up to it.
+    #[also_in(Lifetimes)]
     log_matching: NoParameters = "{}",
     /// Every leader had all entries that were committed in earlier terms.
+    #[also_in(Lifetimes)]
     leader_completeness: NoParameters = "{}",
     /// No two members applied different entries at one index.
+    #[also_in(Lifetimes)]
     state_machine_safety: NoParameters = "{}",
     /// Every watch received all its events, once, complete and in order, as etcd guarantees.
+    #[also_in(Soak, Lifetimes)]
     watch_guarantees: AtLeast = "{ at_least = 100 }",
     /// A restore or a new cluster lost no more acknowledged writes than allowed.
+    #[goal = "No more writes are lost than necessary"]
     lost_writes: AtMost = "{ at_most = 0 }",
     /// Clients could write again in time. It adds up the times of a second or more in which they tried, and no write succeeded.
+    #[goal = "Clients can write again in time"]
     recovery_time: Objective = r#"{ within = "5m" }"#,
     /// The lost writes span no more than this time. It is invalid if all data is lost, or more than the backup lacks.
+    #[goal = "Only the newest writes are lost"]
     data_loss: Objective = r#"{ within = "24h" }"#,
     /// At the end every running member is new and belongs to one new cluster.
+    #[goal = "All members belong to one new cluster"]
     identity_changed: NoParameters = "{}",
     /// At the end every running member belongs to the first cluster of the run.
+    #[goal = "The cluster keeps its identity"]
     identity_kept: NoParameters = "{}",
     /// Writes were acknowledged again after the last loss of the quorum, or else after the first failure.
+    #[goal = "Clients can write again"]
     writes_resumed: AtLeast = "{ at_least = 20 }",
     /// Watches received changes after a restore, and those that had a lost change were cancelled. It is meant for runs with one restore; a drill needs none.
+    #[goal = "Watching clients see new changes"]
     watches_see: AtLeast = "{ at_least = 20 }",
     /// No process ended without a command.
+    #[goal = "No member exits with an error"]
     nobody_ended_by_itself: NoParameters = "{}",
     /// After the first total loss, the cluster was restored from the last good backup, and the lab reported
     /// it. It is unknown unless the run has also damaged a backup.
     backups_bound_loss: AtLeast = "{ at_least = 1 }",
     /// At the end the cluster has this number of voters, all running; `with` and `without` name members.
+    #[goal = "The cluster has the right voters, and all of them run"]
     voters: VotersAtEnd = "{ exactly = 3 }",
     /// From the moment when the cluster could first tolerate this number of failures, it always
     /// could. A link that delays by less than 0.5ET, or loses only some messages, counts as working.
+    #[goal = "Enough members work all the time"]
     tolerance_kept: Tolerance = "{ at_least = 0 }",
     /// No leader ended or paused before another member was elected, or while a cut that had ended its term still lasted. Other causes of an election, such as a delay, are not judged.
+    #[goal = "Each leader hands over before it stops"]
     leadership_handed_over: NoParameters = "{}",
     /// Every voter runs a process that started after this step.
+    #[goal = "Every member was restarted"]
     restarted: SinceStep = "{ since_step = 2 }",
     /// Every read of a set contained all elements that were acknowledged before the read, and no
     /// elements that were never added.
+    #[also_in(Soak)]
     set_complete: AtLeast = "{ at_least = 20 }",
     /// Lists only grew: no acknowledged append was lost, and all happened in one order.
+    #[also_in(Soak)]
     append_order: AtLeast = "{ at_least = 20 }",
     /// No client wrote with a lock that it had lost.
+    #[also_in(Soak)]
     lock_fenced: AtLeast = "{ at_least = 20 }",
 }
 
@@ -261,5 +343,19 @@ mod tests {
             let checks: Checks = toml::from_str(&format!("{name} = {usual}")).expect(name);
             assert_eq!(checks.names(), [*name]);
         }
+    }
+
+    #[test]
+    fn a_long_run_has_the_checks_that_name_it() {
+        let soak = Checks::of_long_run(LongRun::Soak, 7);
+        assert_eq!((soak.lock_fenced, soak.log_matching), (Some(AtLeast { at_least: 7 }), None));
+        let lifetime = Checks::of_long_run(LongRun::Lifetimes, 0);
+        assert_eq!((lifetime.lock_fenced, lifetime.log_matching), (None, Some(NoParameters {})));
+    }
+
+    #[test]
+    fn only_some_checks_have_words_for_a_goal() {
+        assert_eq!(goal_of_check("election_safety"), Some("No term has two leaders"));
+        assert_eq!(goal_of_check("log_matching"), None);
     }
 }

@@ -49,8 +49,9 @@ pub use action::{
     MemberVerb, NamedTarget, Shape, Verb,
 };
 pub use checks::{
-    AtLeast, AtMost, BootstrapSteps, CHECK_DOCS, CHECK_NAMES, CheckDoc, Checks, NoParameters,
-    Objective, ReconnectLimit, ResignTimeLimit, SinceStep, Tolerance, VotersAtEnd,
+    AtLeast, AtMost, BootstrapSteps, CHECK_DOCS, CHECK_NAMES, CheckDoc, Checks, LongRun,
+    NoParameters, Objective, ReconnectLimit, ResignTimeLimit, SinceStep, Tolerance, VotersAtEnd,
+    goal_of_check,
 };
 pub use condition::Condition;
 pub use drill::{DISASTER_STEP, Deductions, Drill, OtherSolution, WrongSolution};

@@ -48,7 +48,7 @@ pub use frames::FramedLab;
 pub use lab::{LabSettings, MAX_MEMBERS, NotSimulated, SimulatedLab, SimulationError, planted_bug};
 pub use launch::{Launch, PageScenario, TimedCommand};
 pub use plan::{Action, Plan, Saved};
-pub use run::{Outcome, Settings, checks, record_plan, run, run_plan};
+pub use run::{Outcome, Settings, record_plan, run, run_plan};
 pub use saved::{PLAN_FILE, SaveError, SavedPlan, save};
 pub use scenario::{NoVerdict, Player, ScenarioLab, ScenarioRun};
 pub use shrink::shrink;

@@ -1,9 +1,6 @@
 //! Simulates one lifetime and judges it.
 
-use lab_check::{
-    AckedNotLost, Check, ElectionSafety, LeaderAppendOnly, LeaderCompleteness, LeaseNotEarly,
-    Linearizable, LogMatching, MembersEqual, StateMachineSafety, WatchGuarantees,
-};
+use lab_check::checks_of_lifetime;
 use lab_protocol::{CheckResult, Event, Judgement, Numbered, Verdict};
 use node_core::training::ActiveBug;
 use rand::SeedableRng;
@@ -91,25 +88,9 @@ impl Outcome {
     }
 }
 
-/// The lab's checks that judge a lifetime.
-pub fn checks() -> [Box<dyn Check>; 10] {
-    [
-        Box::new(ElectionSafety::default()),
-        Box::new(LeaderAppendOnly::default()),
-        Box::new(LogMatching::default()),
-        Box::new(LeaderCompleteness::default()),
-        Box::new(StateMachineSafety::default()),
-        Box::new(AckedNotLost::new(0)),
-        Box::new(Linearizable::new(0)),
-        Box::new(MembersEqual::default()),
-        Box::new(LeaseNotEarly::new(0)),
-        Box::new(WatchGuarantees::new(0)),
-    ]
-}
-
 /// Runs the lab's checks on a journal.
 fn judge(journal: &[Numbered]) -> Vec<CheckResult> {
-    let mut checks = checks();
+    let mut checks = checks_of_lifetime();
     for event in journal {
         for check in &mut checks {
             check.observe(event);

@@ -53,12 +53,6 @@ impl Linearizable {
         self
     }
 
-    /// Starts a window of a longer run. `read` contains all keys at the start of the window.
-    /// Earlier operations are ignored.
-    pub fn begin_with(&mut self, read: &ReadBack) {
-        self.recorded.begin_with(read);
-    }
-
     /// The number of revisions without a known maker, added up over all clusters, or the first
     /// violation.
     fn open_gaps(&self) -> Result<usize, Contradiction> {
@@ -118,6 +112,11 @@ fn is_certain_write(call: &Call) -> bool {
 impl Check for Linearizable {
     fn name(&self) -> &'static str {
         "linearizable"
+    }
+
+    /// Earlier operations are ignored.
+    fn begin_with(&mut self, keys: &ReadBack) {
+        self.recorded.begin_with(keys);
     }
 
     fn observe(&mut self, numbered: &Numbered) {

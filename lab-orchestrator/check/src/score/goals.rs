@@ -3,29 +3,13 @@
 use lab_protocol::state::LabState;
 use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{CheckResult, Judgement, THE_END, Verdict};
-use lab_scenario::Condition;
+use lab_scenario::{Condition, goal_of_check};
 
 use super::finding::{DebriefFinding, DebriefLine, SeenInstead};
 use super::wording::shortened;
 
-/// The goals in plain words, by the names of their checks.
-const GOALS: [(&str, &str); 18] = [
-    ("election_safety", "No term has two leaders"),
-    ("acked_not_lost", "The members have every write that they must have"),
-    ("linearizable", "Clients see the writes in one order"),
-    ("members_equal", "All members have the same data"),
-    ("lost_writes", "No more writes are lost than necessary"),
-    ("recovery_time", "Clients can write again in time"),
-    ("data_loss", "Only the newest writes are lost"),
-    ("identity_changed", "All members belong to one new cluster"),
-    ("identity_kept", "The cluster keeps its identity"),
-    ("writes_resumed", "Clients can write again"),
-    ("watches_see", "Watching clients see new changes"),
-    ("nobody_ended_by_itself", "No member exits with an error"),
-    ("voters", "The cluster has the right voters, and all of them run"),
-    ("tolerance_kept", "Enough members work all the time"),
-    ("leadership_handed_over", "Each leader hands over before it stops"),
-    ("restarted", "Every member was restarted"),
+/// The goals that are no checks of scenario files, by the names of their results.
+const OTHER_GOALS: [(&str, &str); 2] = [
     ("your script", "Your script ends in time, with exit code 0"),
     (THE_END, "All members run and agree at the end"),
 ];
@@ -39,8 +23,9 @@ const MAX_REASONS: usize = 3;
 /// Returns the goal that a check or a step of a drill stands for, in words for the player.
 pub fn goal_words(result: &CheckResult) -> &str {
     let CheckResult { check, rule, .. } = result;
-    match GOALS.iter().find(|(name, _)| name == check) {
-        Some((_, words)) => words,
+    let other = OTHER_GOALS.iter().find(|(name, _)| name == check).map(|(_, words)| *words);
+    match goal_of_check(check).or(other) {
+        Some(words) => words,
         None => match rule.rsplit_once(": ") {
             // The condition of a step follows its text.
             Some((text, condition)) if condition.parse::<Condition>().is_ok() => text,

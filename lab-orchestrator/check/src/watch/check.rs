@@ -45,12 +45,6 @@ impl WatchGuarantees {
         Self { at_least, recorded, watches, violation: None }
     }
 
-    /// Starts a window of a longer run. `read` contains all keys at the start of the window. No
-    /// earlier watch may be open.
-    pub fn begin_with(&mut self, read: &ReadBack) {
-        self.recorded.begin_with(read);
-    }
-
     /// States the same as [`crate::Linearizable::ignoring_other_revisions`].
     pub fn ignoring_other_revisions(mut self) -> Self {
         self.recorded.ignore_other_revisions();
@@ -122,6 +116,11 @@ impl WatchGuarantees {
 impl Check for WatchGuarantees {
     fn name(&self) -> &'static str {
         "watch_guarantees"
+    }
+
+    /// No earlier watch may be open.
+    fn begin_with(&mut self, keys: &ReadBack) {
+        self.recorded.begin_with(keys);
     }
 
     fn observe(&mut self, numbered: &Numbered) {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use clap::ValueEnum as _;
 use lab_core::runner::Play;
-use lab_sim::{Action, Outcome, Plan, Saved, Settings, checks, run, run_plan};
+use lab_sim::{Action, Outcome, Plan, Saved, Settings, run, run_plan};
 use libtest_mimic::{Failed, Trial};
 use node_core::training::ActiveBug;
 use node_core::training::PlantedBug::{self, *};
@@ -381,7 +381,7 @@ fn every_bug_has_a_test() -> Result<(), Failed> {
 
 /// Each check that judges lifetimes must be able to fail.
 fn every_check_finds_a_bug() -> Result<(), Failed> {
-    for check in checks() {
+    for check in lab_check::checks_of_lifetime() {
         if !SEARCHES.iter().any(|search| search.rule == check.name()) {
             return Err(format!("{} needs a row in SEARCHES", check.name()).into());
         }

@@ -70,7 +70,7 @@ fn a_crashed_leader_is_replaced_and_no_acknowledged_write_is_lost() {
     let written =
         |event: &&Numbered| matches!(&event.event, Event::Returned { outcome: Outcome::Ok(_), .. });
     assert!(events.iter().filter(written).count() > 200);
-    let mut checks = lab_sim::checks();
+    let mut checks = lab_check::checks_of_lifetime();
     for event in &events {
         checks.iter_mut().for_each(|check| check.observe(event));
     }

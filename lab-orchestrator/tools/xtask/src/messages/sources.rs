@@ -34,7 +34,8 @@ const RUST: [(&str, &str); 15] = [
 ];
 
 /// Files of which only some literals are shown: area, file, and the code before each literal.
-const CALLS: [(&str, &str, &str); 5] = [
+const CALLS: [(&str, &str, &str); 6] = [
+    ("checks", "lab-orchestrator/scenario/src/checks.rs", "#[goal = \""),
     ("glossary", "lab-ui/src/language/glossary.js", "translate(\""),
     ("story", "node/core/src/replica/mod.rs", "campaign(\""),
     ("story", "node/core/src/replica/first_election.rs", "campaign(\""),
