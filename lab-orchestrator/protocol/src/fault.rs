@@ -81,6 +81,8 @@ const SLOW_SYNC: FaultKind = FaultKind {
     make: MakeFault::Member(|member, [millis, _]| Fault::SlowSync { member, millis }),
     harm: Harm::Slows,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[(5, 300)]),
 };
 
@@ -92,6 +94,8 @@ const STUCK_SYNC: FaultKind = FaultKind {
     make: MakeFault::Member(|member, _| Fault::StuckSync { member }),
     harm: Harm::Stalls,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[]),
 };
 
@@ -103,6 +107,8 @@ const FAILING_SYNC: FaultKind = FaultKind {
     make: MakeFault::Member(|member, _| Fault::FailingSync { member }),
     harm: Harm::MayEnd,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[]),
 };
 
@@ -114,6 +120,8 @@ const FULL_DISK: FaultKind = FaultKind {
     make: MakeFault::Member(|member, _| Fault::FullDisk { member }),
     harm: Harm::MayEnd,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[]),
 };
 
@@ -125,6 +133,8 @@ const READ_ONLY_DISK: FaultKind = FaultKind {
     make: MakeFault::Member(|member, _| Fault::ReadOnlyDisk { member }),
     harm: Harm::MayEnd,
     needs: Some(Ability::ReadOnlyDisk),
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[]),
 };
 
@@ -145,6 +155,8 @@ const STARVED: FaultKind = FaultKind {
     }),
     harm: Harm::Slows,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[(5, 60)]),
 };
 
@@ -162,6 +174,8 @@ const FEW_FILES: FaultKind = FaultKind {
     make: MakeFault::Member(|member, [files, _]| Fault::FewFiles { member, files }),
     harm: Harm::Stalls,
     needs: None,
+    is_simulated: false,
+    needs_linux: true,
     in_soak: None,
 };
 
@@ -177,6 +191,8 @@ const RESTARTING: FaultKind = FaultKind {
     }),
     harm: Harm::Interrupts,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[(300, 2_000), (50, 900)]),
 };
 
@@ -194,6 +210,8 @@ const DRIFTING_CLOCK: FaultKind = FaultKind {
     make: MakeFault::Member(|member, [permille, _]| Fault::DriftingClock { member, permille }),
     harm: Harm::Skews,
     needs: Some(Ability::OwnClock),
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[(100, 999)]),
 };
 
@@ -205,6 +223,8 @@ const FROZEN_CLOCK: FaultKind = FaultKind {
     make: MakeFault::Member(|member, _| Fault::FrozenClock { member }),
     harm: Harm::Stalls,
     needs: Some(Ability::OwnClock),
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[]),
 };
 
@@ -220,6 +240,8 @@ const FLAPPING: FaultKind = FaultKind {
     }),
     harm: Harm::Interrupts,
     needs: None,
+    is_simulated: true,
+    needs_linux: false,
     in_soak: Some(&[(100, 900), (100, 900)]),
 };
 

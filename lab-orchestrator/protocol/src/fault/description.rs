@@ -27,6 +27,10 @@ pub struct FaultKind {
     pub harm: Harm,
     /// The ability that members need for it, if real etcd lacks it.
     pub needs: Option<Ability>,
+    /// Whether the simulated lab injects it too. A test of that lab checks this.
+    pub is_simulated: bool,
+    /// Whether the lab on real processes refuses it on other systems than Linux.
+    pub needs_linux: bool,
     /// For each number, the lowest and the highest value that `raft-lab soak` draws. `None` if it
     /// does not draw this kind.
     pub in_soak: Option<&'static [(u32, u32)]>,

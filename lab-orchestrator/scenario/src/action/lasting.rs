@@ -137,9 +137,23 @@ pub(crate) fn grammar_of_faults() -> String {
             sentence.push('\n');
             room = MEANING_COLUMN;
         }
-        format!("{sentence}{:room$}{}\n", "", kind.grammar.meaning)
+        format!("{sentence}{:room$}{}\n{}", "", kind.grammar.meaning, line_of_limits(kind))
     };
     String::from_iter(FAULT_KINDS.iter().map(line)) + include_str!("../words/faults.txt")
+}
+
+/// Returns a line that says where a kind of fault is refused; empty if it works everywhere.
+fn line_of_limits(kind: &FaultKind) -> String {
+    let limits = [
+        kind.needs.map(|_| "not on etcd"),
+        (!kind.is_simulated).then_some("not simulated"),
+        kind.needs_linux.then_some("only on Linux"),
+    ];
+    let limits = Vec::from_iter(limits.into_iter().flatten());
+    if limits.is_empty() {
+        return String::new();
+    }
+    format!("{:MEANING_COLUMN$}({})\n", "", limits.join("; "))
 }
 
 #[cfg(test)]

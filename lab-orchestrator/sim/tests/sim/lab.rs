@@ -2,8 +2,8 @@
 
 use lab_protocol::state::{LabState, Standing};
 use lab_protocol::{
-    Call, Command, CommandId, CommandSource, Event, LinkCondition, MemberNo, Numbered, Outcome,
-    Process, WorkloadSpec,
+    Call, Command, CommandId, CommandSource, Event, FAULT_KINDS, LinkCondition, MakeFault,
+    MemberNo, Numbered, Outcome, Process, WorkloadSpec,
 };
 use lab_sim::{LabSettings, SimulatedLab};
 
@@ -145,6 +145,22 @@ fn commands_that_are_not_simulated_are_refused_with_the_reason() {
     let half_open =
         submit(&mut lab, &Command::SetLink { link, condition: LinkCondition::HalfOpen });
     assert!(result(&lab.take_events(), half_open).is_some());
+}
+
+#[test]
+fn the_description_of_each_fault_says_whether_it_is_simulated() {
+    let link = lab_protocol::Link { from: MemberNo(1), to: MemberNo(2) };
+    for kind in FAULT_KINDS {
+        let amounts = [kind.amount.as_ref().map_or(0, |amount| amount.usual); 2];
+        let fault = match kind.make {
+            MakeFault::Member(make) => make(MemberNo(1), amounts),
+            MakeFault::Link(make) => make(link, amounts),
+        };
+        let mut lab = lab(1, 3);
+        let injected = submit(&mut lab, &Command::Inject { fault });
+        let is_simulated = lab.not_simulated(injected).is_none();
+        assert_eq!(kind.is_simulated, is_simulated, "`is_simulated` of {}", kind.name);
+    }
 }
 
 #[test]
