@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_protocol::identity::resolve;
 use node_protocol::identity::urls::Url;
+use node_tls::resolve;
 use tokio::task::JoinSet;
 
 use super::ports::PeerSockets;

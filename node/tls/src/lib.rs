@@ -28,6 +28,7 @@ mod names;
 mod options;
 mod password;
 mod policies;
+pub mod resolve;
 mod signatures;
 #[cfg(test)]
 mod tests;

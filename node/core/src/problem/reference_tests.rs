@@ -10,7 +10,7 @@ use super::table::Problem;
 
 /// The folders of the member's sources, below `node`.
 const SOURCES: [&str; 6] =
-    ["src", "core/src", "service/src", "tls/src", "identity/src", "restore/src"];
+    ["src", "core/src", "service/src", "tls/src", "protocol/src/identity", "restore/src"];
 
 fn node_folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

@@ -12,8 +12,6 @@
 
 mod ids;
 mod initial;
-#[cfg(not(target_family = "wasm"))]
-pub mod resolve;
 pub mod urls;
 
 pub use ids::{cluster_id, member_id};

@@ -8,7 +8,7 @@ use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use crate::identity::urls::Url;
+use node_protocol::identity::urls::Url;
 
 /// Time for which a name that does not resolve is tried again. Same as in etcd.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
