@@ -304,7 +304,7 @@ mod tests {
 
     /// Returns the variant and the solution that these arguments select.
     fn selected(file: &str, arguments: [&str; 2]) -> (Option<String>, String) {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(file);
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios").join(file);
         let command = RunArgs::augment_args(Command::new("run"));
         let words = ["run".as_ref(), file.as_os_str()];
         let words = words.into_iter().chain(arguments.iter().map(AsRef::as_ref));

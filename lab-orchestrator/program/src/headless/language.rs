@@ -49,7 +49,7 @@ mod tests {
             ("book/src/lists/faults.txt", list("faults")),
             ("book/src/lists/checks.txt", list("checks")),
         ] {
-            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file);
             if std::env::var_os("UPDATE").is_some() {
                 std::fs::write(&path, &expected).expect(file);
             }
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn each_example_names_the_schema_for_editors() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../book/examples");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../book/examples");
         for entry in std::fs::read_dir(&folder).expect("the examples") {
             let path = entry.expect("an entry").path();
             let text = std::fs::read_to_string(&path).unwrap_or_default();

@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn another_solution_is_compared_with_the_best_one_of_its_own_drill() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let file = file.join("../scenarios/drills/DR-01-wait-repair-restore.toml");
+        let file = file.join("../../scenarios/drills/DR-01-wait-repair-restore.toml");
         let (_, drill) = read_scenario(&file).expect("a drill");
         let won = |points| Report {
             title: String::new(),

@@ -86,7 +86,7 @@ pub(super) fn areas() -> Result<Areas> {
 
 /// The texts so far.
 struct Found {
-    /// The texts in `areas`, and the lines of `ignored.txt`: texts, and paths of whole files.
+    /// The texts in `areas`, and the lines of `ignored.txt`: texts, and paths of files and folders.
     seen: BTreeSet<String>,
     areas: Areas,
 }
@@ -94,7 +94,8 @@ struct Found {
 impl Found {
     fn add(&mut self, area: &str, path: &Path, texts: &[String]) {
         let source = path.strip_prefix(places::root()).unwrap_or(path).display().to_string();
-        if self.seen.contains(&source) {
+        let mut folders = source.match_indices('/').map(|(slash, _)| &source[..=slash]);
+        if self.seen.contains(&source) || folders.any(|folder| self.seen.contains(folder)) {
             return;
         }
         // The page translates a text line by line. It ignores the length of spaces, and the sign
