@@ -306,9 +306,10 @@ struct Removal {
     is_done: bool,
 }
 
-/// The signals of a process that crashes: SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE and SIGSEGV. All
-/// other signals come from another program, or from the kernel when memory runs out.
-const CRASH_SIGNALS: [i32; 6] = [4, 5, 6, 7, 8, 11];
+/// The signals by which another program ends a process, or the kernel when memory runs out: SIGHUP,
+/// SIGINT, SIGQUIT, SIGKILL, SIGUSR1, SIGUSR2, SIGALRM and SIGTERM. A process causes every other one
+/// itself.
+const OUTSIDE_SIGNALS: [i32; 8] = [1, 2, 3, 9, 10, 12, 14, 15];
 
 impl NoUnexpectedExit {
     /// The exits of members that had not been removed: a removed member exits by itself, as it
@@ -331,7 +332,7 @@ impl NoUnexpectedExit {
     fn violation(&self) -> Option<(MemberNo, u64)> {
         let ended_by_itself = |ended: &Ended| match ended {
             Ended::Exit { .. } => true,
-            Ended::Signal { number } => CRASH_SIGNALS.contains(number),
+            Ended::Signal { number } => !OUTSIDE_SIGNALS.contains(number),
             Ended::NotStarted { .. } | Ended::Unseen => false,
         };
         let found = self.unexpected_exits().find(|(member, ended, moment)| {

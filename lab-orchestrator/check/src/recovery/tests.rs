@@ -334,6 +334,8 @@ fn the_verdict_names_a_member_that_ended_by_itself() {
     check(&mut NoUnexpectedExit::default(), exit.clone().started_over(2), Invalid, "m2 ended");
     check(&mut NoUnexpectedExit::default(), ends(Ended::Signal { number: 6 }), Invalid, "m2");
     // A person ended the process, or the kernel did because memory ran out.
+    // SIGXFSZ: the member has written past its limit of a file's size.
+    check(&mut NoUnexpectedExit::default(), ends(Ended::Signal { number: 25 }), Invalid, "m2");
     let killed = ends(Ended::Signal { number: 9 });
     check(&mut NoUnexpectedExit::default(), killed, Unknown, "m2 with signal 9");
     check(&mut NoUnexpectedExit::default(), ends(Ended::Unseen), Unknown, "how m2 ended");
