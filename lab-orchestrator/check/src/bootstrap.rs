@@ -11,7 +11,7 @@
 //! - the bootstrap had not failed.
 
 use lab_protocol::state::LabState;
-use lab_protocol::{CheckResult, Event, Numbered, Process};
+use lab_protocol::{CheckResult, Event, Numbered, Process, ReportKind};
 
 use crate::{Check, Finding, convergence, seconds};
 
@@ -71,6 +71,10 @@ impl BootstrapMeasured {
 impl Check for BootstrapMeasured {
     fn name(&self) -> &'static str {
         "bootstrap_measured"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use lab_protocol::{CheckResult, ClientNo, Event, MemberNo, Numbered, OpId, Process};
+use lab_protocol::{CheckResult, ClientNo, Event, MemberNo, Numbered, OpId, Process, ReportKind};
 
 use crate::cluster::Cluster;
 use crate::counters::is_read;
@@ -113,6 +113,10 @@ impl Check for ReadsSucceed {
         "reads_succeed"
     }
 
+    fn needs(&self) -> Option<ReportKind> {
+        None
+    }
+
     fn observe(&mut self, numbered: &Numbered) {
         if let Event::RunStarted { .. } = numbered.event {
             self.violation = self.evaluate().err();
@@ -180,6 +184,10 @@ impl ReconnectsAtMost {
 impl Check for ReconnectsAtMost {
     fn name(&self) -> &'static str {
         "reconnects_at_most"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -257,6 +265,10 @@ impl OnlyDeadMembersClients {
 impl Check for OnlyDeadMembersClients {
     fn name(&self) -> &'static str {
         "only_dead_members_clients_reconnected"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -386,6 +398,10 @@ impl LoadPerSurvivor {
 impl Check for LoadPerSurvivor {
     fn name(&self) -> &'static str {
         "load_per_survivor_measured"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

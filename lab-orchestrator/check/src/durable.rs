@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::state::LabState;
 use lab_protocol::{
-    Call, CheckResult, Command, Event, MemberNo, Numbered, Outcome, Process, ReadBack,
+    Call, CheckResult, Command, Event, MemberNo, Numbered, Outcome, Process, ReadBack, ReportKind,
     TelemetryState, TxnResult,
 };
 
@@ -139,6 +139,10 @@ fn is_acknowledged_put(operation: &Operation) -> bool {
 impl Check for AckedNotLost {
     fn name(&self) -> &'static str {
         "acked_not_lost"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -284,6 +288,10 @@ impl Check for MembersEqual {
         "members_equal"
     }
 
+    fn needs(&self) -> Option<ReportKind> {
+        None
+    }
+
     fn observe(&mut self, numbered: &Numbered) {
         self.cluster.observe(numbered);
         match &numbered.event {
@@ -366,6 +374,10 @@ pub struct Converged {
 impl Check for Converged {
     fn name(&self) -> &'static str {
         "converged"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

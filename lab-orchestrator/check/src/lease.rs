@@ -37,7 +37,7 @@
 use std::collections::BTreeMap;
 
 use lab_protocol::node_protocol::Term;
-use lab_protocol::{Call, CheckResult, Event, Judgement, Numbered, Outcome};
+use lab_protocol::{Call, CheckResult, Event, Judgement, Numbered, Outcome, ReportKind};
 
 use crate::cluster::Cluster;
 use crate::history::{History, Moment, Operation};
@@ -300,6 +300,10 @@ impl Check for LeaseNotEarly {
         "lease_not_early"
     }
 
+    fn needs(&self) -> Option<ReportKind> {
+        None
+    }
+
     fn observe(&mut self, numbered: &Numbered) {
         if let Event::RunStarted { .. } = numbered.event
             && self.violation.is_none()
@@ -412,6 +416,10 @@ impl LeaseExtended {
 impl Check for LeaseExtended {
     fn name(&self) -> &'static str {
         "lease_extended"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

@@ -139,9 +139,8 @@ pub trait Check {
     fn name(&self) -> &'static str;
 
     /// The kind of member report that the check depends on, in addition to the client operations.
-    fn needs(&self) -> Option<ReportKind> {
-        None
-    }
+    /// On members without such reports, the result is *unknown*.
+    fn needs(&self) -> Option<ReportKind>;
 
     /// Starts a window of a longer run, with all keys of that moment. A check needs this only if it
     /// assumes that a run begins without keys.

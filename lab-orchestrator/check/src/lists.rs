@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::mix::{LIST_SEPARATOR, LISTS};
-use lab_protocol::{Call, CheckResult, Event, KeyRange, Numbered, TxnOp};
+use lab_protocol::{Call, CheckResult, Event, KeyRange, Numbered, ReportKind, TxnOp};
 
 use crate::history::Operation;
 use crate::views::{KeyRead, KeyReads};
@@ -255,6 +255,10 @@ fn check_order(list: &str, mut states: Vec<ListValue<'_>>) -> Result<(), Violati
 impl Check for AppendOrder {
     fn name(&self) -> &'static str {
         "append_order"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

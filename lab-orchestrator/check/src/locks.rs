@@ -26,7 +26,8 @@ use std::collections::BTreeMap;
 
 use lab_protocol::mix::{GUARDED, LOCKS, lock_of};
 use lab_protocol::{
-    Call, CheckResult, Compare, CompareResult, CompareTarget, Event, Numbered, TxnOp, TxnResult,
+    Call, CheckResult, Compare, CompareResult, CompareTarget, Event, Numbered, ReportKind, TxnOp,
+    TxnResult,
 };
 
 use crate::history::{History, Operation};
@@ -271,6 +272,10 @@ fn check_refusal(write: &GuardedWrite<'_>, results: &[TxnResult]) -> Result<(), 
 impl Check for LockFenced {
     fn name(&self) -> &'static str {
         "lock_fenced"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

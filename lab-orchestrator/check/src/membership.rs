@@ -68,6 +68,10 @@ impl Check for Voters {
         "voters"
     }
 
+    fn needs(&self) -> Option<ReportKind> {
+        None
+    }
+
     fn observe(&mut self, numbered: &Numbered) {
         self.cluster.observe(numbered);
     }
@@ -157,6 +161,10 @@ impl ToleranceKept {
 impl Check for ToleranceKept {
     fn name(&self) -> &'static str {
         "tolerance_kept"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -387,6 +395,10 @@ impl Restarted {
 impl Check for Restarted {
     fn name(&self) -> &'static str {
         "restarted"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

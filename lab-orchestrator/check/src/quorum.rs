@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use lab_protocol::{Call, CheckResult, Event, Numbered, OpId};
+use lab_protocol::{Call, CheckResult, Event, Numbered, OpId, ReportKind};
 
 use crate::cluster::{Cluster, LATE_MICROS};
 use crate::disturbances::Disturbances;
@@ -86,6 +86,10 @@ impl WritesStopWithoutQuorum {
 impl Check for WritesStopWithoutQuorum {
     fn name(&self) -> &'static str {
         "writes_stop_without_quorum"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -176,6 +180,10 @@ impl SerializableReadsAnswer {
 impl Check for SerializableReadsAnswer {
     fn name(&self) -> &'static str {
         "serializable_reads_answer"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

@@ -37,7 +37,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::node_protocol::{ClusterId, MemberId};
 use lab_protocol::{
-    CheckResult, Command, CommandId, Ended, Event, MemberNo, Numbered, OpId, Process,
+    CheckResult, Command, CommandId, Ended, Event, MemberNo, Numbered, OpId, Process, ReportKind,
 };
 
 use crate::cluster::{Cluster, REMOVAL_MICROS};
@@ -99,6 +99,10 @@ impl Check for IdentityChanged {
         "identity_changed"
     }
 
+    fn needs(&self) -> Option<ReportKind> {
+        None
+    }
+
     fn observe(&mut self, numbered: &Numbered) {
         self.identities.observe(numbered);
     }
@@ -137,6 +141,10 @@ pub struct IdentityKept {
 impl Check for IdentityKept {
     fn name(&self) -> &'static str {
         "identity_kept"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -208,6 +216,10 @@ impl WritesResumed {
 impl Check for WritesResumed {
     fn name(&self) -> &'static str {
         "writes_resumed"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
@@ -345,6 +357,10 @@ impl NoUnexpectedExit {
 impl Check for NoUnexpectedExit {
     fn name(&self) -> &'static str {
         "nobody_ended_by_itself"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

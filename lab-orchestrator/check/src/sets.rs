@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_protocol::mix::{SETS, set_prefix};
-use lab_protocol::{Call, CheckResult, Event, Numbered, WatchEvent, WatchEventKind};
+use lab_protocol::{Call, CheckResult, Event, Numbered, ReportKind, WatchEvent, WatchEventKind};
 
 use crate::history::Operation;
 use crate::views::{KeyRead, KeyReads};
@@ -168,6 +168,10 @@ fn check_read<'a>(
 impl Check for SetComplete {
     fn name(&self) -> &'static str {
         "set_complete"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

@@ -1,6 +1,6 @@
 //! The linearizability check: collects the operations, applies the rules and formats the verdict.
 
-use lab_protocol::{Call, CheckResult, Event, Numbered, ReadBack};
+use lab_protocol::{Call, CheckResult, Event, Numbered, ReadBack, ReportKind};
 
 use super::fill::fill;
 use super::order::makers_in_time;
@@ -112,6 +112,10 @@ fn is_certain_write(call: &Call) -> bool {
 impl Check for Linearizable {
     fn name(&self) -> &'static str {
         "linearizable"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     /// Earlier operations are ignored.

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use lab_protocol::{CheckResult, Event, Numbered, WorkdirEvent};
+use lab_protocol::{CheckResult, Event, Numbered, ReportKind, WorkdirEvent};
 use lab_scenario::Scenario;
 use node_text::duration::rounded;
 
@@ -149,6 +149,10 @@ impl DataLoss {
 impl Check for DataLoss {
     fn name(&self) -> &'static str {
         "data_loss"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

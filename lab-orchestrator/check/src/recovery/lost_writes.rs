@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 
 use lab_protocol::node_protocol::ClusterId;
 use lab_protocol::{
-    Call, CheckResult, Event, MemberNo, Numbered, OpId, Outcome, Process, ReadBack, Row, TxnResult,
-    WatchEventKind,
+    Call, CheckResult, Event, MemberNo, Numbered, OpId, Outcome, Process, ReadBack, ReportKind,
+    Row, TxnResult, WatchEventKind,
 };
 use lab_scenario::{OnlyTheLab, Scenario};
 
@@ -274,6 +274,10 @@ fn wrote(operation: &Operation) -> bool {
 impl Check for LostWrites {
     fn name(&self) -> &'static str {
         "lost_writes"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

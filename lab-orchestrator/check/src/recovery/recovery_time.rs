@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use lab_protocol::{CheckResult, Event, Numbered};
+use lab_protocol::{CheckResult, Event, Numbered, ReportKind};
 use lab_scenario::Scenario;
 use node_text::duration::rounded;
 
@@ -124,6 +124,10 @@ impl RecoveryTime {
 impl Check for RecoveryTime {
     fn name(&self) -> &'static str {
         "recovery_time"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use lab_protocol::{Call, CheckResult, Event, Numbered, ReadBack};
+use lab_protocol::{Call, CheckResult, Event, Numbered, ReadBack, ReportKind};
 
 use super::judge::{Compaction, WatchCounts, judge};
 use super::known_changes::KnownChanges;
@@ -116,6 +116,10 @@ impl WatchGuarantees {
 impl Check for WatchGuarantees {
     fn name(&self) -> &'static str {
         "watch_guarantees"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     /// No earlier watch may be open.

@@ -1,7 +1,7 @@
 //! Histories of a scenario with expectations about counted quantities.
 
 use lab_check::{Check, CheckSuite};
-use lab_protocol::{CheckResult, Event, Numbered, Outcome, Process};
+use lab_protocol::{CheckResult, Event, Numbered, Outcome, Process, ReportKind};
 use lab_scenario::Scenario;
 
 use super::judge_each;
@@ -13,6 +13,10 @@ struct Expected(CheckSuite);
 impl Check for Expected {
     fn name(&self) -> &'static str {
         "expectation"
+    }
+
+    fn needs(&self) -> Option<ReportKind> {
+        None
     }
 
     fn observe(&mut self, numbered: &Numbered) {
