@@ -545,6 +545,18 @@ fn recorded_events_are_still_read() {
 }
 
 #[test]
+fn each_kind_of_fault_is_recorded() {
+    let kind_of = |event: Event| match event {
+        Event::FaultBegan { fault, .. } | Event::FaultEnded { fault } => fault.description(),
+        _ => None,
+    };
+    let recorded = Vec::from_iter(events().into_iter().filter_map(kind_of));
+    for kind in FAULT_KINDS {
+        assert!(recorded.contains(&kind), "add `{}` to the end of `events`", kind.name);
+    }
+}
+
+#[test]
 fn journals_of_the_first_format_are_read() {
     let mut journal = b"raftlab1".to_vec();
     for (seq, line) in (1_u64..).zip(FIRST_FORMAT.lines()) {

@@ -2,6 +2,7 @@
 //! shows each fault at its member or link, and ends the fault.
 
 use anyhow::Result;
+use lab_protocol::{FAULT_KINDS, FaultKind, Harm, MakeFault};
 
 use crate::accessible::axe_source;
 use crate::checks::recovery::check_appearance;
@@ -17,19 +18,18 @@ enum Process {
     MayEnd,
 }
 
-/// Faults of a member that last until the user ends them (*Lift*): the name in the form, the word
-/// beside the member, and what the member's process does.
-const MEMBER_FAULTS: [(&str, &str, Process); 9] = [
-    ("Slow fsync", "slow fsync", Process::GoesOn),
-    ("Stuck fsync", "stuck fsync", Process::GoesOn),
-    ("Starved process", "starved", Process::GoesOn),
-    ("Restarting", "restarting", Process::GoesOn),
-    ("Drifting clock", "drifting clock", Process::GoesOn),
-    ("Frozen clock", "frozen clock", Process::GoesOn),
-    ("Failing fsync", "failing fsync", Process::Ends),
-    ("Full disk", "full disk", Process::MayEnd),
-    ("Read-only disk", "read-only disk", Process::Ends),
-];
+impl Process {
+    fn under(kind: &FaultKind) -> Self {
+        match kind.harm {
+            Harm::MayEnd if END_AT_THE_NEXT_WRITE.contains(&kind.name) => Self::Ends,
+            Harm::MayEnd => Self::MayEnd,
+            Harm::Skews | Harm::Slows | Harm::Stalls | Harm::Interrupts => Self::GoesOn,
+        }
+    }
+}
+
+/// The faults under which a member surely ends while the workload runs.
+const END_AT_THE_NEXT_WRITE: [&str; 2] = ["failing fsync", "read-only disk"];
 
 /// Faults of a link, and the word for each in the table of links.
 const LINK_FAULTS: [(&str, &str); 8] = [
@@ -74,7 +74,8 @@ pub(super) async fn injected(environment: &Environment) -> Result<()> {
     lab_page.select_member(member).await?;
     lab_page.tab.click(".more-faults summary").await?;
     check_typed_amount(&lab_page, member, &leader).await?;
-    for (name, word, process) in MEMBER_FAULTS {
+    for kind in FAULT_KINDS.iter().filter(|kind| matches!(kind.make, MakeFault::Member(_))) {
+        let (name, word, process) = (kind.title, kind.name, Process::under(kind));
         if process == Process::MayEnd {
             lab_page.act_on_member(member, "Crash").await?;
         }
