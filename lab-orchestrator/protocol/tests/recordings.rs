@@ -552,7 +552,7 @@ fn each_kind_of_fault_is_recorded() {
     };
     let recorded = Vec::from_iter(events().into_iter().filter_map(kind_of));
     for kind in FAULT_KINDS {
-        assert!(recorded.contains(&kind), "add `{}` to the end of `events`", kind.name);
+        assert!(recorded.contains(kind), "add `{}` to the end of `events`", kind.name);
     }
 }
 
