@@ -9,6 +9,7 @@
 //! - `password` reads a user's name and password.
 //! - `login` adds the token of a user to each call, and renews the token.
 //! - `batching` sends many frames of HTTP/2 together, for members and clients.
+//! - `resolve` compares URLs by the addresses of their hosts.
 //!
 //! The server side of TLS is in the package `node`.
 
