@@ -52,6 +52,9 @@ impl Driver {
         let mut raft_ready = self.raw.ready();
         let mut send_first = split::split_large(raft_ready.take_messages());
         let mut send_after = split::split_large(raft_ready.take_persisted_messages());
+        // raft-rs lets a former leader pass a request on, with the id of the member that has asked.
+        // A peer closes a connection that brings a frame of another member. The member asks again.
+        send_after.retain(|message| message.from == self.settings.member.0);
         // raft-rs lets all messages of a follower wait. These two say nothing about its entries.
         send_first.extend(send_after.extract_if(.., |message| {
             use MessageType::{MsgHeartbeatResponse, MsgReadIndex};
@@ -166,5 +169,31 @@ impl Driver {
         let (from, term) = (self.raw.raft.id, self.raw.raft.term);
         let msg_type = MessageType::MsgTimeoutNow;
         Message { msg_type, from, to: successor.0, term, ..Message::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixture::{FOLLOWER, leader_with_entries};
+    use super::*;
+
+    /// The new leader took such a request for a damaged frame, warned, and closed the connection.
+    #[test]
+    fn a_former_leader_passes_no_request_of_another_member_on() {
+        const THIRD: u64 = 3;
+        let mut driver = leader_with_entries(1, 1);
+        let term = driver.state().term.0 + 1;
+        let mut heartbeat = Message { from: FOLLOWER.0, to: 1, term, ..Message::default() };
+        heartbeat.set_msg_type(MessageType::MsgHeartbeat);
+        driver.receive(heartbeat).unwrap();
+        for kind in [MessageType::MsgReadIndex, MessageType::MsgTransferLeader] {
+            let mut request = Message { from: THIRD, to: 1, ..Message::default() };
+            request.set_msg_type(kind);
+            request.entries.push(Entry::default());
+            driver.receive(request).unwrap();
+        }
+        let ready = driver.ready().unwrap();
+        let sent = ready.send_first.iter().chain(&ready.send_after).map(Message::get_msg_type);
+        assert_eq!(Vec::from_iter(sent), [MessageType::MsgHeartbeatResponse]);
     }
 }
