@@ -138,7 +138,11 @@ impl Learner<'_> {
             look(kind).await?;
             match kind {
                 "slow" => {
-                    while self.step_slowly("#slow-next").await? {
+                    // In a lesson, *Next* is never disabled: after the last step it ends the slow motion.
+                    let is_last =
+                        format!("(([at, , count]) => at === count)({SLOW_POSITION}.split(' '))");
+                    while self.tab.value(&is_last).await? == false {
+                        self.step_slowly("#slow-next").await?;
                         look(kind).await?;
                     }
                     self.activate("#slow-end").await?;
