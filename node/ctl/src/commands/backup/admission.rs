@@ -103,6 +103,9 @@ impl Request {
         }
         records.clusters.extend(&own.clusters);
         records.revisions.extend(&own.revisions);
+        if let Some(source) = own.source {
+            records.sources.extend(own.clusters.keys().map(|name| (*name, source)));
+        }
         records.ended.extend(own_ends);
         records.accepted_after = records.accepted_after.max(own.accepted_after);
         records.replaced.extend(&own.replaced);

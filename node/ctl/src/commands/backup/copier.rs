@@ -6,8 +6,8 @@
 use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use node_recover::archive::{Archive as _, BackupName, Catalog, ChainFile};
@@ -22,7 +22,7 @@ use super::retention::DEFAULT_KEEP;
 use super::shared::Shared;
 use crate::args::Backup as BackupArgs;
 use crate::commands::stop_signal::StopSignal;
-use crate::failure::{Failure, print_error};
+use crate::failure::Failure;
 use crate::store::{Recipients, Store};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -36,8 +36,6 @@ pub(super) struct Copier {
     to: Option<Store>,
     request: Request,
     meter: Meter,
-    /// The first snapshot in the place that another directory has copied there.
-    foreign: OnceLock<String>,
     /// Whether the place has admitted a backup that this run has saved.
     has_served: AtomicBool,
 }
@@ -85,7 +83,6 @@ impl Copier {
             to,
             request,
             meter,
-            foreign: OnceLock::new(),
             has_served: AtomicBool::new(false),
         })))
     }
@@ -108,7 +105,6 @@ impl Copier {
     }
 
     async fn copy_until_finished(self: &Arc<Self>, shared: &Shared<'_>) -> Result<(), Failure> {
-        let mut has_warned = false;
         let mut admission = None;
         loop {
             shared.copy_wanted.notified().await;
@@ -137,13 +133,6 @@ impl Copier {
             let dir = self.dir.display();
             let (copied, pruned);
             (copied, pruned, admission) = step.await.expect("copying does not panic");
-            if let Some(foreign) = self.foreign.get().filter(|_| !has_warned) {
-                has_warned = true;
-                print_error(&format!(
-                    "Warning: {foreign} is not from {dir}. Two schedules with one --to remove each \
-                     other's copies by their --keep: give each its own place"
-                ));
-            }
             if let Err(error) = pruned {
                 // The credentials of a backup often may not delete, on purpose.
                 let text = format!("all backups are copied, but old ones are not removed: {error}");
@@ -223,9 +212,6 @@ impl Copier {
         let admitted = self.request.admit(to, &place, &local, has_served);
         let mut records =
             admitted.inspect_err(|why| *admission = Some(Admission::Refused(why.clone())))?;
-        if let Some(name) = self.find_foreign(&local, &place.catalog, &records)? {
-            self.foreign.get_or_init(|| to.describe(&name));
-        }
         let (local, mut remote) = (local.catalog, place.catalog);
         let keep = records.keep.unwrap_or(DEFAULT_KEEP);
         // The run that adopts a place removes nothing from it.
@@ -258,25 +244,6 @@ impl Copier {
         remote.snapshots.extend(&local.snapshots);
         remote.files.extend(&local.files);
         Ok(unneeded(&local, remote, &records, keep))
-    }
-
-    /// Returns a copy of this cluster that the directory lacks, although it still has an older snapshot.
-    fn find_foreign(
-        &self,
-        local: &Contents,
-        remote: &Catalog,
-        records: &Records,
-    ) -> Result<Option<String>> {
-        // Snapshots beyond the count stay for other reasons, so later ones can be pruned.
-        let keep =
-            usize::try_from(local.records.keep.unwrap_or(DEFAULT_KEEP)).unwrap_or(usize::MAX);
-        let newest = local.catalog.snapshots.iter().rev().take(keep);
-        let Some(oldest) = newest.min() else { return Ok(None) };
-        // A snapshot that has failed its test has a suffix.
-        let files = Store::directory(&self.dir).list()?;
-        let owned = remote.snapshots.range(oldest..).filter(|name| !records.is_inherited(**name));
-        let mut newer = owned.map(BackupName::to_string);
-        Ok(newer.find(|name| !files.iter().any(|file| file.starts_with(name))))
     }
 
     fn remove(&self, to: &Store, names: &[String]) -> Result<()> {

@@ -116,6 +116,7 @@ impl BackupDirectory {
         records.continuous_every = self.continuous_every.or(recorded_every);
         if std::mem::take(&mut records.is_copy) {
             records.clusters.clear();
+            records.sources.clear();
             records.source = None;
         }
         records.source.get_or_insert_with(now);

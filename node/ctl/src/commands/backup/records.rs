@@ -38,6 +38,8 @@ pub(super) struct Records {
     pub(super) continuous_every: Option<Duration>,
     /// Time of the directory's first backup. In a copy it identifies the directory that wrote last.
     pub(super) source: Option<Timestamp>,
+    /// In a copy: the `source` of the directory from which each backup has come.
+    pub(super) sources: BTreeMap<BackupName, Timestamp>,
     /// The history of the newest backup.
     pub(super) fingerprint: Option<Fingerprint>,
     /// The newest backup that was found at the adoption, while those may be more than `keep`.
@@ -108,6 +110,7 @@ struct RecordFile {
     replaced: OrDefault<Vec<Text>>,
     revisions: TextByBackup,
     source: Text,
+    sources: TextByBackup,
     #[serde(rename = "tried")]
     tested: TextByBackup,
     went_back_after: Text,
@@ -152,6 +155,7 @@ impl Records {
             recipients: file.recipients.0,
             continuous_every: file.continuous_every_seconds.0.map(Duration::from_secs),
             source: parse_value(file.source),
+            sources: parse_map(file.sources),
             fingerprint: file.fingerprint.0,
             found_until: name(file.found_until),
             tested: parse_map(file.tested),
@@ -186,6 +190,7 @@ impl Records {
             replaced: names(&self.replaced),
             revisions: format_map(&self.revisions),
             source: format_value(self.source.as_ref()),
+            sources: format_map(&self.sources),
             tested: format_map(&self.tested),
             went_back_after: format_value(self.went_back_after.as_ref()),
         };
@@ -197,6 +202,7 @@ impl Records {
         self.tested.retain(|name, _| backups.contains(name));
         self.clusters.retain(|name, _| backups.contains(name));
         self.revisions.retain(|name, _| backups.contains(name));
+        self.sources.retain(|name, _| backups.contains(name));
         self.ended.retain(|end| backups.first().is_some_and(|oldest| oldest <= end));
     }
 }

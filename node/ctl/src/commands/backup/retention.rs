@@ -2,13 +2,15 @@
 //!
 //! These rules are the same for `--dir` and for `--to`. A backup stays, however old it is, if
 //! - the record does not name it, because then another cluster or a person may have put it there;
+//! - it is the copy of another schedule, which has its own count;
 //! - it is the last one of a history that has ended;
 //! - a new cluster has followed it, and the operator has not accepted that cluster;
 //! - it was found when the place got its count, and the place had more backups than that count.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
+use jiff::Timestamp;
 use node_recover::archive::BackupName;
 use node_recover::{Result, refuse};
 
@@ -83,12 +85,32 @@ impl Records {
         !self.clusters.contains_key(&backup) || Some(backup) <= self.found_until
     }
 
+    /// Returns the `source` of each other directory that has sent copies in the same period as a
+    /// second one. A directory that has only followed another one is the same schedule, on a new disk.
+    fn other_schedules(&self) -> BTreeSet<Timestamp> {
+        let last_copies =
+            BTreeMap::from_iter(self.sources.iter().map(|(name, source)| (*source, name.at)));
+        let overlaps = |source: Timestamp| {
+            last_copies.iter().any(|(&other, &other_last)| {
+                other != source && other < last_copies[&source] && source < other_last
+            })
+        };
+        let others = last_copies.keys().copied().filter(|source| Some(*source) != self.source);
+        others.filter(|source| overlaps(*source)).collect()
+    }
+
     /// Returns the backups beyond the newest `keep` that may be removed, oldest first.
     pub(super) fn surplus(&self, backups: &BTreeSet<BackupName>, keep: u64) -> Vec<BackupName> {
         // If the last backup of a history is missing or damaged, the one before it takes its place.
         let ends =
             Vec::from_iter(self.ended.iter().flat_map(|end| backups.range(..=end).next_back()));
-        let own = backups.iter().rev().filter(|name| self.clusters.contains_key(name));
+        let others = self.other_schedules();
+        let is_of_other =
+            |name: &BackupName| self.sources.get(name).is_some_and(|from| others.contains(from));
+        let own = backups
+            .iter()
+            .rev()
+            .filter(|name| self.clusters.contains_key(name) && !is_of_other(name));
         let mut surplus =
             Vec::from_iter(own.skip(usize::try_from(keep).unwrap_or(usize::MAX)).copied());
         surplus.retain(|name| {
@@ -147,6 +169,27 @@ mod tests {
         ] {
             let expected = Vec::from_iter(names(expected));
             assert_eq!(records.surplus(&names(&all), 2), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_schedule_removes_the_copies_of_its_earlier_directories_but_not_those_of_others() {
+        let all = [1, 2, 3, 4, 5, 6];
+        // The source of each copy. The last one is that of the run.
+        for (case, sources, expected) in [
+            ("one directory", [1, 1, 1, 1, 1, 1], &[1, 2, 3, 4][..]),
+            ("a new directory for each run", [1, 2, 3, 4, 5, 6], &[1, 2, 3, 4]),
+            ("a new disk", [1, 1, 1, 4, 4, 4], &[1, 2, 3, 4]),
+            ("two schedules", [1, 2, 1, 2, 2, 2], &[2, 4]),
+            ("a single run beside two schedules", [1, 2, 1, 2, 1, 6], &[]),
+        ] {
+            let sources = sources.map(|second| name(second).at);
+            let records = Records {
+                source: sources.last().copied(),
+                sources: all.map(name).into_iter().zip(sources).collect(),
+                ..owning(&all)
+            };
+            assert_eq!(records.surplus(&names(&all), 2), Vec::from_iter(names(expected)), "{case}");
         }
     }
 

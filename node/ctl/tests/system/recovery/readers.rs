@@ -386,15 +386,29 @@ async fn a_plan_doubts_an_emptied_cluster_that_has_passed_the_revision_of_its_ba
     }
 }
 
+/// The frequent schedule removed the copies of the daily one.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_warns_about_a_shared_place_and_refuses_a_host() {
+async fn two_schedules_with_one_place_keep_their_own_copies() {
     let group = Group::started(&ours(), 1, "").await;
-    for (dir, is_shared) in [("daily", false), ("daily", false), ("often", false), ("daily", true)]
-    {
+    for dir in ["daily", "often", "daily", "often", "often"] {
         group.put(1, "order", "1").await;
-        let output = group.ctl(&format!("backup --once --dir {dir} --to far"));
-        assert_eq!(output.contains("give each its own place"), is_shared, "{output}");
+        // The names of backups have whole seconds.
+        group.shell(&format!("sleep 1; raft-ctl backup --once --keep 2 --dir {dir} --to far"));
     }
+    let names = |dir| {
+        let files = fs::read_dir(group.path(dir)).expect("a directory");
+        let names = files.map(|file| file.expect("a file").file_name().into_string());
+        Vec::from_iter(names.flatten().filter(|name| name.ends_with(".db")))
+    };
+    let (mut copies, mut own) = (names("far"), [names("daily"), names("often")].concat());
+    copies.sort();
+    own.sort();
+    assert_eq!((copies.len(), copies), (4, own));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_refuses_a_host_as_its_place() {
+    let group = Group::started(&ours(), 1, "").await;
     for place in ["localhost:/srv/backups", "backup@localhost:backups"] {
         group.refuses(&format!("backup --once --to {place}"), "on this machine");
     }
