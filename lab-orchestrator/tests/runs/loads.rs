@@ -12,10 +12,11 @@ pub(crate) const WATCHERS: &str = "prove watchers --watchers 1000 --seconds 8 --
 
 pub(crate) fn short() -> Vec<(String, LabCommand)> {
     let tests = [
-        // At each failpoint without a power loss, the process crashes instead. With TLS, a cluster
-        // of debug programs needs half a core, so the default number of clusters is too high.
+        // With TLS or five members, a cluster of debug programs needs most of a slow core. The
+        // default number of clusters would then delay messages beyond the election timeout.
+        ("crashes::members_change", "crash --changes 16 --clusters 2"),
+        // At each failpoint without a power loss, the process crashes instead.
         ("crashes::every_failpoint", "crash --crashes 0 --power-losses 12 --users --clusters 2"),
-        ("crashes::members_change", "crash --changes 16"),
         ("proofs::kubernetes", KUBERNETES),
         ("proofs::leases", LEASES),
         ("proofs::watchers", WATCHERS),
