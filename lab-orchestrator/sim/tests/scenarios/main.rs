@@ -3,6 +3,7 @@
 //! | name of the test | subject |
 //! |---|---|
 //! | `scenarios::PATH`, with `::VARIANT` or `::WAY` | one run of a file below `scenarios/` |
+//! | `coverage::…` | each kind of fault has a scenario, and a run violates each check |
 //! | `debriefs::DRILL` | each finding of the debrief of a lost drill is true |
 //! | `emptied::DRILL` | a solution that deletes all keys loses |
 //! | `planted::BUG::…` | a planted bug breaks a rule |
@@ -15,6 +16,7 @@
 //! `RAFTLAB_LONG` is set, as `cargo lab-test long` does.
 
 mod actions;
+mod coverage;
 mod debriefs;
 mod emptied;
 mod files;
@@ -36,6 +38,7 @@ fn main() -> ExitCode {
     let mut tests = runs::tests(&arguments);
     tests.push(Trial::test("not_simulated::each_line_names_a_run", not_simulated::check_list));
     tests.extend(actions::tests());
+    tests.extend(coverage::tests());
     tests.extend(debriefs::tests());
     tests.extend(emptied::tests());
     tests.extend(planted::tests());

@@ -214,6 +214,12 @@ pub(crate) fn long_tests() -> impl Iterator<Item = Trial> {
     })
 }
 
+/// Returns the checks and other rules that the rows of `cargo test` show to be broken.
+pub(crate) fn broken_rules() -> impl Iterator<Item = &'static str> {
+    let in_scenarios = IN_SCENARIOS.iter().flat_map(|(.., invalid)| invalid.iter().copied());
+    SEARCHES.iter().map(|search| search.rule).chain(in_scenarios)
+}
+
 impl Search {
     /// Returns the first seed whose lifetime breaks the rule.
     fn find(&self) -> Result<u64, Failed> {

@@ -6,46 +6,45 @@ use std::collections::BTreeMap;
 use lab_check::judge;
 use lab_protocol::node_protocol::TraceEvent;
 use lab_protocol::{Event, Judgement, MemberNo, Numbered, TelemetryState};
-use lab_scenario::Scenario;
+use lab_scenario::{CHECK_DOCS, CheckDoc, Scenario};
 
 use super::lab::Lab;
 use super::raft::faulty;
 use super::{histories, insert, line};
 use crate::made::Random;
 
-/// A scenario with the checks that no correct cluster violates, whatever fails.
-const GUARANTEES: &str = r#"
-title = "made"
-about = "made"
-[[step]]
-say = "made"
-[checks]
-election_safety = {}
-acked_not_lost = { at_least = 1 }
-linearizable = { at_least = 1 }
-members_equal = {}
-converged = {}
-reads_succeed = { at_least = 1 }
-only_dead_members_clients_reconnected = {}
-write_in_election_completes = { at_least = 1 }
-short_deadline_ends_unknown = { at_least = 1 }
-lease_not_early = { at_least = 1 }
-lease_extended = { at_least = 1 }
-writes_stop_without_quorum = { at_least = 1 }
-serializable_reads_answer = { at_least = 1 }
-minority_leader_leaves_office = { within = "2ET" }
-minority_tail_truncated = { at_least = 1 }
-leader_append_only = {}
-log_matching = {}
-leader_completeness = {}
-state_machine_safety = {}
-watch_guarantees = { at_least = 1 }
-writes_resumed = { at_least = 1 }
-nobody_ended_by_itself = {}
-set_complete = { at_least = 1 }
-append_order = { at_least = 1 }
-lock_fenced = { at_least = 1 }
-"#;
+/// The checks of what a scenario expects. A correct cluster can violate them after other faults.
+const EXPECTATIONS: &[&str] = &[
+    "no_term_change",
+    "reconnects_at_most",
+    "load_per_survivor_measured",
+    "bootstrap_measured",
+    "lost_writes",
+    "recovery_time",
+    "data_loss",
+    "identity_changed",
+    "identity_kept",
+    "watches_see",
+    "backups_bound_loss",
+    "voters",
+    "tolerance_kept",
+    "leadership_handed_over",
+    "restarted",
+];
+
+/// Returns a scenario with all other checks, which no correct cluster violates, whatever fails.
+fn guarantees() -> Scenario {
+    let mut text =
+        String::from("title = 'made'\nabout = 'made'\n[[step]]\nsay = 'made'\n[checks]\n");
+    for CheckDoc { name, usual, .. } in CHECK_DOCS {
+        if !EXPECTATIONS.contains(name) {
+            // The histories are short, so one case is enough.
+            let parameters = if usual.contains("at_least") { "{ at_least = 1 }" } else { usual };
+            text.push_str(&format!("{name} = {parameters}\n"));
+        }
+    }
+    text.parse().expect("a scenario")
+}
 
 /// A run that may also change its members or lose all disks.
 fn run(seed: u64) -> Lab {
@@ -113,7 +112,7 @@ fn of_engine(events: &mut Vec<Numbered>, name: &str, has_traces: bool) {
 
 #[test]
 fn correct_clusters_are_never_judged_invalid() {
-    let scenario: Scenario = GUARANTEES.parse().expect("a scenario");
+    let scenario = guarantees();
     let mut valid = BTreeMap::new();
     // Each history is judged by all checks, in five forms.
     let histories = histories().div_ceil(5);
@@ -139,7 +138,11 @@ fn correct_clusters_are_never_judged_invalid() {
                 if result.judgement == Judgement::Invalid {
                     let lines: Vec<_> = events.iter().map(line).collect();
                     let (check, because) = (result.check, result.because);
-                    panic!("seed {seed}, {kind}: {check}: {because}\n{}", lines.join("\n"));
+                    panic!(
+                        "{}\nseed {seed}, {kind}: {check}: {because}\n\
+                         If a correct cluster can violate it, add it to EXPECTATIONS.",
+                        lines.join("\n")
+                    );
                 }
                 let is_valid = u64::from(result.judgement == Judgement::Valid);
                 *valid.entry((result.check, kind)).or_insert(0) += is_valid;
