@@ -3,7 +3,7 @@
 #
 #     lab-orchestrator/tools/fuzz/run.sh SECONDS [TARGET...]
 #
-# The targets are the files in src/bin. The inputs found so far stay in target/fuzz/corpus. An input
+# The targets are the modules in src. The inputs found so far stay in target/fuzz/corpus. An input
 # that fails is saved in target/fuzz; give it to the target's program to repeat the failure.
 set -eu
 seconds=${1:?give the time for each target in seconds}
@@ -12,14 +12,14 @@ cd "$(dirname "$0")/../../.."
 [ $# -gt 0 ] || set -- gateway streams http2 certificates tokens rescue calls
 
 # Test the versions that the member is built with.
-cp Cargo.lock lab-orchestrator/tools/fuzz/Cargo.lock
+cp Cargo.lock lab-orchestrator/tools/fuzz/programs/Cargo.lock
 # With --target, build scripts and macros do not get the flags for coverage.
 host=$(rustc --print host-tuple)
 RUSTFLAGS="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
 -Cllvm-args=-sanitizer-coverage-trace-compares" \
-    cargo build --manifest-path lab-orchestrator/tools/fuzz/Cargo.toml --target "$host" \
-    --target-dir target/fuzz
+    cargo build --manifest-path lab-orchestrator/tools/fuzz/programs/Cargo.toml \
+    --target "$host" --target-dir target/fuzz
 
 for target in "$@"; do
     log=target/fuzz/$target.log

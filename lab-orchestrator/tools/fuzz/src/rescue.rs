@@ -4,8 +4,6 @@
 //! The first byte chooses what the rest is: the database, the log, or records that get correct
 //! lengths and checksums, so that the replay behind these checks is reached.
 
-#![no_main]
-
 use std::fs;
 
 use node_recover::etcd::{Disputed, Found, Rescue};
@@ -28,15 +26,12 @@ const REQUESTS: [&[u8]; 7] = [
     b"\x82\x4b\x03\x0a\x01r",
 ];
 
-libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(seeds()), |input: &[u8]| {
-    check(input);
-});
-
-fn seeds() -> [Vec<u8>; 3] {
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
     let seeds = [[vec![0], database()], [vec![1], log(&records())], [vec![2], records()]];
     let seeds = seeds.map(|parts| parts.concat());
-    assert!(seeds.iter().all(|seed| check(seed).is_some()), "each seed gives a snapshot");
-    seeds
+    assert!(seeds.iter().all(|seed| rescue(seed).is_some()), "each seed gives a snapshot");
+    seeds.into()
 }
 
 fn database() -> Vec<u8> {
@@ -75,8 +70,13 @@ fn log(records: &[u8]) -> Vec<u8> {
     file
 }
 
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
+    rescue(input);
+}
+
 /// Returns `None` if the rescue is refused.
-fn check(input: &[u8]) -> Option<()> {
+fn rescue(input: &[u8]) -> Option<()> {
     let (database, log) = match input.split_first()? {
         (0, rest) => (rest.to_vec(), log(&records())),
         (1, rest) => (Vec::new(), rest.to_vec()),
@@ -93,7 +93,7 @@ fn check(input: &[u8]) -> Option<()> {
     let rescue = Rescue { member_dir, wal_dir, disputed, ..Rescue::default() };
     let salvage = Rescue { prefers_salvage: true, ..rescue.clone() };
     if let Ok(Found::Salvaged(mut salvaged)) = salvage.search(&meter)
-        && salvaged.write(&mut fs::File::create(&out).unwrap()).is_ok()
+        && salvaged.write("password", &mut fs::File::create(&out).unwrap()).is_ok()
     {
         assert_eq!(SnapshotFacts::read(&out, &meter).unwrap().revision, salvaged.revision);
     }

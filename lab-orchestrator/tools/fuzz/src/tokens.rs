@@ -3,23 +3,23 @@
 //! An input is used as a token, which must never be valid. Its two lines are also signed as header
 //! and claims, so that the code behind the check of the signature is reached.
 
-#![no_main]
-
 use node::auth::Jwt;
 use node_service::{api::SimpleToken, secrets::SignedTokens};
 
 const NOW_SECONDS: u64 = 1_700_000_000;
 
-libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(seeds()), |input: &[u8]| check(input));
-
-fn seeds() -> [String; 3] {
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
     let parts =
         [r#"{"alg":"HS256","typ":"JWT"}"#, r#"{"exp":1800000000,"revision":3,"username":"a"}"#];
     let foreign = Jwt::with_secret(b"another secret").sign("root", 1, NOW_SECONDS);
     ["abcdefghijklmnop.17".into(), parts.join("\n"), foreign.expect("a token")]
+        .map(String::into_bytes)
+        .into()
 }
 
-fn check(input: &[u8]) {
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
     let jwt = Jwt::with_secret(b"the secret");
     if let Ok(text) = str::from_utf8(input) {
         assert!(jwt.verify(text, NOW_SECONDS).is_none(), "a token without the secret is valid");

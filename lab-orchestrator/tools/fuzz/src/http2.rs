@@ -3,8 +3,6 @@
 //!
 //! The bytes for the server must not depend on this size, and other protocols must stay unchanged.
 
-#![no_main]
-
 use std::{
     io,
     pin::Pin,
@@ -25,12 +23,13 @@ const FRAMES: [&[u8]; 3] = [
     b"\0\0\x0b\x01\x2c\0\0\0\x01\x01\0\0\0\0\x10\x01\x82\x1b\x1f\0",
 ];
 
-libfuzzer_sys::fuzz_target!(
-    init: fuzz_targets::seed(FRAMES.map(|frames| [b"\x05", PREFACE, frames].concat())),
-    |input: &[u8]| check(input)
-);
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
+    FRAMES.map(|frames| [b"\x05", PREFACE, frames].concat()).into()
+}
 
-fn check(input: &[u8]) {
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
     let Some((size, sent)) = input.split_first() else { return };
     let received = read_all(sent, 4096);
     assert_eq!(read_all(sent, usize::from(*size) + 1), received);

@@ -3,8 +3,6 @@
 //! The first byte is the size of a piece, and the second one chooses a fault. Without a fault, the
 //! bytes that pass must be the beginning of the input. Each request must get exactly one outcome.
 
-#![no_main]
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -17,7 +15,8 @@ use lab_protocol::{CallEvent, MemberNo};
 
 const PREFACE: &[u8] = b"?\x07PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-fn seeds() -> Vec<Vec<u8>> {
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
     let frame = |kind: u8, flags: u8, payload: &[u8]| {
         [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, 1], payload].concat()
     };
@@ -57,9 +56,8 @@ fn seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(seeds()), |input: &[u8]| check(input));
-
-fn check(input: &[u8]) {
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
     let [size, fault, bytes @ ..] = input else { return };
     let faults =
         [LoseRequest, LoseAnswer, HoldWrite, EndWatch, EndKeepAlive, DetachWrite, BreakWatch];

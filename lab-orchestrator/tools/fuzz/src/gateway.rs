@@ -2,32 +2,31 @@
 //!
 //! A request that is accepted must stay the same through protobuf and through JSON.
 
-#![no_main]
-
 use etcd_api::json::{Route, read_message, write_message};
 use prost::Message;
 use prost_reflect::DynamicMessage;
 
 /// The calls that the tests compare with etcd.
 const CALLS: [&str; 5] = [
-    include_str!("../../../../../node/tests/system/gateway/calls/cluster.txt"),
-    include_str!("../../../../../node/tests/system/gateway/calls/keys.txt"),
-    include_str!("../../../../../node/tests/system/gateway/calls/locks.txt"),
-    include_str!("../../../../../node/tests/system/gateway/calls/streams.txt"),
-    include_str!("../../../../../node/tests/system/gateway/calls/users.txt"),
+    include_str!("../../../../node/tests/system/gateway/calls/cluster.txt"),
+    include_str!("../../../../node/tests/system/gateway/calls/keys.txt"),
+    include_str!("../../../../node/tests/system/gateway/calls/locks.txt"),
+    include_str!("../../../../node/tests/system/gateway/calls/streams.txt"),
+    include_str!("../../../../node/tests/system/gateway/calls/users.txt"),
 ];
 
-libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(seeds()), |input: &[u8]| check(input));
-
-fn seeds() -> impl Iterator<Item = String> {
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
     let calls = CALLS.into_iter().flat_map(str::lines).filter(|line| line.contains(" {"));
-    calls.map(|line| {
+    let seeds = calls.map(|line| {
         let words: Vec<_> = line.split(' ').filter(|word| !word.starts_with('+')).collect();
         format!("/v3/{}", words.join(" ")).replace('<', "\"AA").replace('>', "\"")
-    })
+    });
+    seeds.map(String::into_bytes).collect()
 }
 
-fn check(input: &[u8]) {
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
     let mut parts = input.splitn(2, |byte| *byte == b' ');
     let path = String::from_utf8_lossy(parts.next().unwrap_or_default());
     let Some(route) = Route::of(&path) else { return };

@@ -2,14 +2,11 @@
 //!
 //! A certificate must be valid for each of its addresses, and for no host if it has no names.
 
-#![no_main]
-
 use node::tls::{CertificateFacts, RevokedSerials};
 use node_tls::{CertificateAuthority, CertificateSpec, parse_certificates, parse_private_key};
 
-libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(seeds()), |input: &[u8]| check(input));
-
-fn seeds() -> Vec<Vec<u8>> {
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
     let authority = CertificateAuthority::new("fuzz").expect("a CA");
     let hosts = ["localhost", "*.example.com", "127.0.0.1", "::1"];
     let mut seeds = Vec::new();
@@ -22,7 +19,8 @@ fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-fn check(input: &[u8]) {
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
     // Any result is right; only a panic or an endless loop is not.
     RevokedSerials::parse(input).ok();
     parse_certificates(input).ok();

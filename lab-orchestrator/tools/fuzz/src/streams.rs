@@ -2,8 +2,6 @@
 //!
 //! The objects must not depend on the size of the chunks, and must be those of a JSON parser.
 
-#![no_main]
-
 use bytes::Bytes;
 use etcd_api::json::Splitter;
 use serde_json::{Deserializer, Value};
@@ -12,9 +10,13 @@ const MAX_BYTES: usize = 200;
 
 const SEEDS: [&str; 2] = [r#"3{"a":{"b":"}"}} {}"#, r#"1{"c":"\"{\\","d":[{}]}{"ID":1}"#];
 
-libfuzzer_sys::fuzz_target!(init: fuzz_targets::seed(SEEDS), |input: &[u8]| check(input));
+/// Returns valid inputs.
+pub fn seeds() -> Vec<Vec<u8>> {
+    SEEDS.map(Vec::from).into()
+}
 
-fn check(input: &[u8]) {
+/// Panics if the input breaks a rule.
+pub fn check(input: &[u8]) {
     let Some((size, body)) = input.split_first() else { return };
     let (objects, is_complete) = split(body, usize::MAX);
     assert_eq!(split(body, usize::from(size % 16) + 1), (objects.clone(), is_complete));

@@ -1,0 +1,7 @@
+//! Gives generated inputs to [`fuzz_targets::tokens`].
+
+#![no_main]
+
+use fuzz_targets::tokens::{check, seeds};
+
+libfuzzer_sys::fuzz_target!(init: fuzz_programs::seed(seeds()), |input: &[u8]| check(input));
