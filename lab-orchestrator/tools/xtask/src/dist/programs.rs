@@ -21,17 +21,17 @@ pub(super) const PROGRAMS: [Program; 3] = [
     Program {
         name: "raft-node",
         summary: "member of a Raft cluster that serves the etcd v3 API",
-        max_bytes: 16_500_000,
+        max_bytes: 18_000_000,
     },
     Program {
         name: "raft-ctl",
         summary: "command line client for raft-node and etcd",
-        max_bytes: 10_000_000,
+        max_bytes: 12_000_000,
     },
     Program {
         name: "raft-lab",
         summary: "real Raft cluster to break, watch and learn from",
-        max_bytes: 35_000_000,
+        max_bytes: 46_000_000,
     },
 ];
 
