@@ -13,8 +13,8 @@ use super::raft::faulty;
 use super::{histories, insert, line};
 use crate::made::Random;
 
-/// The checks of what a scenario expects. A correct cluster can violate them after other faults.
-const EXPECTATIONS: &[&str] = &[
+/// Checks that hold only in some scenarios. After other faults, a correct cluster can violate them.
+const NOT_GUARANTEED: &[&str] = &[
     "no_term_change",
     "reconnects_at_most",
     "load_per_survivor_measured",
@@ -37,7 +37,7 @@ fn guarantees() -> Scenario {
     let mut text =
         String::from("title = 'made'\nabout = 'made'\n[[step]]\nsay = 'made'\n[checks]\n");
     for CheckDoc { name, usual, .. } in CHECK_DOCS {
-        if !EXPECTATIONS.contains(name) {
+        if !NOT_GUARANTEED.contains(name) {
             // The histories are short, so one case is enough.
             let parameters = if usual.contains("at_least") { "{ at_least = 1 }" } else { usual };
             text.push_str(&format!("{name} = {parameters}\n"));
@@ -140,7 +140,7 @@ fn correct_clusters_are_never_judged_invalid() {
                     let (check, because) = (result.check, result.because);
                     panic!(
                         "{}\nseed {seed}, {kind}: {check}: {because}\n\
-                         If a correct cluster can violate it, add it to EXPECTATIONS.",
+                         If a correct cluster can violate it, add it to NOT_GUARANTEED.",
                         lines.join("\n")
                     );
                 }
