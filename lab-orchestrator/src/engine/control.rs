@@ -13,9 +13,10 @@ use lab_protocol::{Fault, node_protocol::ControlAnswer};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// Maximum time until a started process listens at its control socket.
-const START_DEADLINE: Duration = Duration::from_secs(2);
+const START_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Time between two attempts to connect to a process that is starting.
 const RETRY: Duration = Duration::from_millis(10);
@@ -126,7 +127,8 @@ pub async fn send_order(socket: &Path, order: &Order, reply_timeout: Duration) -
     reply.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-/// Like [`send_order`], for a member that may still be starting: waits until it listens.
+/// Like [`send_order`], for a member that may still be starting: waits until it listens, or until
+/// `process_end` is cancelled. The order is not meant for the next process.
 ///
 /// # Errors
 /// Those of [`send_order`].
@@ -134,6 +136,7 @@ pub async fn send_order_when_ready(
     socket: &Path,
     order: &Order,
     reply_timeout: Duration,
+    process_end: &CancellationToken,
 ) -> io::Result<()> {
     use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, NotFound, ResourceBusy};
     let deadline = Instant::now() + START_DEADLINE;
@@ -147,7 +150,9 @@ pub async fn send_order_when_ready(
                     NotFound | ConnectionRefused | ConnectionReset | BrokenPipe | ResourceBusy
                 ) && Instant::now() < deadline =>
             {
-                sleep(RETRY).await;
+                if process_end.run_until_cancelled(sleep(RETRY)).await.is_none() {
+                    return Err(error);
+                }
             }
             result => return result,
         }

@@ -14,6 +14,8 @@ pub(super) enum Await {
     Paused(MemberNo),
     /// The member's process has ended.
     Down(MemberNo),
+    /// The process that an intermittent fault has killed has ended. [`Self::Up`] follows.
+    CrashedByFault(MemberNo),
     /// The link reported a change.
     LinkChanged(Link),
     /// The operation returned.
@@ -206,6 +208,7 @@ fn result_of_event(awaits: Await, event: &Event) -> AwaitResult {
             | Await::ControlReply(..)
             | Await::Paused(_)
             | Await::Down(_)
+            | Await::CrashedByFault(_)
             | Await::LinkChanged(_)
             | Await::Returned(_)
             | Await::ReadBack(_)

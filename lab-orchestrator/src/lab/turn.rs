@@ -415,7 +415,8 @@ impl Loop {
     async fn handle_process_event(&mut self, event: ProcessEvent) {
         let lab = &mut self.lab;
         let (member, process, note) = lab.processes.observe(&lab.parts, &lab.journal, event);
-        if let Process::Down { .. } = process {
+        let is_down = matches!(process, Process::Down { .. });
+        if is_down {
             self.changes.process_ended(member);
             self.faults.process_ended(member);
         }
@@ -428,6 +429,9 @@ impl Loop {
             lab.journal.note(text);
         }
         self.start_after_faults().await;
+        if is_down {
+            self.await_next_process(member);
+        }
         self.continue_starting_over().await;
     }
 

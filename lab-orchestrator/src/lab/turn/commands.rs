@@ -196,7 +196,7 @@ impl Loop {
             Effect::Lift(fault) => {
                 let awaited = self.faults.lift(&mut self.lab, id, fault).await;
                 self.start_after_faults().await;
-                Ok(awaited)
+                Ok(awaited.or_else(|| self.faults.awaited_restart(&self.lab, fault)))
             }
             Effect::Later { millis, commands } => {
                 self.faults.schedule(millis, commands);

@@ -1,6 +1,6 @@
 //! Lasting and intermittent faults: the loop begins, repeats and ends them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lab_core::Effect;
@@ -11,6 +11,7 @@ use lab_protocol::{
 use node_restore::files::RealFiles;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
 use super::run_blocking;
@@ -51,6 +52,8 @@ pub(super) struct Faults {
     due_starts: BTreeSet<MemberNo>,
     /// Members that an intermittent fault has crashed, and whose process has not ended yet.
     crashing: BTreeSet<MemberNo>,
+    /// Tokens that are cancelled when the present process of a member ends.
+    process_ends: BTreeMap<MemberNo, CancellationToken>,
 }
 
 /// The reply to an order at a control socket, or the result of injecting a fault by strace.
@@ -59,6 +62,8 @@ pub(super) struct ControlReply {
     /// Command of the order; 0 for none.
     id: CommandId,
     member: MemberNo,
+    /// Cancelled if the process for which the order was meant has ended.
+    process_end: CancellationToken,
     result: Result<(), String>,
     /// Event to append on success.
     then: Option<Event>,
@@ -103,6 +108,19 @@ impl Faults {
     /// Records that a member's process has ended.
     pub(super) fn process_ended(&mut self, member: MemberNo) {
         self.crashing.remove(&member);
+        if let Some(process_end) = self.process_ends.remove(&member) {
+            process_end.cancel();
+        }
+    }
+
+    /// Returns the event after which the member of a lifted fault runs again; `None` if the fault
+    /// does not keep it down.
+    pub(super) fn awaited_restart(&self, lab: &Context, lifted: Fault) -> Option<Await> {
+        let Fault::Restarting { member, .. } = lifted else { return None };
+        if self.crashing.contains(&member) {
+            return Some(Await::CrashedByFault(member));
+        }
+        lab.processes.starting.contains(&member).then_some(Await::Up(member))
     }
 
     /// Injects a fault. Returns the event that completes the command; `None` if it is already
@@ -207,12 +225,13 @@ impl Faults {
         let pid = pid_of(lab, member);
         let tracers = self.tracers.get_or_insert_with(Tracers::start);
         let injected = pid.map(|pid| tracers.set(member, pid, faults));
+        let process_end = self.process_ends.entry(member).or_default().clone();
         self.controls.spawn(async move {
             let result = match injected {
                 Some(injected) => injected.await,
                 None => strace::installed().await,
             };
-            ControlReply { id, member, result, then, faults_to_end }
+            ControlReply { id, member, process_end, result, then, faults_to_end }
         });
     }
 
@@ -255,8 +274,9 @@ impl Faults {
         then: Option<Event>,
     ) {
         let socket = lab.parts.directory.control_socket(member);
+        let process_end = self.process_ends.entry(member).or_default().clone();
         self.controls.spawn(async move {
-            let sent = control::send_order_when_ready(&socket, &order, REPLY_TIMEOUT);
+            let sent = control::send_order_when_ready(&socket, &order, REPLY_TIMEOUT, &process_end);
             let result = match sent.await {
                 // The member carries out the order when it runs again.
                 Err(error) if error.kind() == std::io::ErrorKind::TimedOut => Ok(()),
@@ -264,16 +284,16 @@ impl Faults {
                     result.map_err(|error| format!("{member} did not accept `{order}`: {error}"))
                 }
             };
-            ControlReply { id, member, result, then, faults_to_end: Vec::new() }
+            ControlReply { id, member, process_end, result, then, faults_to_end: Vec::new() }
         });
     }
 
     /// Handles a reply: appends the event of the order and completes its command.
     pub(super) fn handle_reply(&mut self, lab: &mut Context, reply: ControlReply) {
-        let ControlReply { id, member, mut result, then, faults_to_end } = reply;
+        let ControlReply { id, member, process_end, mut result, then, faults_to_end } = reply;
         let is_lasting = matches!(then, Some(Event::FaultBegan { .. } | Event::FaultEnded { .. }));
-        if is_lasting && !lab.is_running(member) {
-            // The process has ended. The next one starts with the faults that are active then.
+        if is_lasting && process_end.is_cancelled() {
+            // The next process starts with the faults that are active then.
             result = Ok(());
         }
         match (&result, then) {

@@ -53,6 +53,16 @@ impl Loop {
         self.start_each(members).await;
     }
 
+    /// Lets the commands that have lifted a fault during its crash wait for the member's next
+    /// process, if one is starting.
+    pub(super) fn await_next_process(&mut self, member: MemberNo) {
+        let crashed = Await::CrashedByFault(member);
+        match self.lab.is_running(member) {
+            true => self.lab.journal.pending.replace(crashed, &[Await::Up(member)]),
+            false => self.lab.journal.complete(crashed, &Ok(())),
+        }
+    }
+
     /// Stops and starts members as their manifests say.
     pub(super) async fn follow_manifests(&mut self) {
         let members = self.kubelet.compare(&mut self.lab).await;

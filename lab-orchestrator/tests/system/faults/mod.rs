@@ -376,12 +376,24 @@ async fn a_process_can_be_starved_restarted_and_paused_for_a_time() {
         cluster.run(Command::Inject { fault: restarting }).await;
         tokio::time::sleep(Duration::from_millis(190)).await;
     }
+    // The end of the fault is complete when the member runs, also directly after its crash.
+    for _ in 0..6 {
+        cluster.run(Command::UndoFaults).await;
+        let process = cluster.state().members[&follower].process.clone();
+        assert!(matches!(process, Process::Up { .. }), "{process:?}");
+        cluster.run(Command::Inject { fault: restarting }).await;
+    }
     cluster.run(Command::UndoFaults).await;
     cluster.run(Command::Crash { member: follower }).await;
     let restart =
         || cluster.lab.handle().submit(CommandSource::Call, Command::Restart { member: follower });
     let (first, second) = tokio::join!(restart(), restart());
-    first.and(second).expect("both see it up");
+    first.expect("started");
+    // The second command waits for the same start, unless it comes after it.
+    assert!(
+        second.as_ref().err().is_none_or(|why| why.to_string().contains("is up")),
+        "{second:?}"
+    );
     cluster.wait_until_healthy().await;
 
     cluster.skip_to_now();
