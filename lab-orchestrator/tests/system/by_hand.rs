@@ -11,7 +11,7 @@ use lab_protocol::{Command as LabCommand, Ended, MemberNo, Process};
 use rustix::process::{Pid, Signal};
 use testkit::{eventually, program};
 
-use crate::labs::{submit, wait_until};
+use crate::labs::{submit, wait_until, wait_until_converged};
 use crate::processes::{is_running, is_stopped};
 
 const M2: MemberNo = MemberNo(2);
@@ -42,7 +42,7 @@ async fn the_lab_controls_a_member_that_was_started_by_hand() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("lab");
     let lab = Lab::start(plan(&dir)).await.expect("starts");
-    wait_until(&lab, "a leader", |state| state.leader().is_some()).await;
+    wait_until_converged(&lab).await;
     submit(&lab, LabCommand::Crash { member: M2 }).await;
 
     // The lab adopts it, receives its status, and notices its end.
@@ -96,7 +96,7 @@ async fn processes_that_do_not_fit_are_not_adopted() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("lab");
     let lab = Lab::start(plan(&dir)).await.expect("starts");
-    wait_until(&lab, "a leader", |state| state.leader().is_some()).await;
+    wait_until_converged(&lab).await;
     submit(&lab, LabCommand::Stop { member: M3 }).await;
     let elsewhere = folder.path().join("elsewhere").display().to_string();
     let record = std::fs::read_to_string(dir.join("running.json")).expect("written down");

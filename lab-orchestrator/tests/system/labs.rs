@@ -10,6 +10,12 @@ pub(crate) async fn wait_until(lab: &Lab, what: &str, holds: impl Fn(&LabState) 
     wait_in(|| lab.handle().journal().state(), what, holds).await;
 }
 
+/// Waits until every member has applied the leader's whole log. Two members can have a leader before
+/// the third one has started.
+pub(crate) async fn wait_until_converged(lab: &Lab) {
+    wait_until(lab, "members with the same log", lab_check::convergence::converged).await;
+}
+
 /// Waits until the state that `state` returns fulfils a condition.
 pub(crate) async fn wait_in(
     state: impl Fn() -> LabState,

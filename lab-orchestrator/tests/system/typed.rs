@@ -11,7 +11,7 @@ use lab_protocol::state::terminal::LineResult;
 use lab_protocol::{Command, CommandSource, MemberNo, Process};
 use testkit::program;
 
-use crate::labs::{submit, wait_until};
+use crate::labs::{submit, wait_until, wait_until_converged};
 
 /// A client that connects to no member: it prints its arguments and the variables for etcdctl.
 const MOCK: &str = "#!/bin/sh\necho \"$*\"\nenv | grep ETCDCTL_ | sort\n";
@@ -20,7 +20,7 @@ async fn start_lab(node: PathBuf) -> Lab {
     let clients = Some(lab_orchestrator::workload::make_clients());
     let lab = Lab::start(LabPlan { members: Some(3), clients, ..LabPlan::of(node, 1) }).await;
     let lab = lab.expect("starts");
-    wait_until(&lab, "a leader", |state| state.leader().is_some()).await;
+    wait_until_converged(&lab).await;
     lab
 }
 
@@ -173,17 +173,19 @@ async fn lines_use_only_the_members_of_the_restored_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ctrl_c_ends_a_line_that_waits() {
     let lab = start_lab(program("raft-node")).await;
+    // A new member answers without a quorum only after it has caught up once.
+    type_in(&lab, "raft-ctl --endpoints $M1 --command-timeout 60s get a").await;
     for member in [2, 3] {
         submit(&lab, Command::Crash { member: MemberNo(member) }).await;
     }
     let line = "raft-ctl --endpoints $M1 --command-timeout 60s get a".to_owned();
     let interrupt = async {
-        wait_until(&lab, "the line", |state| state.terminal.lines().count() == 1).await;
+        wait_until(&lab, "the line", |state| state.terminal.lines().count() == 2).await;
         submit(&lab, Command::Interrupt).await;
     };
     tokio::join!(submit(&lab, Command::Type { line }), interrupt);
     let terminal = lab.handle().journal().state().terminal;
-    let result = terminal.lines().next().and_then(|line| line.result.as_ref());
+    let result = terminal.lines().nth(1).and_then(|line| line.result.as_ref());
     assert!(matches!(result, Some(LineResult::Said(output)) if output.code == 130), "{result:?}");
     assert_eq!(type_in(&lab, "raft-ctl --endpoints $M1 get a --consistency s").await[0].1, "");
     lab.shutdown().await;
