@@ -17,6 +17,8 @@ use crate::static_server::StaticServer;
 /// Whether the browser has a copy of the puzzles' worker.
 const IS_KEPT: &str = "caches.match('puzzle-worker/puzzle-worker_bg.wasm').then(Boolean)";
 const TABLE: &str = "document.querySelector('.table').innerText";
+/// Both pictures of a solved puzzle, at rest. A cluster is hidden until it has been measured.
+const PAIR: &str = ".pair:not(:has(.film, .arena:not([data-placed])))";
 const LEADER: &str = ".living .is-leader button";
 
 /// A window in which moves are not animated.
@@ -54,7 +56,7 @@ async fn play(player: &Learner<'_>, moves: &str) -> Result<()> {
 /// Makes these moves from the start of a puzzle, and waits for the whole explanation.
 pub(super) async fn win(player: &Learner<'_>, moves: &str) -> Result<()> {
     play(player, moves).await?;
-    wait_for(player.tab, ".pair:not(:has(.film)), main:not(:has(.rule-off)) #won").await
+    wait_for(player.tab, &format!("{PAIR}, main:not(:has(.rule-off)) #won")).await
 }
 
 pub(super) async fn look(environment: &Environment, tab: &Tab, name: &str) -> Result<()> {
@@ -116,8 +118,9 @@ pub(super) async fn shared(environment: &Environment) -> Result<()> {
         let tab = chromium.tab().await?;
         tab.set_appearance(CALM).await?;
         tab.open(&link).await?;
-        wait_for(&tab, ".pair:not(:has(.film)) .card").await?;
-        ensure!(tab.text(TABLE).await? == table, "repeat the same run");
+        wait_for(&tab, PAIR).await?;
+        let repeated = tab.text(TABLE).await?;
+        ensure!(repeated == table, "repeat the run:\n{table}\n\nThe link shows:\n{repeated}");
         ensure!(
             tab.text("localStorage['raftlab.progress']").await?.is_empty(),
             "count only own solutions"
