@@ -360,6 +360,7 @@ impl Plan {
                 plan.make_far(random);
             }
             5 => plan.add_slips(random),
+            6 => plan.crash_during_first_change(random),
             _ => {}
         }
         plan

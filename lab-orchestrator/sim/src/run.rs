@@ -41,7 +41,12 @@ pub struct Outcome {
 /// Simulates the lifetime of a seed.
 pub fn run(seed: u64, settings: Settings) -> Outcome {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    run_plan(seed, Plan::draw(&mut random, settings.members), settings)
+    let mut plan = Plan::draw(&mut random, settings.members);
+    // Without the safeguards, a rollback breaks rules by itself. The bug would get the blame.
+    if settings.planted.switches_safeguards_off() {
+        plan.leave_rollbacks_out();
+    }
+    run_plan(seed, plan, settings)
 }
 
 /// Simulates the lifetime of a seed with the faults of this plan.

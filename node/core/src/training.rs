@@ -112,7 +112,7 @@ pub enum PlantedBug {
     /// A member does not notice that its machine was rolled back.
     RollbackOverlooked,
     /// Members of two bootstraps with the same flags form one cluster. It needs no code of its own:
-    /// every planted bug switches the safeguards off.
+    /// like most planted bugs, it switches the safeguards off.
     BootstrapsMix,
     /// After `--force-new-cluster`, every call of a removed member pauses the survivor.
     AnyCallerEndsSurvivor,
@@ -160,10 +160,11 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Whether the bug breaks a rule for members that went back in time.
-    pub(crate) fn is_in_healing(self) -> bool {
+    fn is_in_healing(self) -> bool {
         matches!(
             self,
-            Self::HealingForgotten
+            Self::RollbackOverlooked
+                | Self::HealingForgotten
                 | Self::HealerVotes
                 | Self::HealerCommits
                 | Self::HealerConfirmsReads
@@ -219,6 +220,12 @@ impl ActiveBug {
     /// The bug, with or without the feature `training`.
     pub fn chosen(self) -> Option<PlantedBug> {
         self.0
+    }
+
+    /// Whether the member runs without its safeguards and assertions. They would stop the harm of
+    /// many bugs before a check sees it. The bugs of the healing need them.
+    pub fn switches_safeguards_off(self) -> bool {
+        self.0.is_some_and(|bug| !bug.is_in_healing())
     }
 
     /// Whether this bug is planted.

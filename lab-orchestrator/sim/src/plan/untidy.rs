@@ -62,6 +62,39 @@ impl Plan {
         self.actions.push((back_at, back));
     }
 
+    /// Crashes the members while their slow disks store the plan's first change of the member list.
+    /// A plan without such a change stays as it is.
+    pub(super) fn crash_during_first_change(&mut self, random: &mut ChaCha8Rng) {
+        let is_change =
+            |(_, action): &&(u64, Action)| matches!(action, Action::Add { .. } | Action::Remove(_));
+        let Some(&(at, _)) = self.actions.iter().find(is_change) else { return };
+        for member in 0..self.members {
+            let crash_at = at + random.random_range(100_000..550_000);
+            self.actions.extend([
+                (at, Action::SlowDisk(member, 100_000)),
+                (crash_at, Action::Crash(member)),
+                (crash_at, Action::SlowDisk(member, 0)),
+                (at + 900_000, Action::Restart(member)),
+            ]);
+        }
+        self.put_in_order();
+    }
+
+    /// Removes the actions by which a member forgets something that it has stored.
+    pub fn leave_rollbacks_out(&mut self) {
+        self.actions.retain(|(_, action)| {
+            !matches!(
+                action,
+                Action::SaveMachine(..)
+                    | Action::RollBack(_)
+                    | Action::PutBack(_)
+                    | Action::PutBackCopy(_)
+                    | Action::PutBackImage(_)
+                    | Action::LoseLogEnd(_)
+            )
+        });
+    }
+
     /// Draws a plan in which a bare majority works without the others. One of its members then
     /// forgets that, and changes sides. The others may have a paused leader from before.
     pub fn of_forgetful_member(random: &mut ChaCha8Rng, members: usize) -> Self {

@@ -3,6 +3,9 @@
 //! A bug is found in a lifetime ([`SEARCHES`]), in a story ([`IN_STORIES`]), in a scenario into
 //! which a test plants it ([`IN_SCENARIOS`]), or by a scenario file that plants it itself.
 //!
+//! Most bugs also switch the member's safeguards off. So each finding has a [control](control_of)
+//! run, which shows that the bug itself is the cause.
+//!
 //! A search begins at a seed that is known to show the bug. A change of the code can give this seed
 //! another lifetime. The search then continues with the next seeds, and prints the seed to write
 //! into its row. So a search of `cargo test` should succeed within a few seeds from any first one.
@@ -55,12 +58,12 @@ const SEARCHES: &[Search] = &[
     search(ReadsUnchecked, "linearizable", 2, 20),
     search(ApplySkips, "acked_not_lost", 11, 20),
     search(ApplySkips, "members_equal", 2, 200),
-    search(ApplyStalls, "convergence", 5, 20),
+    search(ApplyStalls, "convergence", 6, 20),
     search(LeaseNotExtended, "lease_not_early", 1, 20),
     search(LeaseEarly, "lease_not_early", 1, 20),
     // A command is refused, and is applied later.
     search(NoQueue, "linearizable", 3, 60),
-    search(ResendAppliedTwice, "linearizable", 18, 200),
+    search(ResendAppliedTwice, "linearizable", 26, 200),
     search(PromiseBeforeFsync, "ended by itself", 4, 200),
     search(AppliedIndexApart, "acked_not_lost", 198, 200),
     search(ReadContextReused, "linearizable", 99, 200),
@@ -69,15 +72,15 @@ const SEARCHES: &[Search] = &[
     search(WatchSkipsCompacted, "watch_guarantees", 8, 60),
     search(ProgressGoesBack, "watch bookmarkable", 7, 100),
     search(CompactionCancelsWatches, "watch had caught up", 4, 60),
-    search(AppliedForgotten, "restart:", 147, 200),
+    search(AppliedForgotten, "restart:", 166, 200),
     search(TokensKept, "allowed a forbidden call", 25, 60),
     search(SnapshotCheckedEarly, "gave out a snapshot", 9, 200),
     search(OldUsersTrusted, "without a user", 17, 200),
     search(LateReadIgnored, "progress:", 29, 200),
     search(UnknownLeaderUnanswered, "convergence", 10, 200),
     search(NoWayBack, "convergence", 4, 200),
-    Search { simulate: be_far_apart, ..search(RevokeRepeated, "reused lease", 62, 200) },
-    Search { simulate: roll_back, ..search(RollbackOverlooked, "progress:", 17, 200) },
+    Search { simulate: be_far_apart, ..search(RevokeRepeated, "reused lease", 158, 200) },
+    Search { simulate: roll_back, ..search(RollbackOverlooked, "progress:", 18, 200) },
     Search { simulate: forget, ..search(HealingForgotten, "leader_completeness", 1, 60) },
     Search { simulate: forget, ..search(HealerVotes, "leader_completeness", 1, 60) },
     Search { simulate: forget, ..search(HealerCommits, "state-machine safety", 2, 60) },
@@ -113,7 +116,7 @@ const SEARCHES: &[Search] = &[
 /// A bug, the rule that it breaks in a random story of an operator, and the first seed.
 const IN_STORIES: &[(PlantedBug, &str, u64)] = &[
     (RestoreLowersRevision, "went back", 17),
-    (WipedMemberJoins, "acked_not_lost is", 7),
+    (WipedMemberJoins, "acked_not_lost is", 17),
     (BootstrapsMix, "lost and", 4),
     (AnyCallerEndsSurvivor, "get key", 5),
     (MajorityBootstraps, "no leader", 12),
@@ -159,11 +162,12 @@ const IN_SCENARIOS: &[(PlantedBug, &str, &[&str])] = &[
     (TokenIgnored, "bootstrap-failure", &["step 2"]),
 ];
 
-/// Returns a test for each row, and two tests that no row is missing.
+/// Returns a test for each row, and the tests of the tables.
 pub(crate) fn tests() -> Vec<Trial> {
     let mut tests = vec![
         Trial::test("planted::every_bug_has_a_test", every_bug_has_a_test),
         Trial::test("planted::every_check_finds_a_bug", every_check_finds_a_bug),
+        Trial::test("planted::lifetimes_need_no_safeguards", lifetimes_need_no_safeguards),
     ];
     for search in SEARCHES {
         let rule = search.rule.trim_end_matches(':').replace(' ', "-");
@@ -182,15 +186,16 @@ pub(crate) fn tests() -> Vec<Trial> {
     for &(bug, rule, first_seed) in IN_STORIES {
         let test = format!("planted::{}::in::a-story", name(bug));
         tests.push(Trial::test(test, move || {
-            let breaks = |seed: &u64| {
-                let result = stories::perform(*seed, Some(name(bug)));
+            let breaks = |seed: u64, bug: Option<PlantedBug>| {
+                let result = stories::perform(seed, bug.map(name));
                 // The message begins with the story, which can have the same words.
                 let has_rule = |why: &str| {
                     why.rsplit("The story above").next().is_some_and(|why| why.contains(rule))
                 };
                 result.is_err_and(|why| why.message().is_some_and(has_rule))
             };
-            let seed = (first_seed..).take(40).find(breaks).ok_or("40 stories did not show it")?;
+            let shows = |seed: &u64| breaks(*seed, Some(bug)) && !breaks(*seed, control_of(bug));
+            let seed = (first_seed..).take(40).find(shows).ok_or("40 stories did not show it")?;
             if seed != first_seed {
                 eprintln!("{}: write the seed {seed} into the row of {bug:?}", file!());
             }
@@ -220,17 +225,34 @@ pub(crate) fn broken_rules() -> impl Iterator<Item = &'static str> {
     SEARCHES.iter().map(|search| search.rule).chain(in_scenarios)
 }
 
+/// Returns the bug of a run that differs only by not having this one. `BootstrapsMix` does nothing
+/// but switch the safeguards off.
+fn control_of(bug: PlantedBug) -> Option<PlantedBug> {
+    let has_no_safeguards = ActiveBug::new(Some(bug)).switches_safeguards_off();
+    // These two bugs are the lack of a safeguard.
+    let is_safeguard = matches!(bug, BootstrapsMix | MajorityBootstraps);
+    (has_no_safeguards && !is_safeguard).then_some(BootstrapsMix)
+}
+
+fn settings_with(bug: Option<PlantedBug>) -> Settings {
+    Settings { members: 3, planted: ActiveBug::new(bug) }
+}
+
 impl Search {
     /// Returns the first seed whose lifetime breaks the rule.
     fn find(&self) -> Result<u64, Failed> {
         let Self { bug, rule, first_seed, within, simulate } = *self;
-        let settings = Settings { members: 3, planted: ActiveBug::new(Some(bug)) };
         let mut seen = BTreeSet::new();
         for seed in (first_seed..).take(within) {
             let _beside_others = files::FAILPOINTS.read();
-            let violations = simulate(seed, settings).violations;
+            let violations = simulate(seed, settings_with(Some(bug))).violations;
             if violations.iter().any(|why| why.contains(rule)) {
-                return Ok(seed);
+                return match simulate(seed, settings_with(control_of(bug))).violation() {
+                    Some(why) => {
+                        Err(format!("seed {seed} fails without the bug too: {why}").into())
+                    }
+                    None => Ok(seed),
+                };
             }
             seen.extend(violations);
         }
@@ -351,6 +373,11 @@ fn crash_during_a_change(seed: u64, settings: Settings) -> Outcome {
 
 fn find_in_scenario(bug: PlantedBug, file: &str, invalid: &[&str]) -> Result<(), Failed> {
     let mut scenario = read(&format!("{file}.toml"))?;
+    scenario.cluster.bug = control_of(bug).map(name);
+    let (control, _) = perform(&scenario, &Play::Solution, 1)?;
+    if control.checks.iter().any(|it| it.is_violated()) {
+        return Err(format!("without the bug, the run is {}", describe(&control)).into());
+    }
     scenario.cluster.bug = Some(name(bug));
     let (verdict, _) = perform(&scenario, &Play::Solution, 1)?;
     let is_invalid =
@@ -390,6 +417,18 @@ fn every_check_finds_a_bug() -> Result<(), Failed> {
     for check in lab_check::checks_of_lifetime() {
         if !SEARCHES.iter().any(|search| search.rule == check.name()) {
             return Err(format!("{} needs a row in SEARCHES", check.name()).into());
+        }
+    }
+    Ok(())
+}
+
+/// `cargo sim --break` must not blame a bug for what the missing safeguards cause. The plan of seed 6
+/// has a rollback.
+fn lifetimes_need_no_safeguards() -> Result<(), Failed> {
+    let _beside_others = files::FAILPOINTS.read();
+    for seed in 1..=8 {
+        if let Some(why) = run(seed, settings_with(Some(BootstrapsMix))).violation() {
+            return Err(format!("seed {seed}: {why}").into());
         }
     }
     Ok(())

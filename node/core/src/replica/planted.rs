@@ -90,10 +90,9 @@ pub(super) fn repeats_revokes(replica: &Replica) -> bool {
     replica.shared.planted.has(PlantedBug::RevokeRepeated)
 }
 
-/// Whether a bug is planted. Safeguards and assertions would stop the harm of many bugs before a check
-/// sees it. The bugs of the healing need the safeguards.
+/// Whether the planted bug runs without safeguards and assertions.
 pub(super) fn switches_safeguards_off(replica: &Replica) -> bool {
-    replica.shared.planted.chosen().is_some_and(|bug| !bug.is_in_healing())
+    replica.shared.planted.switches_safeguards_off()
 }
 
 /// Whether a member goes on as if it had not gone back in time.
