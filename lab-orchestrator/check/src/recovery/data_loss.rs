@@ -91,6 +91,9 @@ impl DataLoss {
         if self.writes.has_large_deletion() {
             return Loss::Deleted;
         }
+        if self.writes.may_be_emptied(lost) {
+            return Loss::BeforeBeginning;
+        }
         let first =
             self.writes.first_write().filter(|first| lost.iter().any(|write| write.op == first.op));
         let Some(first) = first else { return Loss::Writes(since(sent)) };

@@ -97,12 +97,47 @@ impl LostWrites {
     /// The acknowledged write that was answered first.
     pub(super) fn first_write(&self) -> Option<&Operation> {
         let writes = self.history.iter().filter(|operation| wrote(operation));
-        writes.min_by_key(|write| write.returned.as_ref().map(|(moment, _)| moment.seq))
+        writes.min_by_key(|write| answer_event(write))
     }
 
     /// The newest revision of the snapshot that the present cluster was restored from.
     pub(super) fn restored_revision(&self) -> Option<i64> {
         Some(self.lineage.restore_point(self.lineage.current()?)?.snapshot)
+    }
+
+    /// Whether the revision went back without a restore, and so far that later writes without an
+    /// answer can have made all the revisions that are left. This happens if the first writes to an
+    /// emptied cluster time out. Nothing then shows that the cluster has the run's first write.
+    pub(super) fn may_be_emptied(&self, lost: &[&Operation]) -> bool {
+        let went_back = |cluster| !self.taken_back(cluster, i64::MAX).is_empty();
+        if self.restored_revision().is_some() || !self.lineage.current().is_some_and(went_back) {
+            return false;
+        }
+        let first_revision = self.first_write().and_then(Operation::revision);
+        let first_lost = lost.iter().filter_map(|write| write.revision()).min();
+        let last_answer = lost.iter().copied().filter_map(answer_event).max();
+        let (Some(first_revision), Some(first_lost), Some(last_answer)) =
+            (first_revision, first_lost, last_answer)
+        else {
+            return false;
+        };
+        first_lost - first_revision <= self.unanswered_writes_after(last_answer) as i64
+    }
+
+    /// Counts the writes of unknown outcome that began after this event, and before the next write was
+    /// acknowledged. Those that went to an earlier process are left out.
+    fn unanswered_writes_after(&self, seq: u64) -> usize {
+        let later = self.history.operations().iter().filter(|operation| {
+            operation.invoked.seq > seq.max(self.lineage.started_at(operation.member))
+        });
+        let answers = later.clone().filter(|one| wrote(one)).filter_map(answer_event);
+        let next_answer = answers.min().unwrap_or(u64::MAX);
+        let is_unanswered_write = |operation: &&Operation| {
+            matches!(operation.call, Call::Put { .. } | Call::Delete { .. } | Call::Txn { .. })
+                && operation.may_have_happened()
+                && !operation.happened()
+        };
+        later.filter(|one| one.invoked.seq < next_answer).filter(is_unanswered_write).count()
     }
 
     /// Whether the player of a drill has deleted many keys at once, and has not put them back.
@@ -256,6 +291,11 @@ impl LostWrites {
         }
         lost
     }
+}
+
+/// Returns the number of the event with which an operation has returned.
+fn answer_event(operation: &Operation) -> Option<u64> {
+    operation.returned.as_ref().map(|(moment, _)| moment.seq)
 }
 
 /// Returns whether the operation was acknowledged and changed a key.

@@ -444,6 +444,19 @@ fn the_data_loss_reaches_from_the_first_lost_write_to_the_last() {
 }
 
 #[test]
+fn writes_without_an_answer_do_not_hide_that_a_cluster_is_empty() {
+    let restarted = two_members().down(1).down(2).up(&[1, 2]);
+    // The put of k at revision 2 is either the old one, or the new one without an answer.
+    let unanswered = restarted.clone().put(4, 1, "k", "late").info(4);
+    loss(unanswered.put(5, 1, "k", "new").ok(5, 3, None), Invalid, "the cluster is empty");
+    // Without such a write, the members have started on older copies of their directories.
+    let refused = restarted.put(4, 1, "k", "late").fail(4);
+    loss(refused.put(5, 1, "k", "new").ok(5, 3, None), Valid, "acknowledged among them: 2");
+    let before_the_start = two_members().put(4, 1, "k", "late").info(4).down(1).down(2).up(&[1, 2]);
+    loss(before_the_start.put(5, 1, "k", "new").ok(5, 3, None), Valid, "among them: 2");
+}
+
+#[test]
 fn a_return_to_the_users_backup_loses_its_whole_age() {
     for (age_millis, restored, judgement, words) in [
         (Some(2_000), 50, Valid, "the writes of 2 s are lost"),
