@@ -28,6 +28,7 @@
 //!   - the run ended before the other members could report the removal of the member.
 
 mod data_loss;
+mod empty_start;
 mod lost_writes;
 mod recovery_time;
 mod snapshot_rows;

@@ -2,7 +2,7 @@
 //!
 //! A write is lost if:
 //! - it is newer than the snapshot of a restore, or belongs to a cluster that was given up;
-//! - the cluster's revision went back below it, as after a start with empty disks;
+//! - all members have started with empty logs since, or the cluster's revision went back below it;
 //! - the snapshot of a restore has another write at its revision, or at an earlier one;
 //! - in a drill, a large deletion has removed its key; or
 //! - the last read-back of every member lacks it.
@@ -19,6 +19,7 @@ use lab_protocol::{
 };
 use lab_scenario::{OnlyTheLab, Scenario};
 
+use super::empty_start::EmptyStart;
 use super::snapshot_rows::SnapshotRows;
 use crate::absent_puts::{Absence, absent_puts};
 use crate::history::{History, Operation};
@@ -40,6 +41,7 @@ pub struct LostWrites {
     history: History,
     lineage: Lineage,
     other_clients: OtherClients,
+    empty_start: EmptyStart,
     is_drill: bool,
     /// Whether the drill forbids other clients to change the lab's keys. Each such change is then a loss.
     is_player_alone: bool,
@@ -58,6 +60,7 @@ impl LostWrites {
             history: History::default(),
             lineage: Lineage::default(),
             other_clients: OtherClients::default(),
+            empty_start: EmptyStart::default(),
             is_drill: false,
             is_player_alone: false,
             is_silent_since_failure: false,
@@ -107,7 +110,7 @@ impl LostWrites {
 
     /// Whether the revision went back without a restore, and so far that later writes without an
     /// answer can have made all the revisions that are left. This happens if the first writes to an
-    /// emptied cluster time out. Nothing then shows that the cluster has the run's first write.
+    /// emptied etcd time out. Nothing then shows that the cluster has the run's first write.
     pub(super) fn may_be_emptied(&self, lost: &[&Operation]) -> bool {
         let went_back = |cluster| !self.taken_back(cluster, i64::MAX).is_empty();
         if self.restored_revision().is_some() || !self.lineage.current().is_some_and(went_back) {
@@ -125,10 +128,11 @@ impl LostWrites {
     }
 
     /// Counts the writes of unknown outcome that began after this event, and before the next write was
-    /// acknowledged. Those that went to an earlier process are left out.
+    /// acknowledged. Those that ended before their member's latest start are left out.
     fn unanswered_writes_after(&self, seq: u64) -> usize {
         let later = self.history.operations().iter().filter(|operation| {
-            operation.invoked.seq > seq.max(self.lineage.started_at(operation.member))
+            let started = self.lineage.started_at(operation.member);
+            operation.invoked.seq > seq && answer_event(operation).is_none_or(|end| end > started)
         });
         let answers = later.clone().filter(|one| wrote(one)).filter_map(answer_event);
         let next_answer = answers.min().unwrap_or(u64::MAX);
@@ -155,9 +159,22 @@ impl LostWrites {
             None => self.taken_back(cluster, i64::MAX),
         };
         lost.extend(self.dropped_by_restores(cluster));
+        lost.extend(self.dropped_by_empty_start(cluster));
         lost.sort_by_key(|operation| (operation.revision(), operation.op));
         lost.dedup_by_key(|operation| operation.op);
         lost
+    }
+
+    /// Returns the writes before a start on empty disks, once the new members have answered. A restored
+    /// member has an empty log too, but its snapshot decides.
+    fn dropped_by_empty_start(&self, cluster: ClusterId) -> Vec<&Operation> {
+        let Some(began) = self.empty_start.began() else { return Vec::new() };
+        let has_answered = self.history.iter().any(|one| one.invoked.seq > began && one.happened());
+        if !has_answered || self.lineage.restore_point(cluster).is_some() {
+            return Vec::new();
+        }
+        let is_older = |write: &&Operation| answer_event(write).is_some_and(|seq| seq < began);
+        self.history.iter().filter(|one| wrote(one)).filter(is_older).collect()
     }
 
     fn forget_read_back(&mut self, member: MemberNo) {
@@ -324,6 +341,7 @@ impl Check for LostWrites {
         self.history.observe(numbered);
         self.lineage.observe(numbered, &self.history);
         self.other_clients.observe(numbered);
+        self.empty_start.observe(numbered);
         match &numbered.event {
             Event::RunStarted { .. } => self.read_backs.clear(),
             Event::Drill(_) => self.is_drill = true,

@@ -4,7 +4,7 @@ use super::*;
 use crate::script::{Script, check};
 use crate::{AckedNotLost, ElectionSafety, Linearizable, MembersEqual};
 use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
-use lab_protocol::node_protocol::Status;
+use lab_protocol::node_protocol::{Index, Status, TraceEvent};
 use lab_protocol::{
     ChangesSeen, ClientNo, CommandSource, DrillEvent, Integrity, KeyRange, Row, SnapshotFile,
     WatchContent, WatchEvent, WatchEventKind, WatchId, WatchRequest, WatchResponse,
@@ -454,6 +454,24 @@ fn writes_without_an_answer_do_not_hide_that_a_cluster_is_empty() {
     loss(refused.put(5, 1, "k", "new").ok(5, 3, None), Valid, "acknowledged among them: 2");
     let before_the_start = two_members().put(4, 1, "k", "late").info(4).down(1).down(2).up(&[1, 2]);
     loss(before_the_start.put(5, 1, "k", "new").ok(5, 3, None), Valid, "among them: 2");
+}
+
+#[test]
+fn empty_logs_show_a_loss_that_the_revisions_hide() {
+    let start = |script: Script, member: u8, last: u64| {
+        let started = TraceEvent::Started { boot: 2, last: Index(last), applied: Index(0) };
+        script.up(&[member]).trace(member, started)
+    };
+    let write = |script: Script| script.put(4, 1, "k", "new").ok(4, 9, None);
+    let one_is_empty = start(two_members().down(1).down(2), 1, 0);
+    let emptied = start(one_is_empty.clone(), 2, 0);
+    loss(write(emptied.clone()), Invalid, "the cluster is empty");
+    lost(0, write(emptied.clone()), Invalid, "3 of 4");
+    lost(0, emptied, Unknown, "no member has answered");
+    loss(write(start(one_is_empty, 2, 7)), Valid, "no acknowledged write is lost");
+    // Members that are replaced in turn get the data from each other.
+    let replaced = start(start(two_members().down(1), 1, 0).down(2), 2, 0);
+    loss(write(replaced), Valid, "no acknowledged write is lost");
 }
 
 #[test]
