@@ -104,8 +104,12 @@ pub(super) async fn first_lesson(environment: &Environment) -> Result<()> {
     tab.reload().await?;
     wait_for(&tab, "[data-entry]").await?;
     let mut all_words = 0;
+    let mut text_before = String::new();
     let mut read = async |text: String| {
-        let words = text.split_whitespace().count();
+        // A line that stays on the screen, such as a heading or a button, is read once.
+        let new_lines = text.lines().filter(|line| !text_before.lines().any(|old| old == *line));
+        let words = new_lines.flat_map(str::split_whitespace).count();
+        text_before = text;
         all_words += words;
         tokio::time::sleep(Duration::from_secs_f64(words as f64 * 60.0 / WORDS_PER_MINUTE)).await;
     };
