@@ -108,7 +108,9 @@ pub(super) async fn first_lesson(environment: &Environment) -> Result<()> {
     let mut read = async |text: String| {
         // A line that stays on the screen, such as a heading or a button, is read once.
         let new_lines = text.lines().filter(|line| !text_before.lines().any(|old| old == *line));
-        let words = new_lines.flat_map(str::split_whitespace).count();
+        let new_words = Vec::from_iter(new_lines.flat_map(str::split_whitespace));
+        let words = new_words.len();
+        println!("        {words:3} words: {}", new_words.join(" "));
         text_before = text;
         all_words += words;
         tokio::time::sleep(Duration::from_secs_f64(words as f64 * 60.0 / WORDS_PER_MINUTE)).await;
