@@ -231,11 +231,6 @@ impl Lineage {
         Some(RestorePoint { began_at: point.began_at.max(continued_at), ..point })
     }
 
-    /// The event with which a member's latest process started; 0 if it has not started.
-    pub(crate) fn started_at(&self, member: MemberNo) -> u64 {
-        self.process_started.get(&member).copied().unwrap_or(0)
-    }
-
     /// The event that first showed a snapshot file with this revision.
     pub(crate) fn saved_at(&self, revision: i64) -> Option<u64> {
         self.saved.get(&revision).map(|(seq, _)| *seq)

@@ -42,6 +42,13 @@ pub enum WorkdirEvent {
         /// Its age at the time of this event, if that is known.
         age_millis: Option<u64>,
     },
+    /// A process of real etcd has started. `raft-node` reports its log itself.
+    StartedEtcd {
+        /// The member.
+        member: MemberNo,
+        /// Whether its data directory had a log or a database before the start.
+        has_data: bool,
+    },
 }
 
 /// The content of a database file.

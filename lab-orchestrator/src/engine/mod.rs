@@ -28,7 +28,7 @@ pub use addresses::Addresses;
 pub use etcd::{Etcd, find_program};
 pub use lab_core::terminal::MemberFiles;
 pub use raft_node::RaftNode;
-pub use restored::{Restored, read_restored};
+pub use restored::{Restored, has_data, read_restored};
 pub use start_settings::{JoinMode, StartSettings, initial_cluster};
 pub use version::{answers_progress_requests, version_numbers};
 

@@ -1,7 +1,8 @@
-//! Recognises a data directory of etcd that `snapshot restore` has made and no member has used yet.
+//! Recognises a data directory of etcd that is empty, or that `snapshot restore` has made and no
+//! member has used yet.
 //!
 //! Our own node reports this itself. etcd does not, so the lab reads the files before it starts the
-//! member: the first revision of a restored cluster is needed to judge which writes were lost.
+//! member. The checks need it to judge which writes were lost.
 
 use std::path::Path;
 
@@ -18,6 +19,11 @@ pub struct Restored {
     pub snapshot: i64,
     /// First revision of the new cluster; higher than `snapshot` if revisions were bumped.
     pub began_at: i64,
+}
+
+/// Returns whether a data directory has a log or a database.
+pub fn has_data(data_dir: &Path) -> bool {
+    ["member/wal", "member/snap/db"].iter().any(|name| data_dir.join(name).exists())
 }
 
 /// Reads the beginning of a restored cluster; `None` if the directory is empty or a member has

@@ -423,6 +423,7 @@ impl Loop {
         let is_up = matches!(process, Process::Up { .. });
         lab.journal.append(Event::Process { member, process });
         if is_up {
+            lab.processes.append_start(&mut lab.journal, member);
             self.faults.reapply(lab, member).await;
         }
         if let Some(text) = note {

@@ -91,7 +91,7 @@ impl DataLoss {
         if self.writes.has_large_deletion() {
             return Loss::Deleted;
         }
-        if self.writes.may_be_emptied(lost) {
+        if self.writes.is_emptied() {
             return Loss::BeforeBeginning;
         }
         let first =

@@ -1,10 +1,10 @@
 //! Notices that a cluster has begun again on empty disks. It keeps its id, and its revisions can
-//! pass the old ones before a client gets an answer. So only the members' own reports show it.
+//! pass the old ones before a client gets an answer. So only the reports of the starts show it.
 
 use std::collections::BTreeSet;
 
 use lab_protocol::node_protocol::{Index, TraceEvent};
-use lab_protocol::{Event, MemberNo, Numbered, Process};
+use lab_protocol::{Event, MemberNo, Numbered, Process, WorkdirEvent};
 
 /// The starts of members since the last moment at which none of them ran.
 #[derive(Clone, Debug, Default)]
@@ -12,10 +12,10 @@ pub(super) struct EmptyStart {
     running: BTreeSet<MemberNo>,
     /// The event of the first of these starts.
     began: u64,
-    /// Members that have reported an empty log at a start.
+    /// Members that have started without data.
     empty: BTreeSet<MemberNo>,
-    /// Whether a member has reported a start with entries.
-    has_old_log: bool,
+    /// Whether a member has started with data.
+    has_old_data: bool,
 }
 
 impl EmptyStart {
@@ -31,21 +31,31 @@ impl EmptyStart {
             Event::Process { member, process: Process::Down { .. } } => {
                 self.running.remove(member);
             }
-            Event::Trace { member, traced } => match traced.event {
-                TraceEvent::Started { last: Index(0), applied: Index(0), .. } => {
-                    self.empty.insert(*member);
+            Event::Trace { member, traced } => {
+                if let TraceEvent::Started { last, applied, .. } = traced.event {
+                    self.note_start(*member, last > Index(0) || applied > Index(0));
                 }
-                TraceEvent::Started { .. } => self.has_old_log = true,
-                _ => {}
-            },
+            }
+            &Event::Workdir(WorkdirEvent::StartedEtcd { member, has_data }) => {
+                self.note_start(member, has_data);
+            }
+            // A restored `raft-node` has an empty log too.
+            Event::Restored { .. } => self.has_old_data = true,
             _ => {}
         }
     }
 
-    /// The event with which the running members began, if all of them had empty logs. Real etcd does
-    /// not report its log at a start.
+    fn note_start(&mut self, member: MemberNo, has_data: bool) {
+        if has_data {
+            self.has_old_data = true;
+        } else {
+            self.empty.insert(member);
+        }
+    }
+
+    /// The event with which the running members began, if none of them had data.
     pub(super) fn began(&self) -> Option<u64> {
         let are_all_empty = !self.empty.is_empty() && self.running.is_subset(&self.empty);
-        (are_all_empty && !self.has_old_log).then_some(self.began)
+        (are_all_empty && !self.has_old_data).then_some(self.began)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A write is lost if:
 //! - it is newer than the snapshot of a restore, or belongs to a cluster that was given up;
-//! - all members have started with empty logs since, or the cluster's revision went back below it;
+//! - all members have started without data since, or the cluster's revision went back below it;
 //! - the snapshot of a restore has another write at its revision, or at an earlier one;
 //! - in a drill, a large deletion has removed its key; or
 //! - the last read-back of every member lacks it.
@@ -108,40 +108,9 @@ impl LostWrites {
         Some(self.lineage.restore_point(self.lineage.current()?)?.snapshot)
     }
 
-    /// Whether the revision went back without a restore, and so far that later writes without an
-    /// answer can have made all the revisions that are left. This happens if the first writes to an
-    /// emptied etcd time out. Nothing then shows that the cluster has the run's first write.
-    pub(super) fn may_be_emptied(&self, lost: &[&Operation]) -> bool {
-        let went_back = |cluster| !self.taken_back(cluster, i64::MAX).is_empty();
-        if self.restored_revision().is_some() || !self.lineage.current().is_some_and(went_back) {
-            return false;
-        }
-        let first_revision = self.first_write().and_then(Operation::revision);
-        let first_lost = lost.iter().filter_map(|write| write.revision()).min();
-        let last_answer = lost.iter().copied().filter_map(answer_event).max();
-        let (Some(first_revision), Some(first_lost), Some(last_answer)) =
-            (first_revision, first_lost, last_answer)
-        else {
-            return false;
-        };
-        first_lost - first_revision <= self.unanswered_writes_after(last_answer) as i64
-    }
-
-    /// Counts the writes of unknown outcome that began after this event, and before the next write was
-    /// acknowledged. Those that ended before their member's latest start are left out.
-    fn unanswered_writes_after(&self, seq: u64) -> usize {
-        let later = self.history.operations().iter().filter(|operation| {
-            let started = self.lineage.started_at(operation.member);
-            operation.invoked.seq > seq && answer_event(operation).is_none_or(|end| end > started)
-        });
-        let answers = later.clone().filter(|one| wrote(one)).filter_map(answer_event);
-        let next_answer = answers.min().unwrap_or(u64::MAX);
-        let is_unanswered_write = |operation: &&Operation| {
-            matches!(operation.call, Call::Put { .. } | Call::Delete { .. } | Call::Txn { .. })
-                && operation.may_have_happened()
-                && !operation.happened()
-        };
-        later.filter(|one| one.invoked.seq < next_answer).filter(is_unanswered_write).count()
+    /// Whether a start on empty disks has lost writes.
+    pub(super) fn is_emptied(&self) -> bool {
+        !self.dropped_by_empty_start().is_empty()
     }
 
     /// Whether the player of a drill has deleted many keys at once, and has not put them back.
@@ -159,18 +128,17 @@ impl LostWrites {
             None => self.taken_back(cluster, i64::MAX),
         };
         lost.extend(self.dropped_by_restores(cluster));
-        lost.extend(self.dropped_by_empty_start(cluster));
+        lost.extend(self.dropped_by_empty_start());
         lost.sort_by_key(|operation| (operation.revision(), operation.op));
         lost.dedup_by_key(|operation| operation.op);
         lost
     }
 
-    /// Returns the writes before a start on empty disks, once the new members have answered. A restored
-    /// member has an empty log too, but its snapshot decides.
-    fn dropped_by_empty_start(&self, cluster: ClusterId) -> Vec<&Operation> {
+    /// Returns the writes before a start on empty disks, once the new members have answered.
+    fn dropped_by_empty_start(&self) -> Vec<&Operation> {
         let Some(began) = self.empty_start.began() else { return Vec::new() };
         let has_answered = self.history.iter().any(|one| one.invoked.seq > began && one.happened());
-        if !has_answered || self.lineage.restore_point(cluster).is_some() {
+        if !has_answered {
             return Vec::new();
         }
         let is_older = |write: &&Operation| answer_event(write).is_some_and(|seq| seq < began);

@@ -7,7 +7,7 @@ use lab_protocol::Judgement::{self, Invalid, Unknown, Valid};
 use lab_protocol::node_protocol::{Index, Status, TraceEvent};
 use lab_protocol::{
     ChangesSeen, ClientNo, CommandSource, DrillEvent, Integrity, KeyRange, Row, SnapshotFile,
-    WatchContent, WatchEvent, WatchEventKind, WatchId, WatchRequest, WatchResponse,
+    WatchContent, WatchEvent, WatchEventKind, WatchId, WatchRequest, WatchResponse, WorkdirEvent,
 };
 
 /// Cluster 1 with two members. Clients write k at revision 2, j at 3 and i at 4.
@@ -443,35 +443,53 @@ fn the_data_loss_reaches_from_the_first_lost_write_to_the_last() {
     loss(emptied.read_back(1, 1, &[]), Invalid, "the cluster is empty");
 }
 
-#[test]
-fn writes_without_an_answer_do_not_hide_that_a_cluster_is_empty() {
-    let restarted = two_members().down(1).down(2).up(&[1, 2]);
-    // The put of k at revision 2 is either the old one, or the new one without an answer.
-    let unanswered = restarted.clone().put(4, 1, "k", "late").info(4);
-    loss(unanswered.put(5, 1, "k", "new").ok(5, 3, None), Invalid, "the cluster is empty");
-    // Without such a write, the members have started on older copies of their directories.
-    let refused = restarted.put(4, 1, "k", "late").fail(4);
-    loss(refused.put(5, 1, "k", "new").ok(5, 3, None), Valid, "acknowledged among them: 2");
-    let before_the_start = two_members().put(4, 1, "k", "late").info(4).down(1).down(2).up(&[1, 2]);
-    loss(before_the_start.put(5, 1, "k", "new").ok(5, 3, None), Valid, "among them: 2");
+/// Starts a member of `raft-node`.
+fn start_node(script: Script, member: u8, has_data: bool) -> Script {
+    let last = Index(if has_data { 7 } else { 0 });
+    script.up(&[member]).trace(member, TraceEvent::Started { boot: 2, last, applied: Index(0) })
+}
+
+/// Starts a member of real etcd.
+fn start_etcd(script: Script, member: u8, has_data: bool) -> Script {
+    let started = WorkdirEvent::StartedEtcd { member: MemberNo(member), has_data };
+    script.up(&[member]).then(Event::Workdir(started))
 }
 
 #[test]
-fn empty_logs_show_a_loss_that_the_revisions_hide() {
-    let start = |script: Script, member: u8, last: u64| {
-        let started = TraceEvent::Started { boot: 2, last: Index(last), applied: Index(0) };
-        script.up(&[member]).trace(member, started)
-    };
-    let write = |script: Script| script.put(4, 1, "k", "new").ok(4, 9, None);
-    let one_is_empty = start(two_members().down(1).down(2), 1, 0);
-    let emptied = start(one_is_empty.clone(), 2, 0);
-    loss(write(emptied.clone()), Invalid, "the cluster is empty");
-    lost(0, write(emptied.clone()), Invalid, "3 of 4");
-    lost(0, emptied, Unknown, "no member has answered");
-    loss(write(start(one_is_empty, 2, 7)), Valid, "no acknowledged write is lost");
-    // Members that are replaced in turn get the data from each other.
-    let replaced = start(start(two_members().down(1), 1, 0).down(2), 2, 0);
-    loss(write(replaced), Valid, "no acknowledged write is lost");
+fn starts_without_data_show_a_loss_that_the_revisions_hide() {
+    for start in [start_node, start_etcd] {
+        let write = |script: Script| script.put(4, 1, "k", "new").ok(4, 9, None);
+        let one_is_empty = start(two_members().down(1).down(2), 1, false);
+        let emptied = start(one_is_empty.clone(), 2, false);
+        loss(write(emptied.clone()), Invalid, "the cluster is empty");
+        lost(0, write(emptied.clone()), Invalid, "3 of 4");
+        lost(0, emptied, Unknown, "no member has answered");
+        loss(write(start(one_is_empty, 2, true)), Valid, "no acknowledged write is lost");
+        // Members that are replaced in turn get the data from each other.
+        let replaced = start(start(two_members().down(1), 1, false).down(2), 2, false);
+        loss(write(replaced), Valid, "no acknowledged write is lost");
+    }
+}
+
+#[test]
+fn an_early_copy_of_the_directories_is_not_an_empty_cluster() {
+    for start in [start_node, start_etcd] {
+        let copies = start(start(two_members().down(1).down(2), 1, true), 2, true);
+        let script = copies.put(4, 1, "k", "late").info(4).put(5, 1, "k", "new").ok(5, 3, None);
+        loss(script, Valid, "acknowledged among them: 2");
+    }
+}
+
+#[test]
+fn a_restored_cluster_is_empty_only_after_a_start_without_data() {
+    let start_both =
+        |script: Script| start_node(start_node(script.down(1).down(2), 1, false), 2, false);
+    // The restore keeps the cluster's id, and has all writes.
+    let restored = start_both(two_members()).restored(1, (11, 1), 4).restored(2, (12, 1), 4);
+    let written = restored.put(4, 1, "k", "new").ok(4, 5, None);
+    loss(written.clone(), Valid, "no acknowledged write is lost");
+    let emptied = start_both(written).put(5, 1, "k", "last").ok(5, 9, None);
+    loss(emptied, Invalid, "the cluster is empty");
 }
 
 #[test]
@@ -482,7 +500,7 @@ fn a_return_to_the_users_backup_loses_its_whole_age() {
         (None, 50, Unknown, "--taken-at"),
         (Some(2_000), 40, Invalid, "older data"),
     ] {
-        let began = lab_protocol::WorkdirEvent::BeganWithBackup { revision: 50, age_millis };
+        let began = WorkdirEvent::BeganWithBackup { revision: 50, age_millis };
         let script = Script::new(1).up(&[1]).identified(1, 11, 1).then(Event::Workdir(began));
         let script = script.put(1, 1, "k", "one").answered_by(1, 1).ok(1, 51, None);
         let script = script.down(1).up(&[1]).restored(1, (21, 2), restored);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lab_core::terminal::describe_end;
-use lab_protocol::{Ended, Event, MemberNo, Process};
+use lab_protocol::{Ended, Event, MemberNo, Process, WorkdirEvent};
 use node_text::with_causes;
 
 use super::journal::CommandJournal;
@@ -24,6 +24,8 @@ pub(super) struct Processes {
     tokens: BTreeMap<MemberNo, String>,
     /// First revisions of members without telemetry that start from a restored snapshot.
     restored: BTreeMap<MemberNo, Restored>,
+    /// For each starting member without telemetry, whether its directory has data.
+    has_data: BTreeMap<MemberNo, bool>,
 }
 
 impl Processes {
@@ -68,8 +70,10 @@ impl Processes {
         self.restored.remove(&member);
         if let Engine::Etcd(_) = parts.engine {
             let data_dir = settings.data_dir.clone();
-            let found = run_blocking(move || engine::read_restored(&data_dir)).await;
-            self.restored.extend(found.map(|found| (member, found)));
+            let read = move || (engine::has_data(&data_dir), engine::read_restored(&data_dir));
+            let (has_data, restored) = run_blocking(read).await;
+            self.has_data.insert(member, has_data);
+            self.restored.extend(restored.map(|restored| (member, restored)));
         }
         let launch = parts.engine.launch(settings);
         parts.supervisor.order(Order::Start(Box::new(launch))).await;
@@ -145,6 +149,13 @@ impl Processes {
         };
         self.starting.remove(&member);
         (member, process, note)
+    }
+
+    /// Appends what the lab has found in the directory of a member of real etcd, once for each start.
+    pub(super) fn append_start(&mut self, journal: &mut CommandJournal, member: MemberNo) {
+        if let Some(has_data) = self.has_data.remove(&member) {
+            journal.append(Event::Workdir(WorkdirEvent::StartedEtcd { member, has_data }));
+        }
     }
 
     /// Appends a member's report. Real etcd does not report that its cluster was restored from a
