@@ -212,6 +212,11 @@ impl Past {
     }
 
     fn begin_part(&mut self, state: &LabState) {
+        // Otherwise each change between two branches would add a checkpoint, and drop old moments.
+        let is_replaced = |last: &mut Part| last.count == 0 && last.from_micros == state.at_micros;
+        if let Some(last) = self.parts.pop_back_if(is_replaced) {
+            self.bytes -= last.checkpoint.len() + last.events.len();
+        }
         if let Some(last) = self.parts.back_mut() {
             last.events.shrink_to_fit();
         }

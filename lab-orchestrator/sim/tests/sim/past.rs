@@ -69,6 +69,21 @@ fn each_kept_moment_has_the_state_that_the_lab_had_then() {
     assert_eq!(count(LandmarkKind::Fault), 2, "a crash and an isolation: {kinds:?}");
 }
 
+#[test]
+fn a_second_return_to_the_same_moment_needs_no_memory() {
+    let mut lab = SimulatedLab::start(LabSettings::default()).expect("starts");
+    let mut past = Past::default();
+    past.begin(lab.state());
+    lab.take_events();
+    lab.run_until(3 * SECOND);
+    past.add(&lab.take_events(), lab.state());
+    past.return_to(lab.state());
+    let bytes = past.bytes();
+    past.return_to(lab.state());
+    assert_eq!(past.bytes(), bytes);
+    assert_eq!(&state_at(&past, lab.state().at_micros), lab.state());
+}
+
 /// Returns the frames for the page.
 fn frames(lab: &mut FramedLab) -> Vec<ServerFrame> {
     std::iter::from_fn(|| lab.next_frame())
