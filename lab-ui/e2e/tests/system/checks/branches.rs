@@ -70,11 +70,12 @@ pub(super) async fn branches(environment: &Environment) -> Result<()> {
 pub(super) async fn long_run(environment: &Environment) -> Result<()> {
     let site = open_run(environment, 5, 900).await?;
     let tab = &site.tab;
-    show(tab, 0).await?;
-    let oldest = tab.number(SHOWN_SECONDS).await?;
     // Several moments, because the times depend on the distance from the last checkpoint. The lab
     // need not keep more than ten minutes.
     for (number, seconds) in (2..).zip([299.0, 312.0, 325.0]) {
+        // The slider begins at the oldest moment, which a return to the original can drop.
+        show(tab, 0).await?;
+        let oldest = tab.number(SHOWN_SECONDS).await?;
         ensure!(oldest <= seconds, "keep the moment {seconds} s: the oldest is {oldest} s");
         let tenths = ((seconds - oldest) * 10.0) as u32;
         let address = address_at(tab, tenths + 30).await?;
