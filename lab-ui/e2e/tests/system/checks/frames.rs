@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::recovery::{WRITES, wait_for_writes};
 use super::simulated::Site;
 use super::time::SHOWN_SECONDS;
-use super::workload::{events, last_event};
+use super::workload::{batch_of_events, events, last_event};
 use crate::browser::Tab;
 use crate::environment::Environment;
 use crate::lab::Lab;
@@ -136,7 +136,7 @@ async fn starts(environment: &Environment, members: usize, writes: u32) -> Resul
         wait_for(tab, ".lab:not(.replaying)").await?;
         anyhow::Ok(millis)
     };
-    let began_at = wall_millis_of_zero(&events(&lab_page, 0).await?)?;
+    let began_at = wall_millis_of_zero(&batch_of_events(&lab_page, 0).await?)?;
     let (mut after_crash, mut after_mark) = (Vec::new(), Vec::new());
     for _ in 0..CRASHES {
         tokio::time::sleep(WARM_UP).await;

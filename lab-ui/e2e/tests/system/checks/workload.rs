@@ -52,24 +52,23 @@ pub(super) async fn last_event(lab_page: &LabPage) -> Result<u64> {
     lab_page.get_json("/api/state").await?["seq"].as_u64().context("find `seq` in the lab's state")
 }
 
-/// All events after the event with this number. The lab returns them in batches, one event per
-/// line.
+/// The events after the event with this number, at least up to the one that is the newest now. A busy
+/// lab makes new ones faster than they are read.
 pub(super) async fn events(lab_page: &LabPage, mut after: u64) -> Result<Vec<Value>> {
+    let newest = last_event(lab_page).await?;
     let mut all = Vec::new();
-    loop {
-        let path = format!("/api/events?after={after}");
-        let lines = lab_page.get_text(&path).await?;
-        let before = all.len();
-        for line in lines.lines() {
-            let event: Value = serde_json::from_str(line).context("read an event as JSON")?;
-            after = event["seq"].as_u64().context("find an event's number")?;
-            all.push(event);
-        }
-        // A full batch has ten thousand events, so a batch with few events is the last one.
-        if all.len() - before < 1000 {
-            return Ok(all);
-        }
+    while after < newest {
+        let batch = batch_of_events(lab_page, after).await?;
+        after = batch.last().and_then(|event| event["seq"].as_u64()).context("find an event")?;
+        all.extend(batch);
     }
+    Ok(all)
+}
+
+/// The first events after the event with this number: as many as the lab returns at once.
+pub(super) async fn batch_of_events(lab_page: &LabPage, after: u64) -> Result<Vec<Value>> {
+    let lines = lab_page.get_text(&format!("/api/events?after={after}")).await?;
+    lines.lines().map(|line| serde_json::from_str(line).context("read an event as JSON")).collect()
 }
 
 /// The pauses between two acknowledged writes in these events, in milliseconds.
