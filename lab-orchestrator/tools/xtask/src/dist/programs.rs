@@ -31,7 +31,7 @@ pub(super) const PROGRAMS: [Program; 3] = [
     Program {
         name: "raft-lab",
         summary: "real Raft cluster to break, watch and learn from",
-        max_bytes: 46_000_000,
+        max_bytes: 42_000_000,
     },
 ];
 
