@@ -50,11 +50,13 @@ pub(super) fn Picture(props: &PictureProps) -> Html {
         }
     });
     let is_lesson = summary.lesson.is_some() && summary.drill.is_none();
+    // Its lines can need scrolling, for which a keyboard must reach the column.
+    let has_lines = !board.clients.is_empty() || !summary.gauges.is_empty();
     html! {
         <div class="picture">
             <div class={classes!("parts", format!("of{}", board.members.len()))}>
                 {props.render_ring(board)}
-                <div class="subject">
+                <div class="subject" role="group" aria-label="Beside the cluster" tabindex={has_lines.then_some("0")}>
                     <div class="beside">
                         {for of_cluster}
                         if can_move && summary.has_faults && is_lesson {
