@@ -64,7 +64,7 @@ async fn a_continuous_backup_costs_a_tenth_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rescue_and_a_restore_need_little_time_and_memory() {
     const VALUE_BYTES: usize = 10_000;
-    // Both lengths fill more than five log files. A whole log of fewer is replayed twice.
+    // Both lengths fill more than five log files. A shorter log can be replayed twice.
     let count = long::length(400_000_000, 1_000_000_000) / VALUE_BYTES;
     let mut group = Group::started(&etcd(), 1, CALM).await;
     write(&group, "in the snapshot", count / 10 * 9, VALUE_BYTES).await;
