@@ -49,6 +49,14 @@ pub enum WorkdirEvent {
         /// Whether its data directory had a log or a database before the start.
         has_data: bool,
     },
+    /// The cluster of a file that was just read had a higher revision than the file's keys. A restore
+    /// has raised it, or a compaction has removed the last deletions.
+    FileReaches {
+        /// Path of the file.
+        name: String,
+        /// That revision.
+        revision: i64,
+    },
 }
 
 /// The content of a database file.

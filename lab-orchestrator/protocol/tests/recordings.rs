@@ -370,6 +370,7 @@ fn workdir() -> Vec<Event> {
         Event::Asked { id: CommandId(1), by: CommandSource::Page, command: Command::Interrupt },
         Event::Workdir(WorkdirEvent::BeganWithBackup { revision: 7, age_millis: Some(9) }),
         Event::Workdir(WorkdirEvent::StartedEtcd { member: M2, has_data: true }),
+        Event::Workdir(WorkdirEvent::FileReaches { name: "f".into(), revision: 7 }),
     ]
 }
 

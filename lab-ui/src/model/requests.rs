@@ -186,9 +186,10 @@ fn is_lost(state: &LabState, single: &SingleOperation) -> bool {
     let Some(revision) = single.call.made_revision(outcome) else { return false };
     let history = &state.recovery;
     let Some(current) = history.with_id(state.configuration.cluster) else { return false };
+    let mut files = history.workdir.present().iter();
     !history.has_write(current.no, revision, *at_micros)
         || state.backups.lost_at_micros.is_some()
-            && state.snapshots.iter().all(|file| file.revision < revision || is_damaged(file))
+            && files.all(|record| record.revision < revision || is_damaged(&record.file))
 }
 
 fn of_operation(state: &LabState, single: &SingleOperation) -> Option<SingleRequest> {

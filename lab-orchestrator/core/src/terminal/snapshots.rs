@@ -47,7 +47,8 @@ pub struct SnapshotList(KnownFiles);
 struct KnownFile {
     found: FileDescription,
     file: SnapshotFile,
-    content: Option<FileContent>,
+    /// The events about its content.
+    content: Vec<WorkdirEvent>,
 }
 
 type KnownFiles = BTreeMap<String, KnownFile>;
@@ -69,9 +70,8 @@ impl SnapshotList {
         let is_new = |(name, known): &(&String, &KnownFile)| {
             earlier.0.get(*name).is_none_or(|before| before.file != known.file)
         };
-        let contents = self.0.iter().filter(is_new).filter_map(|(_, known)| known.content.clone());
-        let read = contents.map(|content| Event::Workdir(WorkdirEvent::FileRead(content)));
-        read.chain([Event::Snapshots(self.files())]).collect()
+        let contents = self.0.iter().filter(is_new).flat_map(|(_, known)| known.content.clone());
+        contents.map(Event::Workdir).chain([Event::Snapshots(self.files())]).collect()
     }
 
     /// The files, sorted by name.
@@ -134,12 +134,8 @@ fn collect(
     for (path, found) in databases.into_iter().rev().take(limit.min(MAX_FILES - seen.len())) {
         let name = workdir.as_typed(&path);
         let is_unchanged = |known: &&KnownFile| known.found == found && found.version.is_some();
-        let file = known.get(&name).filter(is_unchanged).cloned().unwrap_or_else(|| {
-            let file = read(files, &path, &name, found.bytes);
-            let is_damaged = matches!(file.integrity, Integrity::Damaged(_));
-            let content = (!is_damaged).then(|| read_content(files, &path, &name).ok()).flatten();
-            KnownFile { found, file, content }
-        });
+        let unchanged = known.get(&name).filter(is_unchanged).cloned();
+        let file = unchanged.unwrap_or_else(|| read(files, &path, &name, found));
         // The backups can have deleted it meanwhile.
         if files.exists(&path) {
             seen.insert(name, file);
@@ -171,8 +167,23 @@ fn is_database(files: &dyn Files, path: &Path) -> bool {
     path.extension().is_some_and(|end| end == "db") || has_magic().unwrap_or(false)
 }
 
+/// Reads a snapshot file, and its content unless it is damaged.
+fn read(files: &dyn Files, path: &Path, name: &str, found: FileDescription) -> KnownFile {
+    let file = read_status(files, path, name, found.bytes);
+    let mut content = Vec::new();
+    if !matches!(file.integrity, Integrity::Damaged(_))
+        && let Ok((read, revision)) = read_content(files, path, name)
+    {
+        content.push(WorkdirEvent::FileRead(read));
+        if revision > file.revision {
+            content.push(WorkdirEvent::FileReaches { name: name.to_owned(), revision });
+        }
+    }
+    KnownFile { found, file, content }
+}
+
 /// Reads a snapshot file in the same way as the command `snapshot status`.
-fn read(files: &dyn Files, path: &Path, name: &str, bytes: u64) -> SnapshotFile {
+fn read_status(files: &dyn Files, path: &Path, name: &str, bytes: u64) -> SnapshotFile {
     let without_content = |integrity| SnapshotFile {
         name: name.to_owned(),
         bytes,
@@ -197,20 +208,21 @@ fn read(files: &dyn Files, path: &Path, name: &str, bytes: u64) -> SnapshotFile 
     }
 }
 
-/// Reads the members and the keys of a database.
+/// Reads the members and the keys of a database. Also returns the revision of its last row.
 fn read_content(
     files: &dyn Files,
     path: &Path,
     name: &str,
-) -> Result<FileContent, RestoredDirError> {
+) -> Result<(FileContent, i64), RestoredDirError> {
     let mut database = DatabaseFile::open(files, path)?;
     let mut members = Vec::new();
     database.pairs(schema::MEMBERS, |pair| {
         members.extend(schema::member_id(&pair.key).map(MemberId));
         Ok::<_, RestoredDirError>(())
     })?;
-    let mut revision_of_key = BTreeMap::new();
+    let (mut revision_of_key, mut last) = (BTreeMap::new(), 0);
     database.rows(|revision, pair| {
+        last = revision.main;
         // A row without a key only raises the revision.
         let key = KeyValue::decode(&pair.value[..]).unwrap_or_default().key;
         if revision.tombstone || key.is_empty() {
@@ -225,19 +237,46 @@ fn read_content(
     let mut named = Vec::from_iter(texts.filter(|(_, key)| is_named(key)));
     named.sort_unstable();
     let keys = named.iter().rev().take(MAX_KEYS).map(|(_, key)| (*key).to_owned()).collect();
-    Ok(FileContent {
-        name: name.to_owned(),
-        members,
-        key_count: revision_of_key.len() as u64,
-        keys,
-    })
+    let key_count = revision_of_key.len() as u64;
+    Ok((FileContent { name: name.to_owned(), members, key_count, keys }, last))
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
 
+    use node_restore::bolt::format::PageSize;
+    use node_restore::bolt::schema::RevisionKey;
+    use node_restore::bolt::{Image, Plan, WriteError};
+
     use super::*;
+
+    #[test]
+    fn a_last_revision_without_a_key_is_reported() {
+        let fill = |image: &mut Image<'_>| -> Result<(), WriteError> {
+            let row = KeyValue { key: "a".into(), mod_revision: 2, ..KeyValue::default() };
+            let revision = RevisionKey { main: 2, sub: 0, tombstone: false };
+            image.bucket(schema::KEY)?;
+            image.pair(&revision.to_bytes(), &row.encode_to_vec())?;
+            image.pair(&RevisionKey::placeholder(900).to_bytes(), &[])?;
+            image.bucket(schema::MEMBERS)
+        };
+        let mut bytes = Vec::new();
+        let plan = Plan::measure(PageSize::default(), fill).expect("the rows are valid");
+        plan.write_with_hash(&mut bytes, fill).expect("written");
+        let folder = tempfile::tempdir().expect("a folder");
+        let root = fs::canonicalize(folder.path()).expect("it is there");
+        fs::write(root.join("a.db"), bytes).expect("written");
+
+        let mut seen = KnownFiles::new();
+        collect(&Workdir::real(root.clone()), &root, DEPTH, &KnownFiles::new(), &mut seen);
+        let KnownFile { file, content, .. } = &seen["a.db"];
+        assert_eq!(file.revision, 2);
+        assert_eq!(
+            content[1..],
+            [WorkdirEvent::FileReaches { name: "a.db".into(), revision: 900 }]
+        );
+    }
 
     #[test]
     fn a_scan_finds_only_databases_and_damage_flips_one_bit() {

@@ -11,7 +11,7 @@ use crate::state::{ClassRequest, ClassSummary, LabState};
 use crate::{Command, MemberNo, Numbered, Verdict};
 
 /// The version of these types. With another version the page reloads itself.
-pub const LAB_PROTOCOL_VERSION: u32 = 19;
+pub const LAB_PROTOCOL_VERSION: u32 = 20;
 
 /// The speed of a simulated lab's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -75,8 +75,8 @@ fn lost_disks(cluster: &Cluster<'_>) -> Option<(String, Vec<Offer>)> {
     let revision = |no: MemberNo| Some(state.members.get(&no)?.status.as_ref()?.revision.0);
     let survivors = cluster.voters.iter().copied().filter(|no| !wiped.contains(no));
     let survivor = survivors.rev().max_by_key(|no| revision(*no));
-    let good = state.snapshots.iter().filter(|file| !is_damaged(file));
-    let saved = good.map(|file| file.revision).max();
+    let good = state.recovery.workdir.present().iter().filter(|record| !is_damaged(&record.file));
+    let saved = good.map(|record| record.revision).max();
     let is_newer = |no| saved < revision(no);
     let (way_out, offer) = match survivor {
         Some(no) if saved.is_some() && is_newer(no) => {

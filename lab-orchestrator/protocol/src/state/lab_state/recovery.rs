@@ -19,7 +19,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 
-use crate::{Call, Event, Integrity, MemberNo, MemberPlan, OpId, Outcome, Process, TxnResult};
+use crate::{Call, Event, MemberNo, MemberPlan, OpId, Outcome, Process, TxnResult};
 use node_protocol::{ClusterId, MemberId};
 use serde::{Deserialize, Serialize};
 
@@ -314,13 +314,7 @@ impl ClusterHistory {
         if prepared.is_none() && same.is_some_and(|record| record.member(member).is_some()) {
             return;
         }
-        // The line can have named a folder of backups, or have run outside the terminal.
-        let fitting = self.workdir.present.iter().filter(|record| {
-            // A file without a write has revision 0, and its cluster revision 1.
-            record.file.revision.max(1) == revision.max(1)
-                && !matches!(record.file.integrity, Integrity::Damaged(_))
-        });
-        let file = fitting.rev().max_by_key(|record| Some(&record.file.name) == prepared.as_ref());
+        let file = self.workdir.restored_file(prepared.as_deref(), [revision, began_at]);
         let name = file.map(|record| record.file.name.clone()).or(prepared);
         let no = match same.filter(|record| record.member(member).is_none()) {
             Some(record) => record.no,
@@ -328,7 +322,12 @@ impl ClusterHistory {
                 let with_members = self.clusters.iter().filter(|record| !record.members.is_empty());
                 let before = self.cluster_of(member).or(with_members.max_by_key(|it| it.no));
                 let replaced = before.map(|record| self.to_be_replaced(record).no);
-                let source = file.map_or(replaced, |record| record.cluster);
+                // An attempt has its own revision, but none of the replaced cluster's last writes.
+                let has_revision = |record: &&ClusterRecord| {
+                    record.members.iter().any(|member| member.revision == revision)
+                };
+                let likely = before.filter(has_revision).map(|record| record.no).or(replaced);
+                let source = file.map_or(likely, |record| record.cluster);
                 let data = DataPoint { cluster: source.filter(|_| replaced.is_some()), revision };
                 let origin = Origin { data, replaced, survivor: None, at_micros };
                 // The watch can have reported first.
@@ -352,7 +351,7 @@ impl ClusterHistory {
             // A new cluster can have the member ids of an older one.
             let has_made_it = |cluster: &&ClusterRecord| {
                 let began_later = cluster.origin.is_some_and(|origin| {
-                    origin.data.revision > record.file.revision
+                    origin.data.revision > record.revision
                         || origin.replaced.is_some() && origin.at_micros > record.at_micros
                 });
                 !began_later && cluster.members.iter().any(|it| content.members.contains(&it.id))
@@ -459,7 +458,7 @@ impl DataPoint {
 impl FileRecord {
     /// Its data.
     pub fn data(&self) -> DataPoint {
-        DataPoint { cluster: self.cluster, revision: self.file.revision }
+        DataPoint { cluster: self.cluster, revision: self.revision }
     }
 }
 

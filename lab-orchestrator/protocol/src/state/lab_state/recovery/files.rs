@@ -1,6 +1,8 @@
 //! The snapshot files in the working directory, and the data directories that were restored from them.
 
-use crate::{CommandId, Event, FileContent, MemberNo, SnapshotFile, WorkdirEvent};
+use std::collections::BTreeMap;
+
+use crate::{CommandId, Event, FileContent, Integrity, MemberNo, SnapshotFile, WorkdirEvent};
 use serde::{Deserialize, Serialize};
 
 use super::ClusterNo;
@@ -16,6 +18,8 @@ pub struct WorkdirFiles {
     pub(super) present: Vec<FileRecord>,
     /// The contents that were reported since the last list of files.
     read: Vec<FileContent>,
+    /// The revisions without a key that were reported since then, by the file's name.
+    reached: BTreeMap<String, i64>,
     /// The files that lines have made, oldest first.
     pub(crate) saved: Vec<SavedSnapshot>,
     /// The restores into directories, oldest first.
@@ -31,6 +35,8 @@ pub struct FileRecord {
     pub file: SnapshotFile,
     /// Its content; `None` if it was not read.
     pub content: Option<FileContent>,
+    /// The revision that its cluster had. It can be higher than that of the file's newest key.
+    pub revision: i64,
     /// The cluster that it is from; `None` if that is no cluster of this run.
     pub cluster: Option<ClusterNo>,
     /// The time when the lab found it.
@@ -110,6 +116,9 @@ impl WorkdirFiles {
     pub(super) fn observe(&mut self, at_micros: u64, event: &Event, terminal: &Terminal) {
         match event {
             Event::Workdir(WorkdirEvent::FileRead(content)) => self.read.push(content.clone()),
+            Event::Workdir(WorkdirEvent::FileReaches { name, revision }) => {
+                self.reached.insert(name.clone(), *revision);
+            }
             Event::Workdir(WorkdirEvent::Unpacked { member, file, data_dir, has_succeeded }) => {
                 let preparation = Preparation {
                     member: member.or_else(|| member_in_name(data_dir)),
@@ -148,7 +157,7 @@ impl WorkdirFiles {
         current: Option<ClusterNo>,
         at_micros: u64,
     ) {
-        let read = std::mem::take(&mut self.read);
+        let (read, reached) = (std::mem::take(&mut self.read), std::mem::take(&mut self.reached));
         let record = |file: &SnapshotFile| {
             if let Some(known) = self.present.iter().find(|known| known.file == *file) {
                 return known.clone();
@@ -159,9 +168,29 @@ impl WorkdirFiles {
                 Some(original) => original.cluster,
                 None => current.filter(|_| content.is_none()),
             };
-            FileRecord { file: file.clone(), content, cluster, at_micros }
+            let revision = reached.get(&file.name).copied().unwrap_or(file.revision);
+            FileRecord { file: file.clone(), content, revision, cluster, at_micros }
         };
         self.present = files.iter().map(record).collect();
+    }
+
+    /// Returns the file of a restore with these revisions: the one that its line named, or else one
+    /// with its revision. The line can have named a folder of backups, or have run outside the terminal.
+    pub(super) fn restored_file(
+        &self,
+        named: Option<&str>,
+        [revision, began_at]: [i64; 2],
+    ) -> Option<&FileRecord> {
+        let is_good =
+            |record: &&FileRecord| !matches!(record.file.integrity, Integrity::Damaged(_));
+        // A file without a write has revision 0, and its cluster revision 1.
+        let is_up_to = |record: &FileRecord, last: i64| {
+            (revision.max(1)..=last.max(1)).contains(&record.revision.max(1))
+        };
+        // In a directory of etcd, a bump in the file looks like one of the restore.
+        let named = named.and_then(|name| self.file(name)).filter(|it| is_up_to(it, began_at));
+        let others = self.present.iter().filter(|record| is_up_to(record, revision));
+        named.into_iter().chain(others).find(is_good)
     }
 
     /// Marks the restored directory of a starting member as used, and returns its file. `None` if no

@@ -1,8 +1,8 @@
 //! Tests of the tree of clusters.
 
 use crate::{
-    Answer, ChangesSeen, ClientNo, CommandId, FileContent, Numbered, Row, SnapshotFile, WatchEvent,
-    WatchEventKind, WorkdirEvent,
+    Answer, ChangesSeen, ClientNo, CommandId, FileContent, Integrity, Numbered, Row, SnapshotFile,
+    WatchEvent, WatchEventKind, WorkdirEvent,
 };
 use node_protocol::{Revision, Status};
 
@@ -69,9 +69,18 @@ impl Run {
         self.apply(Event::Snapshots([self.state.snapshots.clone(), vec![file]].concat()));
     }
 
+    /// The next file with this name has a last revision without a key.
+    fn reach(&mut self, name: &str, revision: i64) {
+        self.apply(Event::Workdir(WorkdirEvent::FileReaches { name: name.into(), revision }));
+    }
+
     fn restore(&mut self, name: &str, cluster: u64) {
-        self.cluster = ClusterId(cluster);
         let revision = self.state.recovery.workdir.file(name).expect("saved").file.revision;
+        self.restore_at(name, cluster, [revision, revision]);
+    }
+
+    fn restore_at(&mut self, name: &str, cluster: u64, [revision, began_at]: [i64; 2]) {
+        self.cluster = ClusterId(cluster);
         for member in (1..=2).map(MemberNo) {
             let (file, data_dir) = (name.to_owned(), format!("{member}-new.etcd"));
             let has_succeeded = true;
@@ -82,9 +91,14 @@ impl Run {
                 has_succeeded,
             }));
             let cluster = self.cluster;
-            self.apply(Event::Restored { member, cluster, revision, began_at: revision });
+            self.apply(Event::Restored { member, cluster, revision, began_at });
             self.identify(member);
         }
+    }
+
+    fn report(&mut self, revision: i64) {
+        let status = Box::new(Status { revision: Revision(revision), ..Status::default_at(0) });
+        self.apply(Event::Status { member: M1, status });
     }
 
     /// Returns the number and the keys of the writes that the newest recovery has lost.
@@ -155,13 +169,45 @@ fn an_attempt_without_a_write_does_not_hide_the_loss() {
 }
 
 #[test]
+fn the_high_revision_of_an_attempt_does_not_hide_the_loss() {
+    // The reports of raft-node, of etcd, and of a restore from a file that the lab has not seen.
+    for (name, revisions) in [("b.db", [900, 900]), ("b.db", [2, 950]), ("unseen.db", [900, 900])] {
+        let mut run = Run::new();
+        run.put("kept", 2);
+        run.save("a.db", 2);
+        run.put("late", 3);
+        run.restore_at("a.db", 2, [2, 900]);
+        run.report(900);
+        if name == "b.db" {
+            run.reach(name, 900);
+            run.save(name, 2);
+        }
+        run.restore_at(name, 3, revisions);
+        assert_eq!(run.lost(), (1, vec!["late".into()]), "{name} {revisions:?}");
+        let member = run.state.recovery.cluster_of(M1).and_then(|record| record.member(M1));
+        assert_eq!(member.and_then(|it| it.file.as_deref()), Some(name));
+    }
+}
+
+#[test]
+fn a_file_has_the_deletion_that_a_compaction_has_removed() {
+    let mut run = Run::new();
+    run.put("kept", 2);
+    run.see("deleted", 3);
+    run.reach("a.db", 3);
+    run.save("a.db", 2);
+    let history = &run.state.recovery;
+    let file = history.workdir.file("a.db").expect("saved");
+    assert_eq!(history.missing(ClusterNo(1), file.data()).count, 0);
+}
+
+#[test]
 fn a_forced_survivor_loses_only_the_writes_that_its_log_lacks() {
     for (revision, lost) in [(3, vec![]), (2, vec!["late".to_owned()])] {
         let mut run = Run::new();
         run.put("kept", 2);
         run.put("late", 3);
-        let status = Box::new(Status { revision: Revision(revision), ..Status::default_at(0) });
-        run.apply(Event::Status { member: M1, status });
+        run.report(revision);
         let (line, data_dir) = (CommandId(1), "m1.etcd".to_owned());
         run.apply(Event::Workdir(WorkdirEvent::Launched {
             line,
