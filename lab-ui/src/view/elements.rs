@@ -58,6 +58,28 @@ pub(super) fn pixels_per_rem() -> f32 {
     size().unwrap_or(16.0)
 }
 
+/// Calls a function after each change of an element's size, until it is dropped.
+pub(super) struct SizeWatch {
+    observer: ResizeObserver,
+    _on_change: Closure<dyn Fn()>,
+}
+
+impl SizeWatch {
+    /// Starts to watch; `None` if the browser cannot.
+    pub(super) fn start(element: &Element, on_change: impl Fn() + 'static) -> Option<Self> {
+        let on_change = Closure::<dyn Fn()>::new(on_change);
+        let observer = ResizeObserver::new(on_change.as_ref().unchecked_ref()).ok()?;
+        observer.observe(element);
+        Some(Self { observer, _on_change: on_change })
+    }
+}
+
+impl Drop for SizeWatch {
+    fn drop(&mut self) {
+        self.observer.disconnect();
+    }
+}
+
 /// Returns the width and the height of an element in rem; `None` until it is shown.
 #[hook]
 pub(super) fn use_size(node: &NodeRef) -> Option<(f32, f32)> {
@@ -76,15 +98,8 @@ pub(super) fn use_size(node: &NodeRef) -> Option<(f32, f32)> {
             }
         };
         measure();
-        let measure = Closure::<dyn Fn()>::new(measure);
-        let observer = ResizeObserver::new(measure.as_ref().unchecked_ref()).ok();
-        if let Some((observer, element)) = observer.as_ref().zip(element) {
-            observer.observe(&element);
-        }
-        move || {
-            observer.inspect(ResizeObserver::disconnect);
-            drop(measure);
-        }
+        let watch = element.and_then(|element| SizeWatch::start(&element, measure));
+        move || drop(watch)
     });
     *size
 }

@@ -8,7 +8,7 @@ use web_sys::HtmlCanvasElement;
 use yew::prelude::*;
 
 use super::Action;
-use super::elements::{find, pixels_per_rem};
+use super::elements::{SizeWatch, find, pixels_per_rem};
 use crate::feed::page_millis;
 use crate::model::Store;
 use crate::paint::Surface;
@@ -49,6 +49,7 @@ pub struct PointerCallbacks {
 /// The canvas and its drawing loop.
 pub struct TapeCanvas {
     inner: Rc<RefCell<Inner>>,
+    _size_watch: SizeWatch,
 }
 
 struct Inner {
@@ -57,8 +58,9 @@ struct Inner {
     surface: Surface,
     /// CSS pixels in one unit of the canvas.
     zoom: f32,
-    /// Whether the next frame measures the canvas. At any other time, that would cost a layout.
-    must_measure: bool,
+    /// The screen's pixels in one CSS pixel when the canvas was measured; `None` if its size has
+    /// changed since. To measure it in each frame would cost a layout.
+    measured_ratio: Option<f64>,
     picture: Picture,
     /// Number of the current frame.
     frame: u32,
@@ -76,12 +78,13 @@ impl std::fmt::Debug for TapeCanvas {
 impl TapeCanvas {
     /// Starts the loop; `None` if the canvas does not exist.
     pub fn start(store: Rc<RefCell<Store>>, choices: Rc<RefCell<TapeChoices>>) -> Option<Self> {
+        let element = find("#tape")?.dyn_into::<HtmlCanvasElement>().ok()?;
         let inner = Rc::new(RefCell::new(Inner {
             store,
             choices,
-            surface: Surface::new(find("#tape")?.dyn_into::<HtmlCanvasElement>().ok()?)?,
+            surface: Surface::new(element.clone())?,
             zoom: 1.0,
-            must_measure: true,
+            measured_ratio: None,
             picture: Picture::default(),
             frame: 0,
             pending_frame: None,
@@ -94,16 +97,22 @@ impl TapeCanvas {
             }
         });
         inner.borrow_mut().on_frame = Some(on_frame);
-        let canvas = Self { inner };
+        let weak = Rc::downgrade(&inner);
+        let size_watch = SizeWatch::start(&element, move || {
+            if let Some(inner) = weak.upgrade() {
+                let mut inner = inner.borrow_mut();
+                inner.measured_ratio = None;
+                inner.request_frame();
+            }
+        })?;
+        let canvas = Self { inner, _size_watch: size_watch };
         canvas.wake();
         Some(canvas)
     }
 
-    /// Draws at least one more frame, for which it updates the size of the canvas.
+    /// Draws at least one more frame.
     pub fn wake(&self) {
-        let mut inner = self.inner.borrow_mut();
-        inner.must_measure = true;
-        inner.request_frame();
+        self.inner.borrow_mut().request_frame();
     }
 
     /// Returns the moment of the tape under the pointer.
@@ -137,9 +146,12 @@ impl Inner {
         self.pending_frame = window.request_animation_frame(on_frame.as_ref().unchecked_ref()).ok();
     }
 
-    /// Fits the canvas to the window and to the size of the text.
-    fn measure(&mut self) {
+    /// Fits the canvas to the window and to the size of the text, if they have changed.
+    fn fit(&mut self) {
         let ratio = web_sys::window().map_or(1.0, |window| window.device_pixel_ratio()).min(2.0);
+        if self.measured_ratio.replace(ratio) == Some(ratio) {
+            return;
+        }
         self.zoom = pixels_per_rem() / 16.0;
         if self.surface.measure(self.zoom, ratio) {
             // A canvas is empty after a change of its size, and frame 0 is always drawn.
@@ -149,9 +161,7 @@ impl Inner {
 
     fn show_frame(&mut self) {
         self.pending_frame = None;
-        if std::mem::take(&mut self.must_measure) {
-            self.measure();
-        }
+        self.fit();
         let moves = self.store.borrow().moves();
         // If nothing moves, this is the last frame for now.
         if (self.frame.is_multiple_of(FRAMES_PER_TAPE) || !moves) && self.surface.size().0 > 0.0 {
