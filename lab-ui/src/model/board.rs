@@ -12,6 +12,7 @@ use lab_protocol::{
 };
 use node_protocol::{Role, Status};
 
+pub(super) use self::entries::{RACING_WRITES, steady_logs};
 use super::clients::{self, Fate};
 use super::slow_motion::{Happening, Step};
 use super::timers;

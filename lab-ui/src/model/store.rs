@@ -14,7 +14,11 @@ pub use self::tour::{Tour, TourSummary};
 use super::branches::{BranchList, KeptBranches};
 use super::gauges::{self, Gauge};
 use super::{
-    Clock, Flights, Moment, board::BoardView, moment::apply, playback::Playback, step,
+    Clock, Flights, Moment,
+    board::{BoardView, RACING_WRITES},
+    moment::apply,
+    playback::Playback,
+    step,
     twins::Comparison,
 };
 
@@ -365,19 +369,29 @@ impl Store {
     /// Returns the picture.
     pub fn board(&self) -> Option<Board> {
         let state = self.shown_state()?;
-        let is_paused = self.moment.is_some() || self.pace.is_some_and(|pace| pace.paused);
         let live_micros = state.at_micros.max(self.picture_micros);
         let view = BoardView {
             state,
             flights: self.shown_flights(),
             now_micros: self.moment.as_ref().map_or(live_micros, |moment| moment.at_micros),
-            is_still: is_paused
+            is_still: self.is_paused()
                 && !self.tour.is_playing()
                 && self.playback.as_ref().is_none_or(|_| self.pace.is_some_and(|pace| pace.paused)),
             held: None,
             step: self.replay_step(),
         };
         Some(BoardView { held: TourSummary::of(self).held.as_ref(), ..view }.board())
+    }
+
+    /// Whether the page shows a moment of the past, or a lab that is paused.
+    fn is_paused(&self) -> bool {
+        self.moment.is_some() || self.pace.is_some_and(|pace| pace.paused)
+    }
+
+    /// Whether the picture follows logs that grow too fast to be read.
+    pub(super) fn are_logs_racing(&self) -> bool {
+        let workload = self.shown_state().and_then(|state| state.workload.as_ref());
+        !self.is_paused() && workload.is_some_and(|spec| spec.puts_per_second >= RACING_WRITES)
     }
 
     /// Returns the time of a picture of the past that stands still.

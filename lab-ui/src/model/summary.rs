@@ -17,6 +17,7 @@ use node_protocol::{Role, Status};
 
 use super::{
     Connection, ReplaySummary, Store,
+    board::steady_logs,
     branches::BranchList,
     drill::DrillSummary,
     gauges::Gauge,
@@ -240,7 +241,10 @@ impl Summary {
             Some((no, status.term.0))
         });
         let drill = DrillSummary::of(live);
-        let board = store.board().unwrap_or_default();
+        let mut board = store.board().unwrap_or_default();
+        if let Some(before) = earlier.board.as_ref().filter(|_| store.are_logs_racing()) {
+            steady_logs((&mut board, state.at_micros), (before, earlier.event_micros));
+        }
         let is_broken = |(_, member): (MemberNo, &MemberState)| {
             matches!(member.process, Process::Down { .. } | Process::Paused { .. })
                 && !member.has_lost_disk

@@ -1,6 +1,6 @@
 //! The rows of the logs: the newest entries of each member, and a remark on the others.
 
-use lab_protocol::state::puzzle::{Accent, Piece, PieceLook};
+use lab_protocol::state::puzzle::{Accent, Board, Piece, PieceLook};
 use lab_protocol::state::{MemberState, Standing};
 use lab_protocol::{PicturePart, Process};
 use node_protocol::{EntryContent, Role, Status};
@@ -13,6 +13,12 @@ const SHOWN_ENTRIES: u64 = 5;
 
 /// Under load, a member's report is this many times a second behind that of another one.
 const REPORTS_PER_SECOND: u64 = 5;
+
+/// From this number of writes a second on, the rows would change too fast to be read.
+pub(in crate::model) const RACING_WRITES: u32 = 20;
+
+/// Such rows change only once in this time. That also saves most of the browser's work on them.
+const STANDING_MICROS: u64 = 500_000;
 
 /// The indexes that all rows show.
 #[derive(Clone, Copy, Debug)]
@@ -121,6 +127,24 @@ impl BoardView<'_> {
     }
 }
 
+/// Gives a picture of racing logs the rows of an earlier one, unless these have stood long enough or a
+/// member has changed. Each picture comes with its time.
+pub(in crate::model) fn steady_logs(
+    (board, micros): (&mut Board, u64),
+    (earlier, earlier_micros): (&Board, u64),
+) {
+    let pieces = |board: &Board| Vec::from_iter(board.members.iter().map(|it| it.piece.clone()));
+    if micros / STANDING_MICROS == earlier_micros / STANDING_MICROS
+        && board.hidden_entries > earlier.hidden_entries
+        && pieces(board) == pieces(earlier)
+    {
+        board.hidden_entries = earlier.hidden_entries;
+        for (member, before) in board.members.iter_mut().zip(&earlier.members) {
+            member.log.clone_from(&before.log);
+        }
+    }
+}
+
 /// Says how far a log, or its committed part, ends from the entries of the picture.
 fn lag(status: &Status, window: Window) -> Option<String> {
     let (last, commit) = (status.last.0, status.commit.0);
@@ -135,5 +159,32 @@ fn lag(status: &Status, window: Window) -> Option<String> {
     } else {
         (commit + 1 < window.first && (window.first..=window.last).contains(&last))
             .then(|| format!("{} not committed", last - commit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lab_protocol::state::puzzle::BoardMember;
+
+    use super::*;
+
+    fn board(look: PieceLook, hidden_entries: u32) -> Board {
+        let entry = Piece { text: format!("w/{hidden_entries}"), ..Piece::default() };
+        let piece = Piece { look, ..Piece::default() };
+        let member = BoardMember { piece, log: vec![entry], ..BoardMember::default() };
+        Board { members: vec![member], hidden_entries, ..Board::default() }
+    }
+
+    #[test]
+    fn racing_logs_stand_for_half_a_second_unless_a_member_changes() {
+        for (look, micros, hidden_entries) in [
+            (PieceLook::Follower, 1_400_000, 10),
+            (PieceLook::Follower, 1_500_000, 90),
+            (PieceLook::Down, 1_400_000, 90),
+        ] {
+            let mut newer = board(look, 90);
+            steady_logs((&mut newer, micros), (&board(PieceLook::Follower, 10), 1_000_000));
+            assert_eq!(newer, board(look, hidden_entries), "{look:?} at {micros}");
+        }
     }
 }
