@@ -481,7 +481,7 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use lab_protocol::{DrillBrief, DrillEvent, Event, Fog, Numbered};
+    use lab_protocol::{DrillBrief, DrillEvent, Event, Fog, Numbered, WorkloadSpec};
 
     use super::*;
     use crate::model::Summary;
@@ -589,6 +589,23 @@ mod tests {
         store.show_now();
         let tape = &store.tape_state().expect("a tape").tape;
         assert!(tape.bucket_at(2_000_000_000).is_some(), "the present");
+    }
+
+    #[test]
+    fn logs_race_only_while_the_page_follows_many_writes() {
+        let mut store = playing();
+        assert!(!store.are_logs_racing(), "no clients");
+        for (seq, puts_per_second, is_racing) in [(4, 19, false), (5, 20, true)] {
+            let spec = WorkloadSpec { puts_per_second, ..WorkloadSpec::default() };
+            let changed = Numbered { event: Event::WorkloadChanged { spec }, ..note(seq) };
+            store.receive(events(vec![changed]), 0.0);
+            assert_eq!(store.are_logs_racing(), is_racing, "{puts_per_second} writes a second");
+        }
+        store.show_moment(1_000, 1_000);
+        assert!(!store.are_logs_racing(), "a moment of the past");
+        store.show_now();
+        store.pace = Some(Pace { paused: true, ..Pace::default() });
+        assert!(!store.are_logs_racing(), "a paused lab");
     }
 
     #[test]
