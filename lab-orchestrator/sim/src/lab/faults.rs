@@ -1,17 +1,36 @@
 //! The lasting faults of a simulated lab.
 
 use lab_core::Effect;
-use lab_protocol::{Command, Ended, Event, Fault, LinkCondition};
+use lab_protocol::{Command, Ended, Event, Fault, Link, LinkCondition, MemberNo};
 
 use super::{SimulatedLab, SimulationError, Timer, index_of, not_simulated};
 
 /// One cycle of a starved process, in milliseconds: it runs, then it is stopped.
 const STARVE_CYCLE_MILLIS: u32 = 50;
 
-/// The current intermittent faults: restarting and starved processes, and flapping links. The flag
-/// is true while the process is down or stopped, or the link is cut.
+/// The current intermittent faults.
 #[derive(Default)]
-pub(super) struct Faults(Vec<(Fault, bool)>);
+pub(super) struct Faults(Vec<Intermittent>);
+
+/// A fault that acts and pauses in turn.
+#[derive(Clone, Copy)]
+struct Intermittent {
+    fault: Fault,
+    outage: Outage,
+    /// The time without the outage.
+    up_millis: u32,
+    /// The time with the outage.
+    down_millis: u32,
+    acts_now: bool,
+}
+
+/// The effect of an intermittent fault while it acts.
+#[derive(Clone, Copy)]
+enum Outage {
+    Crashed(MemberNo),
+    Stopped(MemberNo),
+    Cut(Link),
+}
 
 impl SimulatedLab {
     /// Begins a fault, and ends it after a time if there is one.
@@ -30,10 +49,16 @@ impl SimulatedLab {
             Fault::StuckSync { member } => {
                 self.world.set_sync(index_of(member), 0, true);
             }
-            Fault::Restarting { .. } | Fault::Flapping { .. } | Fault::Starved { .. } => {
-                self.faults.0.retain(|(active, _)| !fault.replaces(*active));
-                self.faults.0.push((fault, false));
-                self.start_timer(self.now_micros(), Timer::Switch(fault));
+            Fault::Restarting { member, up_millis, down_millis } => {
+                self.begin_cycle(fault, Outage::Crashed(member), up_millis, down_millis);
+            }
+            Fault::Flapping { link, up_millis, down_millis } => {
+                self.begin_cycle(fault, Outage::Cut(link), up_millis, down_millis);
+            }
+            Fault::Starved { member, percent } => {
+                let up_millis = STARVE_CYCLE_MILLIS * u32::from(percent) / 100;
+                let down_millis = STARVE_CYCLE_MILLIS - up_millis;
+                self.begin_cycle(fault, Outage::Stopped(member), up_millis, down_millis);
             }
             Fault::FailingSync { member } => self.world.set_dying(index_of(member), true),
             Fault::DriftingClock { member, permille } => {
@@ -71,8 +96,6 @@ impl SimulatedLab {
     /// # Errors
     /// A member cannot start again.
     pub(super) fn lift(&mut self, fault: Fault) -> Result<(), SimulationError> {
-        let is_active = self.faults.0.contains(&(fault, true));
-        self.faults.0.retain(|(active, _)| *active != fault);
         let result = match fault {
             Fault::SlowSync { member, .. } | Fault::StuckSync { member } => {
                 self.world.set_sync(index_of(member), 0, false);
@@ -95,11 +118,7 @@ impl SimulatedLab {
                 Ok(())
             }
             Fault::Restarting { .. } | Fault::Flapping { .. } | Fault::Starved { .. } => {
-                if is_active {
-                    self.set_active(fault, false)
-                } else {
-                    Ok(())
-                }
+                self.end_cycle(fault)
             }
             // `inject` has refused these.
             Fault::FewFiles { .. } | Fault::Call { .. } => Ok(()),
@@ -108,45 +127,50 @@ impl SimulatedLab {
         result
     }
 
-    /// Switches an intermittent fault: ends the process or cuts the link, or undoes this.
+    /// Begins an intermittent fault with its outage.
+    fn begin_cycle(&mut self, fault: Fault, outage: Outage, up_millis: u32, down_millis: u32) {
+        self.faults.0.retain(|active| !fault.replaces(active.fault));
+        self.faults.0.push(Intermittent { fault, outage, up_millis, down_millis, acts_now: false });
+        self.start_timer(self.now_micros(), Timer::Switch(fault));
+    }
+
+    /// Ends an intermittent fault, and its outage if it acts now.
+    fn end_cycle(&mut self, fault: Fault) -> Result<(), SimulationError> {
+        let ended = self.faults.0.extract_if(.., |active| active.fault == fault).next();
+        match ended.filter(|ended| ended.acts_now) {
+            Some(ended) => self.set_outage(ended.outage, false),
+            None => Ok(()),
+        }
+    }
+
+    /// Begins or ends the outage of an intermittent fault, and starts the timer of the next change.
     pub(super) fn switch_fault(&mut self, fault: Fault) {
         let mut faults = self.faults.0.iter_mut();
-        let Some((_, is_active)) = faults.find(|(known, _)| *known == fault) else { return };
-        *is_active = !*is_active;
-        let is_active = *is_active;
-        if let Err(why) = self.set_active(fault, is_active) {
+        let Some(active) = faults.find(|active| active.fault == fault) else { return };
+        active.acts_now = !active.acts_now;
+        let Intermittent { outage, up_millis, down_millis, acts_now, .. } = *active;
+        if let Err(why) = self.set_outage(outage, acts_now) {
             self.append(Event::Note { text: why.to_string() });
         }
-        let (up_millis, down_millis) = match fault {
-            Fault::Restarting { up_millis, down_millis, .. }
-            | Fault::Flapping { up_millis, down_millis, .. } => (up_millis, down_millis),
-            Fault::Starved { percent, .. } => {
-                let up_millis = STARVE_CYCLE_MILLIS * u32::from(percent) / 100;
-                (up_millis, STARVE_CYCLE_MILLIS - up_millis)
-            }
-            _ => return,
-        };
-        let millis = if is_active { down_millis } else { up_millis };
+        let millis = if acts_now { down_millis } else { up_millis };
         self.start_timer(self.now_micros() + u64::from(millis) * 1_000, Timer::Switch(fault));
     }
 
-    /// Ends the process or cuts the link of an intermittent fault. If `active` is false, starts the
-    /// process or heals the link.
-    fn set_active(&mut self, fault: Fault, active: bool) -> Result<(), SimulationError> {
-        match fault {
-            Fault::Flapping { link, .. } => {
-                let condition = if active { LinkCondition::Cut } else { LinkCondition::Open };
+    /// Begins (`begins`) or ends an outage.
+    fn set_outage(&mut self, outage: Outage, begins: bool) -> Result<(), SimulationError> {
+        match outage {
+            Outage::Cut(link) => {
+                let condition = if begins { LinkCondition::Cut } else { LinkCondition::Open };
                 self.world.set_link((index_of(link.from), index_of(link.to)), condition);
             }
-            Fault::Starved { member, .. } => self.world.set_starved(index_of(member), active),
-            Fault::Restarting { member, .. } if active => {
+            Outage::Stopped(member) => self.world.set_starved(index_of(member), begins),
+            Outage::Crashed(member) if begins => {
                 let killed = Ended::Signal { number: 9 };
                 self.world.end_process(index_of(member), false, killed, true);
             }
-            Fault::Restarting { member, .. } => {
+            Outage::Crashed(member) => {
                 self.start_member(member)?;
             }
-            _ => {}
         }
         Ok(())
     }

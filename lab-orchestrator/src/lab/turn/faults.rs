@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use lab_core::Effect;
 use lab_protocol::{
-    CallFault, ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, LinkCondition,
-    MemberFile, MemberNo, Process,
+    CallFault, ClockMove, Command, CommandId, Damage, Event, Fault, FaultPlace, Link,
+    LinkCondition, MemberFile, MemberNo, Process,
 };
 use node_restore::files::RealFiles;
 use tokio::task::JoinSet;
@@ -33,10 +33,61 @@ struct ActiveFault {
     fault: Fault,
     /// Time at which the lab lifts it; `None` if it lasts until a command lifts it.
     until: Option<Instant>,
-    /// Time of the next change of an intermittent fault.
-    switch_at: Option<Instant>,
-    /// Whether an intermittent fault acts at the moment.
+    /// `None` unless the loop switches the fault on and off.
+    cycle: Option<Cycle>,
+}
+
+/// The course of an intermittent fault, which acts and pauses in turn.
+#[derive(Clone, Copy, Debug)]
+struct Cycle {
+    outage: Outage,
+    /// The time without the outage.
+    up_millis: u32,
+    /// The time with the outage.
+    down_millis: u32,
+    /// Time of the next change.
+    switch_at: Instant,
     acts_now: bool,
+}
+
+/// The effect of an intermittent fault while it acts.
+#[derive(Clone, Copy, Debug)]
+enum Outage {
+    Crashed(MemberNo),
+    Cut(Link),
+}
+
+impl Cycle {
+    /// Returns the cycle of an intermittent fault. The loop begins its outage in the next turn.
+    fn of(fault: Fault) -> Option<Self> {
+        let (outage, up_millis, down_millis) = match fault {
+            Fault::Restarting { member, up_millis, down_millis } => {
+                (Outage::Crashed(member), up_millis, down_millis)
+            }
+            Fault::Flapping { link, up_millis, down_millis } => {
+                (Outage::Cut(link), up_millis, down_millis)
+            }
+            // These last until they are lifted: see `change_process_fault`.
+            Fault::Starved { .. }
+            | Fault::FewFiles { .. }
+            | Fault::Call { .. }
+            | Fault::SlowSync { .. }
+            | Fault::StuckSync { .. }
+            | Fault::FailingSync { .. }
+            | Fault::FullDisk { .. }
+            | Fault::ReadOnlyDisk { .. }
+            | Fault::DriftingClock { .. }
+            | Fault::FrozenClock { .. } => return None,
+        };
+        Some(Self { outage, up_millis, down_millis, switch_at: Instant::now(), acts_now: false })
+    }
+
+    /// Changes between acting and pausing, and sets the time of the next change.
+    fn switch(&mut self, now: Instant) {
+        self.acts_now = !self.acts_now;
+        let millis = if self.acts_now { self.down_millis } else { self.up_millis };
+        self.switch_at = now + Duration::from_millis(u64::from(millis));
+    }
 }
 
 /// All active faults, and commands that are due later.
@@ -74,9 +125,9 @@ pub(super) struct ControlReply {
 impl Faults {
     /// Time of the next change or command.
     pub(super) fn due_at(&self) -> Option<Instant> {
-        let lasting =
-            self.active.iter().flat_map(|active| active.until.into_iter().chain(active.switch_at));
-        lasting.chain(self.scheduled.iter().map(|(at, _)| *at)).min()
+        let ends = self.active.iter().filter_map(|active| active.until);
+        let switches = self.active.iter().filter_map(|active| Some(active.cycle?.switch_at));
+        ends.chain(switches).chain(self.scheduled.iter().map(|(at, _)| *at)).min()
     }
 
     /// Orders for a member's next start: the faults of its disk and clocks.
@@ -116,7 +167,7 @@ impl Faults {
     /// Returns the event after which the member of a lifted fault runs again; `None` if the fault
     /// does not keep it down.
     pub(super) fn awaited_restart(&self, lab: &Context, lifted: Fault) -> Option<Await> {
-        let Fault::Restarting { member, .. } = lifted else { return None };
+        let Outage::Crashed(member) = Cycle::of(lifted)?.outage else { return None };
         if self.crashing.contains(&member) {
             return Some(Await::CrashedByFault(member));
         }
@@ -145,10 +196,7 @@ impl Faults {
             ));
         }
         self.remove_fault(lab, fault);
-        let is_intermittent = matches!(fault, Fault::Restarting { .. } | Fault::Flapping { .. });
-        // The loop begins the effect of an intermittent fault in its next turn.
-        let switch_at = is_intermittent.then(Instant::now);
-        self.active.push(ActiveFault { fault, until, switch_at, acts_now: false });
+        self.active.push(ActiveFault { fault, until, cycle: Cycle::of(fault) });
         match (fault, order) {
             (_, Some(_)) if by_strace => {
                 let member = fault.member().expect("a disk is a member's");
@@ -241,14 +289,8 @@ impl Faults {
         let index = self.active.iter().position(|active| fault.replaces(active.fault));
         let Some(index) = index else { return };
         let removed = self.active.remove(index);
-        match removed.fault {
-            Fault::Flapping { link, .. } if removed.acts_now => {
-                lab.parts.network.set_condition(link, LinkCondition::Open);
-            }
-            Fault::Restarting { member, .. } if removed.acts_now => {
-                self.due_starts.insert(member);
-            }
-            _ => {}
+        if let Some(cycle) = removed.cycle.filter(|cycle| cycle.acts_now) {
+            self.end_outage(lab, cycle.outage);
         }
     }
 
@@ -337,42 +379,45 @@ impl Faults {
             }
             !is_due
         });
-        let to_switch: Vec<_> = (0..self.active.len())
-            .filter(|index| self.active[*index].switch_at.is_some_and(|at| at <= now))
-            .collect();
-        for index in to_switch {
-            self.switch_fault(lab, index, now).await;
+        let mut switched = Vec::new();
+        for cycle in self.active.iter_mut().filter_map(|active| active.cycle.as_mut()) {
+            if cycle.switch_at <= now {
+                cycle.switch(now);
+                switched.push(*cycle);
+            }
+        }
+        for Cycle { outage, acts_now, .. } in switched {
+            match acts_now {
+                true => self.begin_outage(lab, outage).await,
+                false => self.end_outage(lab, outage),
+            }
         }
         due
     }
 
-    /// Begins or ends the effect of an intermittent fault, and sets the time of the next change.
-    async fn switch_fault(&mut self, lab: &mut Context, index: usize, now: Instant) {
-        let active = &mut self.active[index];
-        active.acts_now = !active.acts_now;
-        let (fault, acts_now) = (active.fault, active.acts_now);
-        if let Fault::Flapping { up_millis, down_millis, .. }
-        | Fault::Restarting { up_millis, down_millis, .. } = fault
-        {
-            let millis = if acts_now { down_millis } else { up_millis };
-            active.switch_at = Some(now + Duration::from_millis(u64::from(millis)));
-        }
-        match fault {
-            Fault::Flapping { link, .. } => {
-                let condition = if acts_now { LinkCondition::Cut } else { LinkCondition::Open };
-                lab.parts.network.set_condition(link, condition);
+    async fn begin_outage(&mut self, lab: &mut Context, outage: Outage) {
+        match outage {
+            Outage::Cut(link) => {
+                lab.parts.network.set_condition(link, LinkCondition::Cut);
             }
-            Fault::Restarting { member, .. } if acts_now => {
+            Outage::Crashed(member) => {
                 self.due_starts.remove(&member);
                 if lab.is_running(member) {
                     self.crashing.insert(member);
                     lab.parts.supervisor.order(Order::Crash(member)).await;
                 }
             }
-            Fault::Restarting { member, .. } => {
+        }
+    }
+
+    fn end_outage(&mut self, lab: &Context, outage: Outage) {
+        match outage {
+            Outage::Cut(link) => {
+                lab.parts.network.set_condition(link, LinkCondition::Open);
+            }
+            Outage::Crashed(member) => {
                 self.due_starts.insert(member);
             }
-            _ => {}
         }
     }
 
@@ -498,7 +543,7 @@ async fn change_process_fault(lab: &mut Context, fault: Fault, begins: bool) -> 
                 return Err(format!("the lab does not read the calls of {copy}"));
             }
         }
-        // The loop switches these on and off.
+        // The loop switches these on and off: see `Cycle::of`.
         Fault::Restarting { .. } | Fault::Flapping { .. } => {}
         // These act inside the member: see `control::order_to_begin`.
         Fault::SlowSync { .. }
