@@ -111,10 +111,11 @@ fn bytes_per_key() -> usize {
     (after - before) / KEYS
 }
 
-/// The lowest count of many calls. Ticks and flushes add to some of them.
+/// The lowest count of many calls. Ticks and flushes add to some of them. A large transaction reaches
+/// its lowest count in only a few calls of a hundred.
 async fn lowest(counter: &AtomicUsize, mut call: impl AsyncFnMut()) -> usize {
     let mut lowest = usize::MAX;
-    for _ in 0..200 {
+    for _ in 0..1_000 {
         let before = counter.load(Relaxed);
         call().await;
         lowest = lowest.min(counter.load(Relaxed) - before);
