@@ -7,6 +7,8 @@ mod installing;
 mod large_drill;
 mod runbooks;
 mod situations;
+#[cfg(target_os = "linux")]
+mod soak;
 mod unchanged;
 
 use std::process::Command;

@@ -370,7 +370,9 @@ impl<'a> Nemesis<'a> {
             .map(|(no, _)| no)
             .collect();
         let Some(&old) = voters.choose(&mut self.draws) else { return Ok(()) };
-        self.session.wait_for(&Condition::AllAgree, RECOVERY_TIMEOUT).await?;
+        // A member can be down without an active fault: its process ended only after the restart was
+        // refused, as after a slow stop.
+        self.heal().await?;
         let before: BTreeSet<_> = self.session.known_state().members.keys().copied().collect();
         self.change_members(Command::AddMember { learner: true }).await?;
         self.session.catch_up()?;
